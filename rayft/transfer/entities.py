@@ -2,7 +2,9 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Final, Protocol, runtime_checkable
+
+DENIALS_MARK: Final = "rayft_denials"  # begins the line in which an export notes its denials
 
 
 class FileProblem(Exception):

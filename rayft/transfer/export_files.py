@@ -6,11 +6,12 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, nullcontext
 from pathlib import Path
-from typing import Final
+from typing import IO, Final, cast
 
 from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.base.stray_files import has_lasting_strays, own_paths, remove_tree
 from rayft.transfer.cypher_writer import CypherWriter
+from rayft.transfer.databases.exported_denials import ExportedDenials, WithSecondLine
 from rayft.transfer.exporter import ExportReader
 from rayft.transfer.graphml import GraphMLWriter
 from rayft.transfer.json_lines import JsonLinesWriter
@@ -54,9 +55,15 @@ def _check_target(target: Path, replace: bool, force: bool, new: Path | None = N
 
 
 def write_graph(
-    reader: ExportReader, form: str, path: Path, raw: bool, progress: Callable[[int], None]
+    reader: ExportReader,
+    form: str,
+    path: Path,
+    raw: bool,
+    progress: Callable[[int], None],
+    denials: ExportedDenials | None = None,
 ) -> Sequence[str]:
     """Write the whole graph, and return notes for the user. The path ``-`` is standard output."""
+    comment = denials.line("cypher") if denials else ""
     if form in ("csv", "parquet"):
         if form == "csv":
             with closing(CsvWriter(path, raw=raw)) as folder:
@@ -64,15 +71,17 @@ def write_graph(
         else:
             notes = reader.write(ParquetWriter(path), progress)
         schema = "".join(f"{statement};\n" for statement in reader.schema())
-        (path / SCHEMA_FILE).write_text(schema, "utf-8")
+        (path / SCHEMA_FILE).write_text(comment + schema, "utf-8")
         return notes
     with nullcontext(sys.stdout) if str(path) == "-" else path.open("w", encoding="utf-8") as file:
         if form == "cypher":
+            file.write(comment)
             return reader.write(CypherWriter(file, reader.schema()), progress, as_objects=True)
+        noted = cast(IO[str], WithSecondLine(file, denials.line(form))) if denials else file
         if form == "graphml":
             with tempfile.TemporaryFile("w+", encoding="utf-8", dir=spool_directory()) as spool:
-                return reader.write(GraphMLWriter(file, spool), progress)
-        return reader.write(JsonLinesWriter(file), progress)
+                return reader.write(GraphMLWriter(noted, spool), progress)
+        return reader.write(JsonLinesWriter(noted), progress)
 
 
 @contextmanager

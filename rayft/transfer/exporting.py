@@ -13,6 +13,7 @@ from rayft.client.transaction import Transaction
 from rayft.tool_output import ToolOutput
 from rayft.transfer.databases.automation import omitted_automation
 from rayft.transfer.export_files import ENDINGS, replacing, write_graph
+from rayft.transfer.databases.exported_denials import ExportedDenials, denials_of
 from rayft.transfer.exporter import ExportReader
 from rayft.transfer.row_files import write_batches
 
@@ -68,9 +69,14 @@ def export_database(db: BaseHandle, options: ExportOptions, output: ToolOutput) 
             batches = result._column_batches()
             count = write_batches(new, options.form, result.keys(), batches, raw=options.raw)
             return {"rows": count}
-    omitted = omitted_automation(lambda text: db.query(text, read=True).data())
+
+    def query(text: str) -> list[dict[str, Any]]:
+        return db.query(text, read=True).data()
+
+    omitted = omitted_automation(query)
+    denials = denials_of(query)
     with db.transaction(read=True) as transaction:
-        return export_graph(transaction, options, output, omitted)
+        return export_graph(transaction, options, output, omitted, denials)
 
 
 def export_graph(
@@ -78,13 +84,14 @@ def export_graph(
     options: ExportOptions,
     output: ToolOutput,
     omitted: list[str],
+    denials: ExportedDenials | None = None,
 ) -> dict[str, int]:
     """Write the graph that a transaction sees. ``omitted`` describes what the export lacks."""
     with _new(options) as new:
         is_own = isinstance(transaction, Transaction)
         reader = ExportReader(transaction, Result._column_batches if is_own else None)
         with output.rows_bar(reader.nodes + reader.relationships) as progress:
-            notes = [*write_graph(reader, options.form, new, options.raw, progress)]
+            notes = [*write_graph(reader, options.form, new, options.raw, progress, denials)]
     notes += (f"the export does not include {text}" for text in omitted)
     if notes:
         output.warn("\n".join(f"note: {note}" for note in notes))

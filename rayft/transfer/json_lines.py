@@ -25,7 +25,7 @@ from rayft.transfer.column_texts import (
     where,
     whole_text,
 )
-from rayft.transfer.entities import EntityBlock, EntityRow, Origin, Skipped, keep_id
+from rayft.transfer.entities import DENIALS_MARK, EntityBlock, EntityRow, Origin, Skipped, keep_id
 from rayft.transfer.keyed_rows import GraphFile
 from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.json_blocks import JsonLines
@@ -172,6 +172,8 @@ class JsonLinesSource(GraphFile):
 
     def rows(self) -> Iterator[tuple[bool, EntityRow | Skipped]]:
         for number, value in JsonLines(self._file)():
+            if type(value) is dict and value.get("type") == DENIALS_MARK:
+                continue
             is_node = type(value) is not dict or value.get("type") != "relationship"
             origin = Origin(str(self._file.path), number)
             try:

@@ -16,6 +16,7 @@ import msgspec
 
 from rayft.client.errors import QueryError
 from rayft.client.job_handle import JobHandle
+from rayft.transfer.databases import exported_denials
 from rayft.transfer.declared_schema import fitted_to_graph_type, without_undeclared
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import ImportInput
@@ -163,6 +164,7 @@ class ImportPlan:
     def fitted_to(self, database: JobHandle | None) -> ImportPlan:
         """Adapt the mappings to a database's graph type, or raise ``FileProblem``."""
         if database:
+            self.refuse_shed_denials(database)
             check_kept_keys(database, self.tables)
         return replace(self, tables=fitted_to_graph_type(database, self.tables))
 
@@ -236,6 +238,19 @@ class ImportPlan:
         """Raise ``FileProblem`` if proposed names may take hidden data out of a denial's reach."""
         if not self.proposal.is_saved:
             refuse_renamed(database, tables, self.options)
+
+    def refuse_shed_denials(self, database: JobHandle) -> None:
+        """Raise ``FileProblem`` if the files are an export whose denials the database lacks."""
+        files = self.files
+        if exported_denials.OMISSION in self.options.leave_out:  # * does not stand for them
+            return
+        in_tables = {path for named in files.tables for path in named.table.paths}
+        whole = (path for path in files.paths if path not in in_tables)
+        paths = {*whole, *exported_denials.schema_files(in_tables)}
+        exports = exported_denials.noted_denials(paths)
+        text = exported_denials.shed_denials(exports, lambda one: database.db.query(one).data())
+        if text:
+            raise unanswered(_about({exported_denials.OMISSION: text}), (), self.spelling)
 
     def refuse_doubles(self, database: JobHandle) -> None:
         """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""

@@ -14,6 +14,9 @@ from rayft.backup.remote_directory import listed
 from rayft.graph.cypher.syntax.literals import literal
 from rayft.transfer.databases.source_schema import Query, Row
 
+type Denial = tuple[str, str, str, str]  # the role, action, resource and segment
+
+ANY_USER: Final = "a user"  # in place of the role, in a denial for a single user
 _DENIALS: Final = """SHOW PRIVILEGES YIELD * WHERE access = 'DENIED' AND (resource = 'READ'
 OR action IN ['access', 'traverse', 'read', 'match', 'database_actions', 'graph_actions'])"""
 
@@ -34,13 +37,13 @@ def omitted_automation(query: Query, in_target: Query | None = None) -> list[str
     if triggers := _rows(query, "SHOW TRIGGERS"):
         names = ", ".join(literal(row["trigger name"]) for row in triggers)
         found.append(f"the triggers {names}. DUMP DATABASE has their statements")
-    denials = _denials(query, "HOME")
+    denials = read_denials(query, "HOME")
     if denials is None and in_target:
         found.append(
             "the denials, if there are any, without which hidden data is readable. To check them, "
             "the source's user needs SHOW PRIVILEGE"
         )
-    elif denials and (lacking := denials.difference((in_target and _denials(in_target)) or ())):
+    elif denials and (lacking := denials.difference((in_target and read_denials(in_target)) or ())):
         found.append(
             f"the denials for {listed(sorted({role for role, *_ in lacking}))}, without which "
             "hidden data is readable. First give them to the target: SHOW PRIVILEGES AS COMMANDS "
@@ -49,15 +52,26 @@ def omitted_automation(query: Query, in_target: Query | None = None) -> list[str
     return found
 
 
-def _denials(query: Query, *further_graphs: str) -> set[tuple[str, ...]] | None:
-    """The role, action, resource and segment of each denial that hides data; None if unknown."""
+def database_name(query: Query) -> str:
+    """The name of a query's database, without that of a branch; empty if the user may not ask."""
+    return "".join(row["name"].partition("@")[0] for row in _rows(query, "CALL db.info()"))
+
+
+def role_names(query: Query) -> set[str] | None:
+    """The roles of a cluster; None if the user may not list them."""
+    return {row["role"] for row in _rows(query, "SHOW ROLES")} or None
+
+
+def read_denials(query: Query, *further_graphs: str) -> set[Denial] | None:
+    """The denials that hide data of a database; None if the user may not list them."""
+    if not (name := database_name(query)):
+        return None
     try:
-        names = (row["name"].partition("@")[0] for row in query("CALL db.info()"))
-        graphs = {"*", *further_graphs, *names}
+        graphs = {"*", *further_graphs, name}
         rows = [row for row in query(_DENIALS) if row["graph"] in graphs]
     except neo4j.exceptions.Neo4jError, RayftError:
         return None
-    return {(r["role"] or "a user", r["action"], r["resource"], r["segment"]) for r in rows}
+    return {(r["role"] or ANY_USER, r["action"], r["resource"], r["segment"]) for r in rows}
 
 
 def other_databases(query: Query, done: str, flag: str) -> list[str]:

@@ -47,3 +47,28 @@ def test_a_copy_omits_them_only_by_choice(source, capsys):
         assert not target.query("MATCH (n) RETURN n").all()
         import_files([*arguments, "--yes"])
         assert len(target.query("MATCH (n) RETURN n").all()) == 1
+
+
+def test_an_export_and_its_import_shed_no_denial(tmp_path):
+    with rayft.open() as db:
+        db.query("CREATE (:Person {name: 'Ada', pay: 1}), (:Person {name: 'Bob', pay: 2})")
+        db.query("CREATE ROLE `the--staff`")
+        db.query("CREATE DATABASE other")
+        denial = "READ {pay} ON GRAPH %s NODES Person %s `the--staff`"
+        db.query("DENY " + denial % (db.query("CALL db.info()").data()[0]["name"], "TO"))
+        other = db.use("other")
+        for name in ("folder", "a.jsonl", "a.cypher", "a.graphml"):
+            with pytest.warns(UserWarning, match="denials"):
+                db.export(tmp_path / name)
+            with pytest.raises(rayft.FrameError, match="denials for the--staff"):
+                other.import_files(tmp_path / name)
+            assert not other.query("MATCH (n) RETURN n").all()
+            other.import_files(tmp_path / name, leave_out="denials")
+            db.query("DENY " + denial % ("other", "TO"))
+            other.import_files(tmp_path / name, append=True)
+            assert len(other.query("MATCH (n) DELETE n RETURN 1").all()) == 4
+            db.query("REVOKE DENY " + denial % ("other", "FROM"))
+        with pytest.raises(rayft.FrameError, match="denials"):
+            other.import_files(next((tmp_path / "folder").glob("*Person*.csv")))
+        db.query("DROP ROLE `the--staff`")  # as in another cluster
+        other.import_files(tmp_path / "a.jsonl")

@@ -1,0 +1,114 @@
+"""Keeps an export and its import from showing data to the roles that were denied it.
+
+An export of a graph notes its database's denials in one of the first two lines of its file, or of
+its folder's schema file. An import into a cluster that has those roles is refused until its own
+database has the same denials.
+"""
+
+import io
+import json
+from collections.abc import Iterable
+from pathlib import Path
+from typing import IO, Final
+
+import msgspec
+
+from rayft.backup.remote_directory import listed
+from rayft.transfer.databases.automation import (
+    ANY_USER,
+    Denial,
+    database_name,
+    read_denials,
+    role_names,
+)
+from rayft.transfer.databases.source_schema import Query
+from rayft.transfer.entities import DENIALS_MARK, FileProblem
+from rayft.transfer.tables.csv_writer import SCHEMA_FILE, is_export_file
+from rayft.transfer.text_files import open_bytes
+
+OMISSION: Final = "denials"  # the name for --leave-out
+# The text before and after the JSON of the denials, for each format.
+_LINES: Final = {
+    "cypher": (f"// {DENIALS_MARK} ", "\n"),
+    "graphml": (f"<!-- {DENIALS_MARK} ", " -->\n"),
+    "jsonl": (f'{{"type": "{DENIALS_MARK}", "source": ', "}\n"),
+}
+_LINE_BYTES_MAX: Final = 2**27  # more than the text of the largest node that an import can write
+
+
+class ExportedDenials(msgspec.Struct):
+    """The denials that hide data of the database of an export."""
+
+    database: str
+    denials: list[Denial]
+
+    def line(self, form: str) -> str:
+        """The line that notes the denials in a file of the format ``form``."""
+        before, after = _LINES[form]
+        text = json.dumps(msgspec.to_builtins(self))
+        return before + text.replace("-", r"\u002d") + after  # a comment of XML has no "--"
+
+
+def denials_of(query: Query) -> ExportedDenials | None:
+    """The denials of a database; None if it has none, or if its user may not list them."""
+    found = read_denials(query, "HOME")
+    return ExportedDenials(database_name(query), sorted(found)) if found else None
+
+
+class WithSecondLine(io.TextIOBase):
+    """A text file that gets ``line`` after the first line that is written to it."""
+
+    def __init__(self, file: IO[str], line: str) -> None:
+        self._file = file
+        self._line = line
+
+    def write(self, text: str) -> int:
+        if self._line and "\n" in text:
+            text = text.replace("\n", f"\n{self._line}", 1)
+            self._line = ""
+        return self._file.write(text)
+
+
+def noted_denials(paths: Iterable[Path]) -> list[ExportedDenials]:
+    """Read the denials that exports have noted in these files, or in the folders of their tables.
+
+    Raises ``FileProblem`` if such a note is damaged.
+    """
+    found = []
+    for path in paths:
+        with open_bytes(path) as file:
+            lines = [file.readline(_LINE_BYTES_MAX).decode(errors="replace") for _ in range(2)]
+        for before, after in _LINES.values():
+            for line in (line for line in lines if line.startswith(before)):
+                text = line.removeprefix(before).rstrip().removesuffix(after.rstrip())
+                try:
+                    found.append(msgspec.json.decode(text, type=ExportedDenials))
+                except msgspec.DecodeError as error:
+                    raise FileProblem(
+                        f"{path}: the line {DENIALS_MARK} is damaged ({error}). Export it again"
+                    ) from None
+    return found
+
+
+def schema_files(paths: Iterable[Path]) -> list[Path]:
+    """The schema files of the export folders to which some tables belong."""
+    folders = dict.fromkeys(path.parent for path in paths if is_export_file(path))
+    return [folder / SCHEMA_FILE for folder in folders if (folder / SCHEMA_FILE).is_file()]
+
+
+def shed_denials(exports: Iterable[ExportedDenials], query: Query) -> str:
+    """Describe the exports' denials that the database of ``query`` lacks; empty if it has all."""
+    exposed: set[str] = set()
+    for export in exports:
+        is_source = database_name(query) == export.database
+        present = read_denials(query, *["HOME"] * is_source)
+        roles = role_names(query)
+        lacking = {role for role, *_ in set(export.denials) - (present or set())}
+        exposed |= lacking if roles is None else lacking & {*roles, ANY_USER}
+    if not exposed:
+        return ""
+    return (
+        f"the exported database had denials for {listed(sorted(exposed))} that this one lacks, or "
+        "that you may not list. Without them, hidden data is readable. First give them to this "
+        "database: SHOW PRIVILEGES AS COMMANDS has their statements"
+    )
