@@ -47,15 +47,23 @@ def check_no_database(target: Path) -> None:
     # Check the path with and without following symbolic links.
     for path in (target.resolve(), Path(os.path.abspath(target))):
         for part in (path, *path.parents):
-            if _is_server(part) or (
-                _BESIDE_SERVERS.fullmatch(part.name.lower())
-                and any(map(_is_server, part.parent.glob("server_*")))
-            ):
+            if is_part_of_database(part):
                 raise FileExistsError(f"{target} is part of the database {part.parent}. {remedy}")
     for folder, names, _ in os.walk(target):
         names[:] = without_strays(names)
         if any(_is_server(Path(folder, name)) for name in names):
             raise FileExistsError(f"{target} holds the database {folder}. {remedy}")
+
+
+def is_database(folder: Path) -> bool:
+    """Whether a folder is the data directory of a database, which holds those of its servers."""
+    return any(map(_is_server, folder.glob("server_*")))
+
+
+def is_part_of_database(path: Path) -> bool:
+    """Whether a path is a server's directory, or a file that a database keeps beside those."""
+    is_beside = _BESIDE_SERVERS.fullmatch(path.name.lower()) is not None
+    return _is_server(path) or (is_beside and is_database(path.parent))
 
 
 def _is_server(folder: Path) -> bool:

@@ -26,6 +26,7 @@ from rayft.transfer.mapping.options import (
     column_among,
 )
 from rayft.transfer.mapping.reshaping import reshaped
+from rayft.transfer.tables.other_files import is_no_data
 from rayft.transfer.sources.address import SourceAddress, is_address
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
@@ -62,13 +63,6 @@ _BEGINNINGS: Final = {
     b'{"': "JSON",
     b"[{": "JSON",
 }
-# The files in a folder that have no cells: documents, pictures, programs and markers.
-_NO_DATA: Final = re.compile(
-    r"(readme|licen[cs]e)(\.txt)?|_[^.]*|(\.|~\$).*|.*manifest|"
-    r".*\.(md|rst|pdf|docx?|png|jpe?g|gif|svg|py|sh|ipynb|ya?ml\.bak|crc|args)",
-    re.IGNORECASE,
-)
-_SCRATCH_FOLDER: Final = re.compile(r"\..*|_temporary|_spark_metadata|__pycache__")
 # Matches ``[NAMES=]URL``, where NAMES are labels or a type. The URL's query string may itself
 # contain equals signs and commas.
 _NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
@@ -421,8 +415,7 @@ def _groups_in(path: Path, others: list[Path]) -> list[list[Path]]:
         return [parts]
     groups: list[list[Path]] = []
     for file in own_paths(path):
-        no_data = _SCRATCH_FOLDER if file.is_dir() else _NO_DATA
-        if file.name.endswith(HEADER_END) or no_data.fullmatch(file.name):
+        if file.name.endswith(HEADER_END) or is_no_data(file):
             continue
         if not file.is_dir():
             header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
