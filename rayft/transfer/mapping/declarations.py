@@ -75,7 +75,7 @@ class Declarations:
                 draft.subject = subject_of_label(relation)
             elif relation or table.foreign_keys is not None:  # each has its own keys
                 for subject in self._subjects(draft, table.source_table):
-                    if owners.setdefault(names.label_of(subject), table.part) == table.part:
+                    if owners.setdefault(draft.label_for(subject), table.part) == table.part:
                         draft.subject = subject
                         break
 

@@ -1,6 +1,6 @@
 """A table's mapping while it is being proposed, and how its key is chosen."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -26,6 +26,7 @@ class MappingDraft:
     named: NamedTable
     profile: TableProfile
     subject: names.Words
+    graph_labels: Container[str] = ()  # the labels that the graph has
     kind: str = ""
     key: tuple[str, ...] = ()
     key_is_given: bool = False  # whether a flag, a header or the database specified the key
@@ -54,7 +55,17 @@ class MappingDraft:
         may_lack_labels = self.profile.with_role("ID") and not self.profile.is_gremlin
         if self.named.names or self.profile.with_role("LABEL") or may_lack_labels:
             return self.named.names
-        return (self.label or names.label_of(self.subject),)
+        return (self.label or self.label_for(self.subject),)
+
+    @property
+    def full_name(self) -> str:
+        """The text from which the words of the subject come."""
+        table = self.profile.table
+        return "".join(self.named.names[:1]) or f"{table.source_table} {table.name}"
+
+    def label_for(self, subject: names.Words) -> str:
+        """The label that the table's rows get with this subject."""
+        return names.label_for(self.full_name, subject, self.graph_labels)
 
     @property
     def plain_columns(self) -> list[str]:

@@ -54,7 +54,7 @@ def recognize_tables(
     relations = [one for one in catalog if one in usual or not one.is_partition]
     recorded = _recorded_labels(graph, relations)
     for relation, labels in recorded.items():
-        wanted = names.label_of(usual.get(relation, ()))
+        wanted = names.label_for(_full_name(relation), usual.get(relation, ()), labels)
         relation.label = wanted if wanted in labels else labels[0]
         relation.is_recorded = True
     matches = [match for one in relations for match in _matches(graph, one, usual.get(one))]
@@ -85,8 +85,12 @@ def recognize_tables(
 def subject_of_label(relation: Relation) -> names.Words:
     """The subject from which a relation's label was made, and so the types of its references."""
     subjects = (spelling.subject for spelling in _spellings(relation))
-    own = (subject for subject in subjects if names.label_of(subject) == relation.label)
+    own = (one for one in subjects if relation.label in names.labels_for(_full_name(relation), one))
     return next(own, names.subjects([relation.label])[0])
+
+
+def _full_name(relation: Relation) -> str:
+    return f"{relation.qualified_name} {relation.name}"
 
 
 def _recorded_labels(graph: GraphTypes, relations: Sequence[Relation]) -> dict[Relation, list[str]]:
@@ -114,7 +118,7 @@ def _spellings(relation: Relation) -> Iterator[_Spelling]:
 
 def _matches(graph: GraphTypes, relation: Relation, usual: names.Words | None) -> Iterator[_Match]:
     for spelling in _spellings(relation):
-        label = names.label_of(spelling.subject)
+        label = names.label_for(_full_name(relation), spelling.subject, graph.labels)
         if label in graph.labels:
             properties = graph.properties_of(label)
             fit = len(properties.intersection(relation.column_names)) / max(len(properties), 1)

@@ -49,7 +49,7 @@ def extract_nodes(
     owners = {name: _owner(draft, name, ids, own) for name in free}
     offers = []
     for name in ids:
-        label = chosen.get(name) or names.label_of(names.stem(name) or names.words(name))
+        label = chosen.get(name) or names.label_of_column(name, draft.graph_labels)
         columns = tuple(column for column in free if owners[column] == name)
         if name in chosen:
             if label in taken:
@@ -64,11 +64,8 @@ def extract_nodes(
             )
         elif label not in taken and (columns or name in own):
             count = len(profile.values(name))
-            # The flag's default label stays that of earlier releases, with each word singular.
-            offered = names.label_of_column(name)
-            flag = f"{table.name}.{name}" + (f"={offered}" if offered != label else "")
-            meaning = f"make {count:,} nodes :{offered} of {', '.join((name, *columns))}"
-            offers.append(Choice(meaning, (("extract", flag),)))
+            meaning = f"make {count:,} nodes :{label} of {', '.join((name, *columns))}"
+            offers.append(Choice(meaning, (("extract", f"{table.name}.{name}"),)))
     return offers
 
 

@@ -7,9 +7,11 @@
 
 import re
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Container, Hashable, Sequence
 from functools import cache, lru_cache
 from typing import Final
+
+from rayft.transfer.mapping.singular import singular
 
 Words = tuple[str, ...]
 
@@ -73,7 +75,10 @@ def spelled(name: str) -> Words:
 
 @cache
 def words(name: str) -> Words:
-    """Split a table's or column's name into words, in lower case and in the singular."""
+    """Split a table's or column's name into words in lower case, without the endings of plurals.
+
+    The result serves to compare names. It need not be English: ``respelled`` makes names of it.
+    """
     import inflection  # imported lazily, because only proposing a mapping needs it
 
     found = spelled(name)
@@ -283,11 +288,37 @@ def label_of(subject: Words) -> str:
     return "".join(word.capitalize() for word in subject)
 
 
-def label_of_column(column: str) -> str:
-    """A label for the nodes that a column names. Only its last word is made singular."""
-    parts = stem(column) or words(column)
-    own = dict(zip(words(column), spelled(column), strict=True))
-    return label_of((*(own.get(word, word) for word in parts[:-1]), *parts[-1:]))
+def respelled(name: str, subject: Words) -> Words:
+    """Spell the words of a subject as ``name`` has them, and make only the last one singular."""
+    own = dict(zip(words(name), spelled(name), strict=True))
+    found = [own.get(word, word) for word in subject]
+    last = max((place for place, word in enumerate(subject) if not word.isdigit()), default=None)
+    if last is not None and subject[last] in own:
+        found[last] = singular(found[last])
+    return tuple(found)
+
+
+def labels_for(name: str, subject: Words) -> tuple[str, str]:
+    """The label for a subject of ``name``, and the one that releases up to 0.13.0 have given it."""
+    return label_of(respelled(name, subject)), label_of(subject)
+
+
+def label_for(name: str, subject: Words, existing: Container[str] = ()) -> str:
+    """The label for a subject of ``name``: one of the ``existing`` labels, or else a new one."""
+    labels = labels_for(name, subject)
+    return next((label for label in labels if label in existing), labels[0])
+
+
+def label_of_column(column: str, existing: Container[str] = ()) -> str:
+    """A label for the nodes that a column names."""
+    return label_for(column, stem(column) or words(column), existing)
+
+
+def respelled_type(kind: str, name: str, subject: Words) -> str:
+    """Spell a type such as ``HAS_CENSU_TRACT``, which is made of a subject, as ``name`` does."""
+    old, new = ("_".join(("has", *one)).upper() for one in (subject, respelled(name, subject)))
+    is_made_of_it = re.fullmatch(rf"{re.escape(old)}(_\d+)*", kind)
+    return new + kind.removeprefix(old) if is_made_of_it else kind
 
 
 def type_of_table(name: str, subject: Words) -> str:

@@ -171,10 +171,13 @@ class _Proposer:
         # Two tables of a database never share a subject, because each has its own keys.
         shapes = [(frozenset(one.header), one.part if one.is_declared else "") for one in opened]
         subjects = names.distinct_subjects([one.name for one in opened], shapes)
+        labels = self._types.labels if self._types else set()
         self._drafts = [
-            MappingDraft(named, TableProfile(named, options), subject)
+            MappingDraft(named, TableProfile(named, options), subject, labels)
             for named, subject in zip(tables, subjects, strict=True)
         ]
+        for draft in self._drafts:
+            self._choose_spelling(draft)
         self._declared = Declarations(self._drafts, self._types)
         self._declared.set_names()
         self._documents = Documents(self._drafts, options, self._evidence)
@@ -214,6 +217,8 @@ class _Proposer:
             if draft.kind == NODES and not draft.key and not draft.key_is_given:
                 self._complete_key(draft)
             self._extract(draft)
+            for column, one in draft.references.items():
+                draft.references[column] = replace(one, type=self._spelled(one.type, one.label))
             self._adopt_referred_types(draft)
             draft.kept.update(draft.profile.columns if "*" in kept else draft.flagged(kept))
             self._declared.keep_columns(draft)
@@ -245,6 +250,23 @@ class _Proposer:
         elif chosen and draft.kind:
             name = draft.profile.table.name
             raise FileProblem(f"--extract needs rows that are nodes: add --kind {name}={NODES}")
+
+    def _choose_spelling(self, draft: MappingDraft) -> None:
+        """If the graph has both spellings of a table's label, take the one with its columns."""
+        new, old = names.labels_for(draft.full_name, draft.subject)
+        if self._types and new != old and {new, old} <= self._types.labels:
+            columns = {column.name for column in draft.profile.columns.values()}
+            of_new, of_old = (columns & self._types.properties_of(one) for one in (new, old))
+            if len(of_old) > len(of_new):
+                draft.graph_labels = self._types.labels - {new}
+
+    def _spelled(self, kind: str, label: str) -> str:
+        """Spell the type of a reference to ``label`` in words, unless the graph has it as it is."""
+        if self._types and kind in self._types.relationship_types:
+            return kind
+        if owner := next((one for one in self._drafts if one.labels[:1] == (label,)), None):
+            return names.respelled_type(kind, owner.full_name, owner.subject)
+        return names.respelled_type(kind, label, names.words(label))
 
     def _ask(
         self,
@@ -571,7 +593,9 @@ class _Proposer:
             for target in verdict.candidates
             if self._graph.has_link(
                 draft.labels[0] if is_label else "",
-                names.reference_type(column, target.subject) if is_label else as_end,
+                self._spelled(names.reference_type(column, target.subject), target.label)
+                if is_label
+                else as_end,
                 target.label,
             )
             if is_label or names.likeness(column, target.subject)

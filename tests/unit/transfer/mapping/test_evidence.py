@@ -191,7 +191,7 @@ def test_a_second_number_of_nodes_in_the_graph_is_offered(command: Command) -> N
 def test_only_the_last_word_of_an_offered_label_is_singular(command: Command) -> None:
     forms = table(12, id=int, evolves_from_species_id=[1, 2, 3])
     links(command, {"forms": forms, "people": PEOPLE})
-    assert command.said.count("species_id=EvolvesFromSpecies") == 2 and "Evolf" not in command.said
+    assert command.said.count("nodes :EvolvesFromSpecies") == 2 and "Evolf" not in command.said
 
 
 @pytest.mark.parametrize(("flags", "count"), [("", 1), ("--yes", 0)])
