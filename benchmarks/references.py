@@ -257,8 +257,7 @@ def made_and_offered(database: Database) -> tuple[set[Link], set[Link]]:
         tables = find_files([Path(folder)], [], [], options).tables
         while questions := (proposal := propose(tables, options)).questions:
             for question in questions:
-                is_kind = question.choices[0].meaning == "nodes"
-                options = options.answered(question.choices[0 if is_kind else -1])
+                options = options.answered(question.choices[-1])
     owners = {mapping.labels[0]: table.name for table, mapping in proposal.tables if mapping.labels}
     flags = (text for doubt in proposal.doubts for one in doubt.choices for _, text in one.flags)
     parts = (re.split("[.=]", text) for text in flags)

@@ -76,7 +76,7 @@ class Proposal:
     # Questions that need no answer. The mappings are those of each one's last choice.
     doubts: list[Question] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
-    offers: list[Choice] = field(default_factory=list)  # suggestions for ``--extract``
+    offers: list[Choice] = field(default_factory=list)  # other mappings, such as by ``--extract``
     is_guessed: bool = False  # whether any table's kind (nodes or relationships) was inferred
     is_saved: bool = False  # whether the mappings are those of a mapping file
 
@@ -123,15 +123,6 @@ def _check_flags(tables: Sequence[Table], options: MappingOptions) -> None:
             raise FileProblem(
                 f"--kind takes TABLE=nodes, =relationships or =skip; tables are {', '.join(known)}"
             )
-
-
-def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
-    """Return the answers to "what are this table's rows?", each with the flags that select it."""
-    choices = {"nodes": [("kind", f"{table.name}={NODES}")]}
-    if ends:
-        flags = [("from", f"{table.name}.{ends[0]}"), ("to", f"{table.name}.{ends[1]}")]
-        choices[f"relationships from {ends[0]} to {ends[1]}"] = flags
-    return choices | {"leave the table out": [("kind", f"{table.name}=skip")]}
 
 
 def _relationship_key(draft: MappingDraft, ends: tuple[str, ...]) -> tuple[str, ...]:
@@ -228,6 +219,7 @@ class _Proposer:
             is_certain = (draft.key_is_given and not draft.key_is_nested) or table.source_table
             table.has_guessed_key = bool(draft.key) and not is_certain
             proposal.notes += [f"{table.origin}: {note}" for note in draft.profile.notes]
+        self._share_keys()
         later, proposal.questions = proposal.questions, []
         # Questions about columns come first, because their answers may settle the other questions.
         for draft in drafts:
@@ -462,6 +454,24 @@ class _Proposer:
             if len(distinct(values)) == len(values):
                 for draft in flagged:
                     draft.space = ""
+
+    def _share_keys(self) -> None:
+        """Give the tables of one label the same guessed key.
+
+        The constraint for one table's key holds for the rows of all. The dry run comes before that
+        constraint, and finds repeated values only in the key of a row's own table.
+        """
+        nodes = [one for one in self._drafts if one.kind == NODES and one.labels]
+        for draft in (one for one in nodes if not one.key_is_given):
+            keys = (
+                one.key
+                for one in nodes
+                if one.labels[0] == draft.labels[0] and one.profile.table.has_guessed_key
+                if draft.profile.columns.keys() >= set(one.key)
+            )
+            if (key := min(keys, key=len, default=draft.key)) != draft.key:
+                draft.key = key
+                draft.profile.table.has_guessed_key = True
 
     def _complete_key(self, draft: MappingDraft) -> None:
         """Choose a key for a table without an id: a referenced column, or a combination."""
@@ -717,8 +727,10 @@ class _Proposer:
         if has_edges_name or (is_plain and not is_span and not draft.key):
             draft.kind, draft.key = RELATIONSHIPS, ()
         elif is_plain and not is_span:
-            draft.is_open = True
-            self._ask(draft, "what are its rows?", _kinds(draft.profile.table, pair))
+            name = draft.profile.table.name
+            flags = ("from", f"{name}.{pair[0]}"), ("to", f"{name}.{pair[1]}")
+            meaning = f"make relationships from {pair[0]} to {pair[1]} of the rows of {name}"
+            self._proposal.offers.append(Choice(meaning, flags))
 
     def _set_ends(self, draft: MappingDraft) -> None:
         profile, options = draft.profile, self._options
@@ -900,8 +912,8 @@ class _Proposer:
                 draft.ends = [replace(reference, type="") for reference in references]
                 if not own_key and not draft.key_is_given:
                     draft.key = _relationship_key(draft, ends)
-        elif not (draft.key or draft.key_is_given or is_referred_to or references or draft.doubts):
-            self._ask_for_kind(draft)
+        elif not (draft.key or is_referred_to) or names.edge_columns(draft.id_columns):
+            self._ask_if_were_relationships(draft)
 
     def _are_twins(self, draft: MappingDraft, ends: Sequence[str]) -> bool:
         """Whether two guessed ends are the same node in each row, which would give only loops."""
@@ -911,23 +923,16 @@ class _Proposer:
             return False
         return draft.profile.equal_share(*ends) == 1
 
-    def _ask_for_kind(self, draft: MappingDraft) -> None:
-        """Ask the user whether an unconnected table is an edge list or holds nodes."""
-        profile, table = draft.profile, draft.profile.table
-        if self._documents.relationship_flags(draft) or self._documents.split_flags(draft):
-            return  # these are offered instead
-        ends: Sequence[str] = ()
-        pair = names.edge_columns(draft.id_columns) or tuple(draft.plain_columns[:2])
-        if len(pair) == 2 and set(pair) <= set(draft.id_columns):
-            starts, others = map(profile.values, pair)
-            # One word in both columns, such as Unknown, shows little among many values.
-            overlap = np.isin(starts, others).sum() > (len(starts) > 2)
-            numbered = {any(map(str.isdigit, profile.samples[name])) for name in pair}
-            overlap &= len(numbered) == 1
-            is_bare = len(draft.plain_columns) == 2 and profile.distinct_share(pair[0]) < 1
-            if overlap or is_bare or all(map(names.is_id_like, pair)):
-                ends = pair
-        tables = (other.profile.table for other in self._drafts)
-        siblings = sum(one.paths == table.paths and not one.is_aside for one in tables)
-        if (ends and not self._declared.is_complete(draft)) or (table.is_typed_in and siblings > 1):
-            self._ask(draft, "what are its rows?", _kinds(table, ends))
+    def _ask_if_were_relationships(self, draft: MappingDraft) -> None:
+        """Do not make nodes of rows that the graph has as relationships, as flags once said."""
+        table = draft.profile.table
+        kind = names.type_of_table(table.name, draft.subject)
+        known = self._types.relationship_types if self._types else set()
+        if kind not in known or draft.labels[0] in draft.graph_labels or table.source_table:
+            return
+        choices = {"nodes": [("kind", f"{table.name}={NODES}")]}
+        ends = names.edge_columns(draft.id_columns) or draft.plain_columns[:2]
+        if len(ends) == 2:
+            flags = [("from", f"{table.name}.{ends[0]}"), ("to", f"{table.name}.{ends[1]}")]
+            choices[f"relationships from {ends[0]} to {ends[1]}"] = flags
+        self._ask(draft, f"the graph has relationships :{kind}. What are these rows?", choices)

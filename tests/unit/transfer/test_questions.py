@@ -25,7 +25,6 @@ QUESTIONS = {
     "rounded": {"a.csv": "id,x\n1,1.000000000000000001\n"},
     "rounded in a list": {"a.jsonl": '{"id": 1, "x": [9007199254740993, 0.5]}\n'},
     "nested": {"a.json": '[{"id": 1, "parts": [{"n": 1}]}, {"id": 2}]'},
-    "kind": {"a.csv": "left,right\np,q\nq,r\nr,p\n"},
     "footer": {"a.csv": "id,mean\n1,4\n2,6\nTotal,5\n"},
     "titles": {"a.csv": "rate,1.25\nid,p,q,r\n1,2,3,4\n2,3,4,5\n"},
     "other files": {"a.csv": "id\n1\n", "a.avro": "x", "old/a.csv": "id\n2\n"},

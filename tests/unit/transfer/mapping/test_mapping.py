@@ -191,21 +191,11 @@ def test_rows_without_a_key_are_not_doubled_unless_that_is_wanted(command: Comma
         assert len(command.nodes("Reading")) == count
 
 
-@pytest.mark.parametrize(
-    ("files", "flag"),
-    [
-        ({"c/calls.csv": "id,source,target\n7,1,2\n"}, "--kind calls=nodes"),
-        ({"c/knows.csv": "a,b\n1,2\n2,1\n"}, "--kind knows=nodes"),
-        ({"c/tickets.csv": "id,price\n7,1.5\n7,2.5\n"}, "--id tickets.none"),
-    ],
-)
-def test_without_a_terminal_it_says_what_to_add(
-    command: Command, files: dict[str, str], flag: str
-) -> None:
-    command.write({**CINEMA, **files})
+def test_without_a_terminal_it_says_what_to_add(command: Command) -> None:
+    command.write({**CINEMA, "c/tickets.csv": "id,price\n7,1.5\n7,2.5\n"})
     command("c", status=1)
-    assert f"add {flag}" in command.said and not command.nodes()
-    command(f"c {flag}")
+    assert "add --id tickets.none" in command.said and not command.nodes()
+    command("c --id tickets.none")
 
 
 def test_on_a_terminal_it_asks(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
