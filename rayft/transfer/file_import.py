@@ -63,7 +63,7 @@ class FileImport(ExitStack):
                 refuse_rounding(table, mapping, saved.rounding[table])
             tables = options.tables.of_files(saved.options)
         else:
-            proposal = self._settled(files)
+            files, proposal = self._settled(locations, files)
             tables = self._options.tables
         if self._answers:
             output.note(f"Next time, add: {' '.join(map(self._spell, self._answers))}")
@@ -158,17 +158,20 @@ class FileImport(ExitStack):
         ignored = earlier.ignores if earlier else None
         files = find_files(locations, *named, options.tables, nested, external, ignored)
         files.saved_options = earlier.options if earlier else None
+        files.saved_tables = earlier.tables if earlier else ()
         return files
 
-    def _settled(self, files: Files) -> Proposal:
+    def _settled(self, locations: Sequence[Location], files: Files) -> tuple[Files, Proposal]:
         """Propose a mapping, and ask one question at a time, since its answer may settle others."""
         while True:
             options = self._options
             proposal = propose_for(files, options.tables, self._target, refreshes=options.refresh)
             questions = proposal.questions + ([] if options.yes else proposal.doubts)
             if not (questions and self._output.can_ask):
-                return proposal
+                return files, proposal
             self._ask(questions[0])
+            if self._options.tables.of_files().convention != options.tables.of_files().convention:
+                files = self._decoded(locations, None)  # a table has another header
 
     def _ask(self, question: Question) -> None:
         meanings = [choice.meaning for choice in question.choices]

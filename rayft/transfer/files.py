@@ -6,13 +6,14 @@ The first bytes of a file determine its format. Its name only decides between te
 import glob
 import hashlib
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Final
 
 from rayft.actors.base.stray_files import is_stray, own_paths
+from rayft.client.job_handle import JobHandle
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.graphml import GraphMLSource
 from rayft.transfer.json_lines import JsonLinesSource, is_graph_file
@@ -26,6 +27,7 @@ from rayft.transfer.mapping.options import (
     column_among,
 )
 from rayft.transfer.mapping.reshaping import reshaped
+from rayft.transfer.mapping.sheet_series import is_series, with_joined_sheets
 from rayft.transfer.tables.other_files import is_no_data
 from rayft.transfer.sources.address import SourceAddress, is_address
 from rayft.transfer.sources.catalog import Relation
@@ -96,6 +98,7 @@ class Files:
     # Whether the mapping that is being saved again ignores a column of a SQL table.
     was_ignored: IgnoresColumn | None = None
     saved_options: MappingOptions | None = None  # those of the mapping that is being saved again
+    saved_tables: Collection[str] = ()  # the tables that a mapping file names or has seen
     _opened: list[NamedTable] | None = None  # the tables before ``reshape``
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
@@ -111,10 +114,11 @@ class Files:
         """Replace the temporary paths of downloaded files in a message with their URLs."""
         return self.external.downloads.shown(text) if self.external else text
 
-    def reshape(self, options: MappingOptions) -> None:
-        """Apply ``--unnest`` and ``--split`` to the tables as they were opened."""
+    def reshape(self, options: MappingOptions, database: JobHandle | None = None) -> None:
+        """Join sheets, and apply ``--unnest`` and ``--split`` to the tables as they were opened."""
         self._opened = self._opened or self.tables
-        self.tables, unused = reshaped(self._opened, options.of_files(self.saved_options))
+        tables = with_joined_sheets(self._opened, options, database, self.saved_tables)
+        self.tables, unused = reshaped(tables, options.of_files(self.saved_options))
         for flag, text in unused:
             if text in getattr(options, flag):
                 wanted = "list of objects" if flag == "unnest" else "column"
@@ -236,6 +240,7 @@ class Files:
                 options.dialect,
                 options.ignore_extra_columns,
                 self.spool,
+                options.header_lines(table_name(group[0])),
             )
             own = {*table.header} - partition_of(group[0]).keys()
             for other in (one.table for one in self.tables[-1:] if is_numbered(group[0])):
@@ -287,7 +292,7 @@ class Files:
                 self._omit(name, f"{path}: the virtual table {name!r} cannot be read", options)
             return tables
         if form == "workbook":
-            return workbook_tables(path)
+            return workbook_tables(path, options.header_lines)
         if form == "Cypher":
             TextFile(path, options.encoding_of(path))  # it refuses what it cannot decode
             self.scripts.append(path)
@@ -347,7 +352,10 @@ def _chosen(
     asides = [table for table in tables if table.is_aside and not wanted]
     chosen = [t for t in tables if (t.part.lower() in wanted if wanted else t not in asides)]
     if is_named and len(chosen) > 1 and not wanted:
-        chosen = [table for table in chosen if table.part.lower() == table_name(path).lower()]
+        as_file = [table for table in chosen if table.part.lower() == table_name(path).lower()]
+        if not as_file and is_series(chosen):
+            return chosen + asides
+        chosen = as_file
     if (is_named and len(chosen) != 1) or not (chosen or asides):
         parts = ", ".join(table.part for table in tables if table.part)
         raise FileProblem(f"{path} has the tables {parts}: choose with --table NAME")

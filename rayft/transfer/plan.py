@@ -31,7 +31,7 @@ from rayft.transfer.mapping.mapping_file import (
     earlier_mapping,
     save_mapping,
 )
-from rayft.transfer.mapping.options import Choice, MappingOptions, Question
+from rayft.transfer.mapping.options import Choice, MappingOptions, Question, header_choice
 from rayft.transfer.mapping.proposal import Proposal, propose
 from rayft.transfer.mapping.source_graph_type import source_graph_type
 from rayft.transfer.renamed_columns import refuse_renamed
@@ -39,6 +39,7 @@ from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
 from rayft.transfer.table_import import check_kept_keys, constrain_keys, sources_of
 from rayft.transfer.tables.arrow_tables import ParquetTable
+from rayft.transfer.tables.csv_tables import CsvTable
 from rayft.transfer.tables.footers import without_footers
 from rayft.transfer.unfinished import unfinished
 
@@ -53,11 +54,11 @@ ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
 def propose_for(
     files: Files, options: MappingOptions, database: JobHandle | None, *, refreshes: bool = False
 ) -> Proposal:
-    files.reshape(options)
+    files.reshape(options, database)
     proposal = propose(
         files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
     )
-    proposal.questions += _about(omissions_of(files, proposal, options))
+    proposal.questions += _about(omissions_of(files, proposal, options), files)
     return proposal
 
 
@@ -84,9 +85,14 @@ def omissions_of(files: Files, proposal: Proposal, options: MappingOptions) -> d
     return {n: files.shown(text) for n, text in omissions.items() if {n, "*"}.isdisjoint(named)}
 
 
-def _about(omissions: Mapping[str, str]) -> list[Question]:
+def _about(omissions: Mapping[str, str], files: Files) -> list[Question]:
+    others = {
+        name: [header_choice(meaning, named.table, lines)]
+        for named in files.tables
+        for name, (meaning, lines) in named.table.alternatives.items()
+    }
     return [
-        Question(text, (Choice("leave that out", (("leave-out", name),)),))
+        Question(text, (*others.get(name, ()), Choice("leave that out", (("leave-out", name),))))
         for name, text in omissions.items()
     ]
 
@@ -107,6 +113,9 @@ def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
     files.omissions |= saved.unlisted
     for table in (table for table, mapping in tables if mapping.skip_footer):
         deque(without_footers(table), maxlen=0)  # today's footer may be more than totals
+    for table, _ in tables:
+        if isinstance(table, CsvTable) and table.may_have_header_as_row:
+            deque(table.blocks(), maxlen=0)
     return Proposal(tables, notes=[*saved.notes], is_saved=True)
 
 
@@ -136,7 +145,7 @@ class ImportPlan:
 
         If the proposal has open questions, raises ``FileProblem`` with the flag for each answer.
         """
-        omissions = _about(omissions_of(files, proposal, options))
+        omissions = _about(omissions_of(files, proposal, options), files)
         if questions := dict.fromkeys([*proposal.questions, *omissions]):
             raise unanswered(questions, proposal.doubts, spelling)
         if options.part and files.scripts:
@@ -151,7 +160,7 @@ class ImportPlan:
             return self
         tables = without_undeclared(database, self.tables, self.options.table)
         if omissions := omissions_of(self.files, Proposal(), self.options):
-            raise unanswered(_about(omissions), (), self.spelling)
+            raise unanswered(_about(omissions, self.files), (), self.spelling)
         return replace(self, tables=tables)
 
     def use_zones_of(self, database: JobHandle) -> None:
@@ -250,7 +259,7 @@ class ImportPlan:
         exports = exported_denials.noted_denials(paths)
         text = exported_denials.shed_denials(exports, lambda one: database.db.query(one).data())
         if text:
-            raise unanswered(_about({exported_denials.OMISSION: text}), (), self.spelling)
+            raise unanswered(_about({exported_denials.OMISSION: text}, files), (), self.spelling)
 
     def refuse_doubles(self, database: JobHandle) -> None:
         """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""

@@ -101,7 +101,7 @@ class MappingDocument(_Strict, kw_only=True):
     ignore_extra_columns: bool = False
     unnest: tuple[str, ...] = ()
     split: tuple[str, ...] = ()
-    convention: tuple[str, ...] = ()  # the encodings of single tables
+    convention: tuple[str, ...] = ()  # the encodings and headers of single tables
     leave_out: tuple[str, ...] = ()
     # The source's tables when the file was saved. One that has no entry is left out on purpose.
     seen_tables: tuple[str, ...] = ()

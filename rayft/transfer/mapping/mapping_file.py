@@ -79,6 +79,11 @@ class MappingFile:
             raise FileProblem(f"{path}: the dialect must be one of {', '.join(DIALECTS)}")
         self.options = MappingOptions(**{name: getattr(document, name) for name in _OPTIONS})
 
+    @property
+    def tables(self) -> set[str]:
+        """The names of the tables that the file maps, or has seen."""
+        return {*(entry.table for entry in self.document.tables), *self.document.seen_tables}
+
     def open_files(
         self,
         paths: Sequence[Location],
@@ -93,7 +98,7 @@ class MappingFile:
             for entry in self.document.tables
             for name in (entry.table, *(Path(file).name for file in entry.files[:1]))
         }
-        files = Files(nested=nested, layouts=layouts, external=external)
+        files = Files(nested=nested, layouts=layouts, external=external, saved_tables=self.tables)
         for group, entries in self._inputs(paths):
             first, queries = group[0], {e.table: e.query for e in entries if e.query}
             if len(group) > 1:

@@ -17,6 +17,7 @@ from rayft.transfer.typed_text import TextConventions
 NODES: Final = "nodes"
 RELATIONSHIPS: Final = "relationships"
 TOLERANCE: Final = "bad-tolerance"  # the only flag in a ``Choice`` that is no field of the options
+_HEADER: Final = re.compile(r"header:([1-9]\d?)(?:-([1-9]\d?))?")  # its first and its last line
 ID_TYPES: Final = ("string", "integer", "actual")
 
 
@@ -84,7 +85,7 @@ class MappingOptions:
     split: tuple[str, ...] = ()  # COLUMN with the type of each JSON object
     type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
     leave_out: tuple[str, ...] = ()  # the name of an omission, or * for all
-    convention: tuple[str, ...] = ()  # TABLE=VALUE: one table's encoding, decimal, dates or century
+    convention: tuple[str, ...] = ()  # TABLE=VALUE: its header, encoding, decimal, dates or century
     part: str = ""  # the part of the graph that the rows fill, such as a source or a day
 
     @property
@@ -104,12 +105,23 @@ class MappingOptions:
         own: dict[str, Any] = {
             _option_of(value): value for name, _, value in pairs if name.lower() in names
         }
+        own.pop("header", None)
         return replace(self, **own)
 
+    def _convention(self, option: str, *tables: str) -> str:
+        """The last value that ``--convention`` gives an option for one of some tables."""
+        names = {table.lower() for table in tables}
+        pairs = (text.rpartition("=") for text in reversed(self.convention))
+        own = (value for name, _, value in pairs if name.lower() in names)
+        return next((value for value in own if _option_of(value) == option), "")
+
     def encoding_of(self, path: Path) -> str:
-        pairs = (text.rpartition("=") for text in reversed(self.of_files().convention))
-        own = (value for name, _, value in pairs if name.lower() == table_name(path).lower())
-        return next(own, self.encoding)
+        return self._convention("encoding", table_name(path)) or self.encoding
+
+    def header_lines(self, *tables: str) -> range:
+        """The lines that ``--convention`` names as the header of one of some tables, if any."""
+        found = _HEADER.fullmatch(self._convention("header", *tables))
+        return range(int(found[1]), int(found[2] or found[1]) + 1) if found else range(0)
 
     def of_files(self, saved: MappingOptions | None = None) -> MappingOptions:
         """Keep only the options for parsing files, taking any that are unset from ``saved``."""
@@ -123,7 +135,7 @@ class MappingOptions:
             unnest=tuple(dict.fromkeys((*other.unnest, *self.unnest))),
             split=tuple(dict.fromkeys((*other.split, *self.split))),
             convention=tuple(
-                c for c in conventions if _option_of(c.rpartition("=")[2]) == "encoding"
+                c for c in conventions if _option_of(c.rpartition("=")[2]) in ("encoding", "header")
             ),
             leave_out=tuple(dict.fromkeys((*other.leave_out, *self.leave_out))),
             part=self.part or other.part,
@@ -143,7 +155,7 @@ class MappingOptions:
             if not (name and _option_of(value)):
                 raise ValueError(
                     "--convention takes TABLE=VALUE, with a value of --decimal, --dates, --century "
-                    "or --encoding"
+                    "or --encoding, or the lines of a header, as in header:3 or header:1-2"
                 )
         if self.century and _option_of(self.century) != "century":
             raise ValueError("--century takes a year, such as 2000")
@@ -182,6 +194,8 @@ class MappingOptions:
 
 def _option_of(convention: str) -> str:
     """The option that a value of ``--convention`` sets; empty if there is none."""
+    if lines := _HEADER.fullmatch(convention):
+        return "header" if int(lines[1]) <= int(lines[2] or lines[1]) else ""
     for option, form in {"decimal": "[,.]", "dates": "dmy|mdy", "century": r"[12]\d{3}"}.items():
         if re.fullmatch(form, convention):
             return option
@@ -189,6 +203,12 @@ def _option_of(convention: str) -> str:
         return codecs.lookup(convention).name and "encoding"
     except LookupError:
         return ""
+
+
+def header_choice(meaning: str, table: Table, lines: range) -> Choice:
+    """The answer which says that ``lines`` are a table's header, and all later ones its rows."""
+    span = "-".join(map(str, dict.fromkeys((lines[0], lines[-1]))))
+    return Choice(meaning, (("convention", f"{table.name}=header:{span}"),))
 
 
 def encoding_question(error: UnknownEncoding, *, is_alone: bool) -> Question:

@@ -28,6 +28,7 @@ from rayft.transfer.mapping.options import (
     MappingOptions,
     NamedTable,
     flagged_columns,
+    header_choice,
 )
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_columns import (
@@ -279,7 +280,7 @@ class TableProfile:
         is_informal = table.is_typed_in and not self.is_neo4j
         blocks = without_footers(table, self._note_footer) if is_informal else table.blocks()
         for number, block in enumerate(blocks):
-            if number == 0 and is_informal and len(block.lines):
+            if number == 0 and is_informal and len(block.lines) and not table.has_named_header:
                 self._refuse_second_header(block)
                 self._refuse_data_as_header(block)
             yield block
@@ -293,7 +294,11 @@ class TableProfile:
         header = self.table.header
         is_numbered = header == [str(number) for number in range(len(header))]
         is_number = re.fullmatch(r"-?[\d.,]+", header[0]) is not None
-        if self.table.is_typed_in and is_number and not is_numbered:
+        if (
+            self.table.is_typed_in
+            and is_number
+            and not (is_numbered or self.table.has_named_header)
+        ):
             raise self._no_header(f"its first row begins with the number {header[0]}")
 
     def _refuse_data_as_header(self, block: TableBlock) -> None:
@@ -322,14 +327,20 @@ class TableProfile:
         self.notes += [f"the first row is taken for the header, although {sign}" for sign in signs]
 
     def _no_header(self, sign: str) -> FileProblem:
-        return FileProblem(
-            f"{self.table.origin} seems to have no header: {sign}. Add a row of names, or put a "
-            "file with them first: --nodes LABEL=header.csv,data.csv"
+        table = self.table
+        text = (
+            f"{table.origin} seems to have no header: {sign}. Add a row of names, or put a file "
+            "with them first: --nodes LABEL=header.csv,data.csv"
         )
+        if table.header_lines:
+            text += (
+                f"\n  that row is the header: add {header_choice('', table, table.header_lines)}"
+            )
+        return FileProblem(text)
 
     def _refuse_second_header(self, block: TableBlock) -> None:
         """Refuse a table whose first row of data looks like a second header."""
-        if len(block.lines) < 3:
+        if len(block.lines) < 3 or not self.table.header_lines:
             return
         firsts = [
             cells[0]
@@ -339,9 +350,14 @@ class TableProfile:
         texts = [str(cell).strip() for cell in firsts if cell is not None]
         worded = [text for text in texts if text not in NULL_MARKS | {*self._options.null}]
         if worded and len(firsts) > 1 and not any(re.match(r"\W?\d", text) for text in worded):
+            table = self.table
+            line = block.lines.item(0)
+            both = range(table.header_lines.start, line + 1)
             raise FileProblem(
-                f"{self.table.origin}:{block.lines[0]}: this row has {worded[0]!r} above numbers, "
-                "as a second header or a row of units would. Leave one row of names above the data"
+                f"{table.origin}:{line}: this row has {worded[0]!r} above numbers, as a second "
+                "header or a row of units would\n"
+                f"  it belongs to the header: add {header_choice('', table, both)}\n"
+                f"  it is a row of data: add {header_choice('', table, table.header_lines)}"
             )
 
     def _hash_members(self, name: str, cells: Sequence[Any], nulls: frozenset[str]) -> None:
@@ -422,6 +438,12 @@ def _is_for_neo4j_admin(named: NamedTable) -> bool:
     return are_types and bool(is_meant) and table.is_typed_in
 
 
+def _repeats(cell: str | None, name: str) -> bool:
+    """Whether ``Table.header`` has numbered a plain name, as ``sacks #2``."""
+    plain = (cell or "").strip()
+    return bool(plain) and ":" not in plain and name != plain
+
+
 def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
     table = named.table
     if table.is_declared:
@@ -431,7 +453,9 @@ def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
         ]
     renamed = flagged_columns(table, options.column)
     cells = zip(table.raw_header, table.header, strict=True)
-    header = [None if name in renamed else cell for cell, name in cells]
+    # A name that repeats is numbered, unless it may give a role or a type.
+    numbered = ((n if table.is_typed_in and _repeats(c, n) else c, n) for c, n in cells)
+    header = [None if name in renamed else cell for cell, name in numbered]
     if _is_gremlin(named, options):
         # Keep ``~from`` even if a flag renames it, because it marks the file as one of edges.
         kept = enumerate(zip(table.header, header, strict=True), 1)

@@ -41,6 +41,7 @@ from rayft.transfer.mapping.options import (
     Question,
     column_among,
     column_in,
+    header_choice,
 )
 from rayft.transfer.mapping.profiles import TableProfile
 from rayft.transfer.mapping.reshaping import flag_value
@@ -48,6 +49,7 @@ from rayft.transfer.mapping.second_ids import with_second_ids
 from rayft.transfer.mapping.targets import ANY_LABEL, GraphKeys, Target
 from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.table import ForeignKey, Table
+from rayft.transfer.tables.workbook_tables import JoinedSheets
 
 # The label and key of the nodes that are created for an edge list without a node table.
 _IMPLIED_LABEL: Final = "Node"
@@ -223,6 +225,7 @@ class _Proposer:
         later, proposal.questions = proposal.questions, []
         # Questions about columns come first, because their answers may settle the other questions.
         for draft in drafts:
+            self._ask_about_header(draft)
             self._ask_about_columns(draft)
         proposal.questions += later
         if not proposal.questions:
@@ -366,6 +369,24 @@ class _Proposer:
         referred_to = [(draft.natural_key(others),)] if others else []
         return next((key for key in (*ids, *referred_to, *keys) if key in keys), ())
 
+    def _ask_about_header(self, draft: MappingDraft) -> None:
+        """Do not add rows again that an earlier import has stored under another header's names."""
+        profile = draft.profile
+        table = profile.table
+        if not (self._types and table.has_guessed_header and draft.kind == NODES and draft.labels):
+            return
+        stored = self._types.properties_of(draft.labels[0])
+        filled = (n for n in profile.columns if profile.samples[n] and n not in draft.references)
+        own = {profile.columns[name].name for name in filled}
+        if stored - own and len(own & stored) <= len(own - stored):
+            choice = header_choice("import these columns all the same", table, table.header_lines)
+            text = (
+                f"{table.origin}: its header gives the columns {', '.join(sorted(own - stored))}, "
+                f"which the nodes :{draft.labels[0]} lack. If those have its rows under other "
+                "names, delete them first"
+            )
+            self._proposal.questions.append(Question(text, (choice,)))
+
     def _ask_about_columns(self, draft: MappingDraft) -> None:
         profile, table = draft.profile, draft.profile.table.name
         for name, reason in profile.unstorable.items():
@@ -419,6 +440,8 @@ class _Proposer:
         clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
         if self._declared.is_complete(draft):
             draft.key = tuple(name for name in clear if name in unique)
+        elif (of_sheets := self._key_within_sheets(draft, clear)) and clear != unique[:1]:
+            draft.key = of_sheets
         elif unique and (clear in ([], unique[:1]) or profile.distinct_share(*clear) < 0.5):
             draft.key = (unique[0],)
         # The database declares no primary key here, or each type of object may have its own ids.
@@ -427,6 +450,12 @@ class _Proposer:
         elif clear and not draft.named.kind and not self._numbered_within(draft, clear[0]):
             draft.key = (clear[0],)  # assume this key for now, to evaluate the other tables
             self._doubtful_keys.append(draft)
+
+    def _key_within_sheets(self, draft: MappingDraft, ids: Sequence[str]) -> tuple[str, ...]:
+        """The key of joined sheets that each have the same ids, such as one for each month."""
+        table = draft.profile.table
+        key = (table.sheet_column, *ids) if isinstance(table, JoinedSheets) and ids else ()
+        return key if key and draft.profile.distinct_share(*key) == 1 else ()
 
     def _ask_about_key(self, draft: MappingDraft) -> None:
         table = draft.profile.table.name

@@ -3,22 +3,26 @@
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
-from itertools import islice, pairwise
-from statistics import multimode
-from typing import Any, Final
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import Final
 
 from rayft.actors.base.csv_reader import BadRecord, read_records
 from rayft.graph.library.procedures.csv_layout import DELIMITERS
 from rayft.transfer.tables.csv_types import is_types_header
-from rayft.transfer.tables.type_guess import NULL_MARKS
+from rayft.transfer.tables.headers import (
+    SAMPLE_ROWS,
+    Header,
+    declared_header,
+    find_header,
+    has_numbers,
+    named_header,
+)
 
 Cells = list[str | None]
 
-_SAMPLE: Final = 50
-_TITLES: Final = 5  # more lines above a header are titles only if as many rows follow
+_WITHIN_CELLS: Final = (";", "|")  # the delimiters that may also separate the items of one cell
 _SEPARATOR: Final = re.compile(r'"?sep=(.)"?')
-_NUMBER: Final = re.compile(r" *-?\d[\d.,:/ -]*")
 _GRAPH_COLUMN: Final = re.compile(r":(ID|LABEL|START_ID|END_ID|TYPE)\b|^\s*~(id|from)\s*$")
 
 
@@ -27,10 +31,17 @@ class CsvLayout:
     """The delimiter and the header of a CSV file."""
 
     delimiter: str
-    header: Sequence[str | None] = ()
-    header_line: int = 0
-    above: str = ""  # see ``above_header``
+    found: Header = field(default_factory=Header)
     has_numbers: bool = False  # whether a name stands above a column of numbers
+
+    @property
+    def header(self) -> Sequence[str | None]:
+        return self.found.names
+
+    @property
+    def header_line(self) -> int:
+        """The last line of the header; 0 if the file has none."""
+        return max(self.found.lines, default=0)
 
     @property
     def has_graph_header(self) -> bool:
@@ -38,75 +49,63 @@ class CsvLayout:
         return _names_graph(self.header)
 
 
-def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
-    """Guess a CSV file's delimiter and header from its first lines."""
-    sample = list(islice(lines, 4 * _SAMPLE))
+def find_layout(
+    lines: Iterable[str], delimiter: str = "", named: range = range(0), origin: str = ""
+) -> CsvLayout:
+    """Guess a CSV file's delimiter and header from its first lines.
+
+    ``named`` has the lines of the header, if the user has named them. Raises ``FileProblem`` about
+    ``origin`` if those are empty.
+    """
+    sample = list(islice(lines, 4 * SAMPLE_ROWS))
     declared = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
     if declared:  # Excel's "sep=;" line names the delimiter
         delimiter = declared[1]
         sample[0] = "\n"
-    if not delimiter:
-        delimiter = max(DELIMITERS, key=lambda one: _regularity(sample, one))
+    is_guessed = not delimiter
+    skipped = max(named.start - 1, 0)
+    sample[:skipped] = ["\n"] * skipped
+    delimiter = delimiter or max(DELIMITERS, key=lambda one: _regularity(sample, one))
     found = _sampled(sample, delimiter)
-    if not found:
+    if not (found or named):
         return CsvLayout(delimiter)
     rows = [cells for _, cells in found]
-    place = header_place(rows)
-    for number, cells in enumerate(rows[:place]):
-        if _names_graph(cells) or any(map(is_types_header, cells)):
-            place = min(place, number)
-    above = above_header(rows, [line for line, _ in found], place)
-    return CsvLayout(delimiter, rows[place], found[place][0], above, _has_numbers(rows[place:]))
+    numbers = [line for line, _ in found]
+    header = named_header(rows, numbers, named, origin) if named else _guessed_header(rows, numbers)
+    below = [row for line, row in found if line >= header.lines.stop and row != header.names]
+    layout = CsvLayout(delimiter, header, has_numbers([header.names, *below]))
+    if is_guessed and delimiter in _WITHIN_CELLS and len(rows[0]) == 1:
+        return _as_one_column(layout, _sampled(sample, ","), below)
+    return layout
 
 
-def header_place(rows: Sequence[Sequence[Any]]) -> int:
-    """Find the header among the first rows: the first one about as wide as those below it."""
-    rows = rows[:_SAMPLE]
-    filled = [[n for n, cell in enumerate(row) if cell is not None] for row in rows]
-    first = next((n for n, places in enumerate(filled) if len(places) > 1), 0)
-    # A remark beside a single column, or pandas' index without a name, makes no titles.
-    has_index = len(rows[0]) == 2 and filled[0] == [1]
-    if has_index or first > max(len(rows) - first, _TITLES):
-        return 0
-    span = max(multimode(places[-1] - places[0] + 1 for places in filled[first:]))
-    if span == 1 and len(rows[0]) == len(rows[first]):
-        return 0
-    return next((n for n in range(first, len(rows)) if len(filled[n]) >= span - 1), first)
+def _guessed_header(rows: Sequence[Cells], lines: Sequence[int]) -> Header:
+    header = find_header(rows, lines)
+    for place, (line, cells) in enumerate(zip(lines, rows, strict=True)):
+        is_declared = _names_graph(cells) or any(map(is_types_header, cells))
+        if is_declared and line < header.lines.stop:
+            return declared_header(rows, lines, place)
+    return header
 
 
-def _has_numbers(rows: Sequence[Sequence[Any]]) -> bool:
-    """Whether the first row has a word above a column of numbers or dates."""
-    filled = (column for column in zip(*rows, strict=False) if column[0] is not None)
-    columns = ([str(cell) for cell in column if cell is not None] for column in filled)
-    named = (cells for name, *cells in columns if name[:1].isalpha() and name not in NULL_MARKS)
-    return any(cells and all(map(_NUMBER.fullmatch, cells)) for cells in named)
-
-
-def above_header(rows: Sequence[Sequence[Any]], lines: Sequence[int], place: int) -> str:
-    """Show the first row above the header ``rows[place]`` that is no plain title, if any."""
-    has_digits = [bool(re.search(r"\d", "".join(map(str, row)))) for row in rows[: place + 2]]
-    # Several rows may be the start of a column, beside which only later rows have remarks.
-    is_marked = lines[place] - lines[place - 1] > 1 or _has_numbers(rows[place:])
-    is_wide = sum(map(bool, rows[place])) > 3
-    is_marked |= not has_digits[place] and (is_wide or any(has_digits[:place]))
-    words = sum(" " not in "".join(map(str, row)) for row in rows[:place])
-    may_be_column = place > (_TITLES if is_marked and words < 3 else 1)
-    for number, row in enumerate(rows[:place]):
-        cells = [str(cell) for cell in row if cell is not None]
-        is_sentence = not may_be_column and all(cell[:1] == " " for cell in cells[1:])
-        # The title of a group of columns has empty cells to its right. So may a header with
-        # unnamed columns, unless the next row is words above numbers.
-        has_gaps = all(None in pair for pair in pairwise(row))
-        is_groups = has_gaps and has_digits[number:] == [False, False, True] and number == place - 1
-        if not (cells[0].startswith("#") or is_sentence or is_groups):
-            return ", ".join(cells)[:60]
-    return ""
-
-
-def titles_omission(table: str, line: int, above: str) -> dict[str, str]:
-    """The omission for the result of ``above_header``."""
-    text = f"the header seems to be line {line}, below {above!r}"
-    return {f"{table}:titles": text} if above else {}
+def _as_one_column(
+    layout: CsvLayout, found: Sequence[tuple[int, Cells]], below: Sequence[Cells]
+) -> CsvLayout:
+    """Decide whether a first line without a delimiter is a title, or the only column's name."""
+    if not found or any(len(cells) > 1 for _, cells in found):
+        return layout
+    (line, first), *_ = found
+    header = layout.found
+    column = Header(first, range(line, line + 1), is_guessed=header.is_guessed)
+    if len(header.names) == 1 or 2 * sum(len(row) == 1 for row in below) > len(below):
+        return CsvLayout(",", column)
+    is_set_apart = str(first[0]).startswith("#") or found[1][0] > line + 1
+    if is_set_apart or layout.has_numbers or layout.has_graph_header:
+        return layout
+    names = {*header.names} - {None}
+    if any(len(row) > len(header.names) or not names.isdisjoint(row) for row in below):
+        return CsvLayout(",", column)
+    return replace(layout, found=replace(header, above=str(first[0]), other_lines=column.lines))
 
 
 def _names_graph(cells: Sequence[str | None]) -> bool:
@@ -122,7 +121,7 @@ def _sampled(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
                     found.append((records.first_lines.item(at), cells))
     except BadRecord:
         pass  # reading reports the error later; the sample may also end within quotes
-    return found[:_SAMPLE]
+    return found[:SAMPLE_ROWS]
 
 
 def _regularity(sample: Sequence[str], delimiter: str) -> tuple[int, int]:

@@ -27,9 +27,10 @@ from rayft.transfer.tables.csv_dialects import (
     CsvDialect,
     find_dialect,
 )
-from rayft.transfer.tables.csv_layouts import CsvLayout, find_layout, titles_omission
+from rayft.transfer.tables.csv_layouts import CsvLayout, find_layout
 from rayft.transfer.tables.csv_types import is_types_header, parse_types_header
 from rayft.transfer.tables.gremlin_headers import is_gremlin_header
+from rayft.transfer.tables.headers import Header
 from rayft.transfer.tables.part_names import partition_of, table_name
 from rayft.transfer.tables.table import Table
 from rayft.transfer.tables.type_guess import ZERO_DATES
@@ -58,11 +59,14 @@ class CsvTable(Table):
         dialect: str = "",
         ignore_extra_columns: bool = False,
         spool: SpoolFile | None = None,
+        header_lines: range = range(0),
     ) -> None:
+        self._named_lines = header_lines
+        self.has_named_header = bool(header_lines)
         self._spool = spool or SpoolFile()
         self._cuts = ignore_extra_columns
         self.files = [TextFile(path, encoding(path)) for path in paths]
-        layout, sample = _layout_of(self.files[0], delimiter, dialect)
+        layout, sample = _layout_of(self.files[0], delimiter, dialect, header_lines)
         self._layout = layout
         if not layout.header:
             raise FileProblem(f"{paths[0]} is empty: it has no header")
@@ -76,7 +80,7 @@ class CsvTable(Table):
         types = next(filter(is_types_header, layout.header), None)
         self._types_place = None if types is None else layout.header.index(types)
         dialect = dialect or ("csv" if layout.has_graph_header or types else "")
-        is_quoted = sample[layout.header_line - 1].lstrip().startswith('"')
+        is_quoted = sample[layout.found.lines[0] - 1].lstrip().startswith('"')
         # A program that quotes all text, even the header, writes a missing value as "", too. So
         # does one that writes a single column.
         has_empty_text = types or not (is_quoted or len(layout.header) == 1)
@@ -96,7 +100,7 @@ class CsvTable(Table):
         if types:
             self._declare(parse_types_header(types, self.origin))
         for own in self._layouts.values():
-            self.omissions |= titles_omission(self.name, own.header_line, own.above)
+            own.found.describe(self)
         self.truncated = [file.path for file in self.files if self._is_short(file.unended_line)]
         if not dialect:
             self.notes += filter(None, dict.fromkeys(found.note for found in self._dialects))
@@ -113,7 +117,7 @@ class CsvTable(Table):
 
     def _own_layout(self, file: TextFile, delimiter: str, dialect: str) -> CsvLayout:
         """The layout of a later file of the group. Without a header, it is that of the first."""
-        own, _ = _layout_of(file, delimiter, dialect)
+        own, _ = _layout_of(file, delimiter, dialect, self._named_lines)
         names = _folded(self._layout.header)
         found = _folded(own.header)
         if sorted(found) == sorted(names) and (found == names or len({*names}) == len(names)):
@@ -131,7 +135,7 @@ class CsvTable(Table):
                 f"{', '.join(filter(None, own.header))}. Give it a --nodes or --relationships of "
                 "its own, or a header with the same names"
             )
-        return replace(self._layout, header_line=0, above="")
+        return replace(self._layout, found=Header(self._layout.header))
 
     def _declare(self, types: dict[str, str]) -> None:
         """Read the file as a query's export, in which nothing was typed by hand."""
@@ -171,7 +175,7 @@ class CsvTable(Table):
             file, own.delimiter, len(names), self._cuts, trims, self._protected
         ):
             block.file = str(file.path)
-            block = _below_header(block, own)
+            block = self._below_header(block, own)
             block.columns = [block.columns[place] for place in order]
             if self._types_place is not None:
                 others = (c for n, c in enumerate(block.columns) if n != self._types_place)
@@ -184,23 +188,44 @@ class CsvTable(Table):
             if len(block.lines) or block.broken:
                 yield block
 
+    @property
+    def may_have_header_as_row(self) -> bool:
+        """Whether a row that equals the header may be data, because all columns are text."""
+        layout = self._layout
+        return not (layout.has_numbers or layout.has_graph_header or self.has_named_header)
 
-def _layout_of(file: TextFile, delimiter: str, dialect: str) -> tuple[CsvLayout, list[str]]:
+    def _below_header(self, block: TableBlock, layout: CsvLayout) -> TableBlock:
+        """Drop the header, and its repetitions in files that were joined."""
+        kept = block.lines > layout.header_line
+        for row in () if self.has_named_header else _header_rows(block, layout):
+            is_file_start = (block.columns[0][row] or "").startswith("\ufeff")
+            if kept[row] and self.may_have_header_as_row and not is_file_start:
+                name = f"{self.name}:headers"
+                text = f"line {block.lines[row]} equals the header, as in files that were joined"
+                self.omissions.setdefault(name, text)
+                self.alternatives[name] = "it is a row of data", self.header_lines
+            kept[row] = False
+        return block if kept.all() else take_records(block, kept)
+
+
+def _layout_of(
+    file: TextFile, delimiter: str, dialect: str, header_lines: range
+) -> tuple[CsvLayout, list[str]]:
     """A file's layout, and the lines from which it is guessed."""
     with file.open() as text:
         sample = list(islice(text, _SAMPLE_LINES))
     swapped = DIALECTS[dialect or "csv"].swapped
-    layout = find_layout(map(swapped, sample), delimiter)
-    return replace(layout, header=[cell and swapped(cell) for cell in layout.header]), sample
+    layout = find_layout(map(swapped, sample), delimiter, header_lines, str(file.path))
+    names = [cell and swapped(cell) for cell in layout.header]
+    return replace(layout, found=replace(layout.found, names=names)), sample
 
 
 def _folded(header: Sequence[str | None]) -> list[str]:
     return [(cell or "").strip("\ufeff \t").casefold() for cell in header]
 
 
-def _below_header(block: TableBlock, layout: CsvLayout) -> TableBlock:
-    """Drop the header, and its repetitions in files that were joined."""
-    kept = block.lines > layout.header_line
+def _header_rows(block: TableBlock, layout: CsvLayout) -> Iterator[int]:
+    """Yield the rows that equal the header. Raises ``FileProblem`` if one has another order."""
     names = [cell and cell.strip() for cell in layout.header]
     firsts = frozenset(mark + name for name in names if name for mark in ("", "\ufeff"))
     suspects = (TextCells.of(block.columns[0]) or TextCells.picked(block.columns[0])).among(firsts)
@@ -209,8 +234,8 @@ def _below_header(block: TableBlock, layout: CsvLayout) -> TableBlock:
         if found != names and {*found} == {*names}:
             origin = Origin(block.file, block.lines.item(row))
             raise FileProblem(f"{origin}: this header has another order. Split the file here")
-        kept[row] &= found != names
-    return block if kept.all() else take_records(block, kept)
+        if found == names:
+            yield row
 
 
 def _unguarded_cells(cells: Sequence[Any]) -> Sequence[Any]:

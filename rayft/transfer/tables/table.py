@@ -46,9 +46,13 @@ class Table:
     unread: Sequence[str] = ()  # the columns that were not read, and so are not in the header
     nullable_columns: frozenset[str] = frozenset()  # the columns that a schema allows to be null
     partitions: Collection[str] = ()  # the columns that only folders such as year=2024 give
+    padded_columns: frozenset[str] = frozenset()  # those whose format shows leading zeros
     query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()
     has_guessed_key = False  # whether a proposal has chosen a key that may be unique by chance
+    header_lines = range(0)  # the lines of a CSV file or a sheet that name its columns
+    has_named_header = False  # whether a flag has named those lines
+    has_guessed_header = False  # whether the header is more than a plain reading of the first row
     is_numbered = False  # whether ``primary_key`` is only the row number, and is not stored
     ends: tuple[ForeignKey, ...] = ()  # a relationship's ends; each names a table by its ``origin``
     foreign_keys: tuple[ForeignKey, ...] | None = None  # None: the format declares none
@@ -80,6 +84,8 @@ class Table:
         self.notes: list[str] = []
         # What its file has, and its blocks lack: a description by the name for ``--leave-out``.
         self.omissions: dict[str, str] = {}
+        # For an omission that another header would avoid: what that means, and the header's lines.
+        self.alternatives: dict[str, tuple[str, range]] = {}
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 
     def trims(self, *, keeps_blanks: bool) -> bool:

@@ -225,6 +225,8 @@ class TypeGuess:
         """
         if self._rounded_member:
             return Guessed(replace(column, type="double[]"), rounded=self._rounded_member)
+        if column.name in self._table.padded_columns:
+            return Guessed(self._typed(column, "", ""))
         if short := self._with_short_years(column):
             return short
         way = self._way(self.conventions, column, settled)
@@ -264,6 +266,12 @@ class TypeGuess:
 
     def result_as(self, kind: str, column: ImportColumn, settled: set[str]) -> Guessed:
         """Give the column the type ``kind``, which its property has in the graph."""
+        if column.name in self._table.padded_columns and kind in ("long", "double"):
+            note = (
+                f"{column.name!r} has the type {kind} in the graph, so it loses the leading zeros "
+                "of its format; --column changes the column's type"
+            )
+            return Guessed(replace(self._typed(column, kind, ""), keeps_misfits=True), note)
         guessed = self.result(column, settled)
         column = replace(column, is_id=guessed.column.is_id)
         is_due = guessed.open_flag == "century" and "date" in kind

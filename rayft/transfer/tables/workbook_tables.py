@@ -4,9 +4,7 @@ A cell of text is like a quoted cell of a CSV file: a column of text keeps it as
 """
 
 import re
-import zipfile
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,10 +12,12 @@ from rayft._lazy_modules import LazyModule
 from rayft.frames.text_cells import Quoted
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
-from rayft.transfer.tables.csv_layouts import above_header, header_place, titles_omission
+from rayft.transfer.tables.csv_columns import NATIVE
 from rayft.transfer.tables.csv_types import TYPES_SHEET
+from rayft.transfer.tables.headers import SAMPLE_ROWS, Header, find_header, named_header
 from rayft.transfer.tables.part_names import alike_names, partition_of, table_name
 from rayft.transfer.tables.table import Table, blocks_of
+from rayft.transfer.tables.workbook_cells import DAMAGE, Corrector, Padded, Unknown
 from rayft.transfer.typed_text import TYPES
 
 python_calamine: Any = LazyModule("python_calamine")
@@ -25,94 +25,184 @@ python_calamine: Any = LazyModule("python_calamine")
 # The default names of sheets, in several languages.
 _UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|planilha) ?\d*", re.I)
 _REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
-_UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
-_SHEET_FILE: Final = re.compile(r"xl/worksheets/[^/]+\.xml")
-_OPEN_AND_SAVE: Final = (
-    "the workbook has formulas that no spreadsheet has calculated, so their cells are empty or 0. "
-    "Open and save it in a spreadsheet to get their values"
-)
 # Workbooks store only doubles, which represent all integers up to this value exactly.
 _EXACT_MAX: Final = 2**53
-_SAMPLE_ROWS: Final = 50
+_SHEET_COLUMN: Final = "sheet"
 
 type _Rows = list[tuple[int, list[Any]]]  # each with its number
 
 
-class _Sheet(Table):
-    """A sheet as a table. Its header is the first row about as wide as those below it.
+class Sheet(Table):
+    """A sheet as a table. ``header_lines`` are those that the user has named, if any.
 
     Each row also gets the cells ``added``, unless the sheet has such a column.
     """
 
     is_typed_in = decimal_is_unknown = True
+    is_hidden = False
 
-    def __init__(self, name: str, part: str, path: Path, rows: _Rows, added: dict[str, Any]):
-        sample = [[c if _is_filled(c) else None for c in row] for _, row in rows[:_SAMPLE_ROWS]]
+    def __init__(
+        self,
+        name: str,
+        part: str,
+        path: Path,
+        rows: _Rows,
+        added: dict[str, Any],
+        header_lines: range,
+    ) -> None:
+        origin = f"{path}[{part}]"
         if _REMARKS.fullmatch(name) and len(rows[0][1]) == 1:  # prose has no header
             self.is_aside = True
             rows = [(0, ["text"]), *rows]
-        first = header_place(sample)
-        line, header = rows[first]
-        names = [str(cell).strip() if _is_filled(cell) else None for cell in header]
+        self.has_named_header = bool(header_lines) and not self.is_aside
+        header = _header_of(rows, header_lines if self.has_named_header else range(0), origin)
+        names = [str(cell).strip() if _is_filled(cell) else None for cell in header.names]
         self.partitions = added = {n: text for n, text in added.items() if n not in names}
-        self._rows = [(number, [*row, *added.values()]) for number, row in rows[first + 1 :]]
-        super().__init__(name, f"{path}[{part}]", [*names, *added], len(self._rows), [path])
+        below = (one for one in rows if one[0] >= header.lines.stop)
+        self._rows = [(number, [*row, *added.values()]) for number, row in below]
+        super().__init__(name, origin, [*names, *added], len(self._rows), [path])
         self.part = part
-        lines = [number for number, _ in rows]
-        self.omissions = titles_omission(name, line, above_header(sample, lines, first))
+        header.describe(self)
+        places = {n for _, row in self._rows for n, cell in enumerate(row) if type(cell) is Padded}
+        self.padded_columns = frozenset(self.header[place] for place in places)
+
+    @property
+    def is_unnamed(self) -> bool:
+        """Whether the sheet has the name that a spreadsheet gives a new one."""
+        return _UNNAMED.fullmatch(self.part) is not None
+
+    @property
+    def own_columns(self) -> list[str]:
+        """The columns, without the one that names the sheet."""
+        return [n for n in self.header if not (n == _SHEET_COLUMN and n in self.partitions)]
 
     def blocks(self) -> Iterator[TableBlock]:
-        return blocks_of(self._rows, len(self.header))
+        return self.blocks_for(self)
+
+    def blocks_for(self, table: Table) -> Iterator[TableBlock]:
+        """Yield the rows. A padded column is text, unless ``table`` is read as numbers there."""
+        for block in blocks_of(self._rows, len(self.header)):
+            block.columns = [
+                _unpadded(cells, table.read_as.get(name, NATIVE))
+                if name in table.padded_columns
+                else cells
+                for name, cells in zip(self.header, block.columns, strict=True)
+            ]
+            yield block
 
 
-def workbook_tables(path: Path) -> list[Table]:
-    """Read a workbook's non-empty sheets. Raises ``FileProblem`` if it cannot be read."""
-    try:
-        with path.open("rb") as file:
-            book = python_calamine.CalamineWorkbook.from_filelike(file)
-            sheets = {name: _rows(book, name) for name in book.sheet_names}
-            visible = python_calamine.SheetVisibleEnum.Visible
-            hidden = {sheet.name for sheet in book.sheets_metadata if sheet.visible != visible}
-    except python_calamine.CalamineError as error:
-        raise FileProblem(
-            f"{path} is not a workbook that can be read ({error}). If it is an archive, unpack it"
-        ) from None
+class JoinedSheets(Table):
+    """Sheets with the same columns as one table. A further column names each row's sheet."""
+
+    is_typed_in = decimal_is_unknown = True
+
+    def __init__(self, name: str, sheets: Sequence[Sheet]) -> None:
+        first = sheets[0]
+        self._sheets = sheets
+        self._columns = first.own_columns
+        raw = dict(zip(first.header, first.raw_header, strict=True))
+        header = [*(raw[column] for column in self._columns), _SHEET_COLUMN]
+        origin = f"{first.paths[0]}[{first.part} to {sheets[-1].part}]"
+        super().__init__(name, origin, header, sum(one.row_count for one in sheets), first.paths)
+        self.sheet_column = self.header[-1]
+        self.part = name
+        self.partitions = {*first.partitions, self.sheet_column}
+        self.header_lines = first.header_lines
+        self.has_named_header = all(one.has_named_header for one in sheets)
+        self.has_guessed_header = any(one.has_guessed_header for one in sheets)
+        self.padded_columns = frozenset().union(*(one.padded_columns for one in sheets))
+        for sheet in sheets:
+            self.omissions |= sheet.omissions
+            self.alternatives |= sheet.alternatives
+        self.notes.append(
+            f"{len(sheets)} sheets with the same columns are one table, and {self.sheet_column!r} "
+            "has their names; --table names sheets that stay apart"
+        )
+
+    def blocks(self) -> Iterator[TableBlock]:
+        for sheet in self._sheets:
+            for block in sheet.blocks_for(self):
+                cells = dict(zip(sheet.header, block.columns, strict=True))
+                columns = [*(cells[n] for n in self._columns), [sheet.part] * len(block.lines)]
+                yield TableBlock(block.lines, columns, file=sheet.origin)
+
+
+def series_names(path: Path, sheet: str) -> tuple[str, str]:
+    """The names that a table of joined sheets may have: its file's, or a sheet's without digits."""
+    return table_name(path), re.sub(r"^[\W\d_]+|[\W\d_]+$", "", sheet)
+
+
+def workbook_tables(
+    path: Path, header_lines: Callable[..., range] = lambda *names: range(0)
+) -> list[Table]:
+    """Read a workbook's non-empty sheets. Raises ``FileProblem`` if it cannot be read.
+
+    ``header_lines`` gives the lines that the user has named for a table with one of some names.
+    """
+    sheets, unknown, hidden = _read(path)
     types = {str(row[0]): row[-1] for _, row in sheets.pop(TYPES_SHEET, ()) if row[-1] in TYPES}
     filled = {name: rows for name, rows in sheets.items() if rows}
     if not filled:
-        raise FileProblem(f"{path} is empty: no sheet has cells")
+        reasons = "".join(f"; {one.value}" for one in set().union(*unknown.values()))
+        raise FileProblem(f"{path} is empty: no sheet has cells{reasons}")
     count = sum(not _REMARKS.fullmatch(name) for name in filled)
-    lacking = {f"{path.stem}:formulas": _OPEN_AND_SAVE} if _is_uncalculated(path) else {}
+    of_empty_sheets = set().union(*(unknown[name] for name in sheets.keys() - filled.keys()))
     series = alike_names(name for name in filled if not _UNNAMED.fullmatch(name))
     tables: list[Table] = []
     for name, rows in filled.items():
-        is_unnamed = count == 1 and _UNNAMED.fullmatch(name)
-        added = partition_of(path) | ({"sheet": name} if name in series else {})
-        table = _Sheet(table_name(path) if is_unnamed else name, name, path, rows, added)
+        own = table_name(path) if count == 1 and _UNNAMED.fullmatch(name) else name
+        added = partition_of(path) | ({_SHEET_COLUMN: name} if name in series else {})
+        lines = header_lines(own) or header_lines(*series_names(path, name))
+        table = Sheet(own, name, path, rows, added, lines)
         exported = {key: types[key] for key in table.header if key in types}
         if 2 * len(exported) > len(types):  # a query's export, wherever its sheet has been moved
             table.is_typed_in = False
             table.exported_types = exported
         if name in hidden:
+            table.is_hidden = True
             table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
-        table.omissions |= lacking
+        for kind in unknown[name] | of_empty_sheets:
+            table.omissions[f"{path.stem}:{kind.name}"] = kind.value
         tables.append(table)
     return tables
 
 
-def _is_uncalculated(path: Path) -> bool:
-    """Whether a library has written formulas, and has left their values to a spreadsheet."""
-    with suppress(zipfile.BadZipFile, KeyError), zipfile.ZipFile(path) as archive:
-        if b'fullCalcOnLoad="1"' in archive.read("xl/workbook.xml"):
-            sheets = map(archive.read, filter(_SHEET_FILE.fullmatch, archive.namelist()))
-            return any(map(_UNCALCULATED.search, sheets))
-    return False
+def _read(path: Path) -> tuple[dict[str, _Rows], dict[str, set[Unknown]], set[str]]:
+    """Return the rows of each sheet, the kinds of its cells without a value, and hidden sheets."""
+    sheets = {}
+    unknown = {}
+    try:
+        with path.open("rb") as file:
+            book = python_calamine.CalamineWorkbook.from_filelike(file)
+            corrector = Corrector(path)
+            for name in book.sheet_names:
+                sheets[name], unknown[name] = _rows(book, name, corrector)
+    except (python_calamine.CalamineError, *DAMAGE) as error:
+        raise FileProblem(
+            f"{path} is not a workbook that can be read ({error}). If it is an archive, unpack it"
+        ) from None
+    visible = python_calamine.SheetVisibleEnum.Visible
+    return sheets, unknown, {one.name for one in book.sheets_metadata if one.visible != visible}
 
 
-def _rows(book: Any, name: str) -> _Rows:
-    """Return a sheet's non-empty rows with their numbers. Errors are text, as in a CSV file.
+def _header_of(rows: _Rows, named: range, origin: str) -> Header:
+    first = rows[: max(SAMPLE_ROWS, named.stop)]
+    sample = [[cell if _is_filled(cell) else None for cell in row] for _, row in first]
+    lines = [number for number, _ in first]
+    return named_header(sample, lines, named, origin) if named else find_header(sample, lines)
 
-    Vertically merged cells all get the value of the top cell, except in OpenDocument files.
+
+def _unpadded(cells: Sequence[Any], column_type: str) -> list[Any]:
+    if column_type in ("string", NATIVE):
+        return [str(cell) if type(cell) in (Padded, int) else cell for cell in cells]
+    return [cell.number if type(cell) is Padded else cell for cell in cells]
+
+
+def _rows(book: Any, name: str, corrector: Corrector) -> tuple[_Rows, set[Unknown]]:
+    """Return a sheet's non-empty rows with their numbers, and the kinds of its unknown cells.
+
+    Errors are text, as in a CSV file. Vertically merged cells all get the value of the top cell,
+    except in OpenDocument files.
     """
     try:
         sheet = book.get_sheet_by_name(name, load_merged_cells=True)
@@ -121,12 +211,13 @@ def _rows(book: Any, name: str) -> _Rows:
         sheet = book.get_sheet_by_name(name, load_merged_cells=False)
         merged = []
     cells = sheet.to_python(skip_empty_area=False, preserve_errors=True)
+    unknown = corrector.correct(name, cells)
     for (top, left), (bottom, right) in merged:
         for row in cells[top + 1 : bottom + 1] if left == right else ():
             if left < len(row) and any(cell != "" for cell in row):
                 row[left] = cells[top][left]
     rows = ((number, list(map(_cell, row))) for number, row in enumerate(cells, 1))
-    return [(number, row) for number, row in rows if any(map(_is_filled, row))]
+    return [(number, row) for number, row in rows if any(map(_is_filled, row))], unknown
 
 
 def _is_filled(cell: Any) -> bool:

@@ -368,7 +368,7 @@ def test_sheets_with_one_label_keep_their_names(command: Command) -> None:
     book = openpyxl.Workbook()
     for number, name in enumerate(["Sales 2023", "Sales 2024", "Staff"]):
         sheet = book.create_sheet(name)
-        sheet.append(["id"])
+        sheet.append(["staff_id" if name == "Staff" else "id"])
         sheet.append([number])
     book.save("a.xlsx")
     command("a.xlsx")
@@ -412,7 +412,7 @@ def test_a_cell_without_a_value_needs_a_word(command: Command, flags: str) -> No
     command(f"shares.xlsx {flags}", status=1)
     assert not command.nodes()
     command(f"shares.xlsx {flags} {command.said.rpartition(': add ')[2]}")
-    assert len(command.nodes("Later")) == 2
+    assert command.nodes()[-1].keys() - {"sheet"} == {"id"}
 
 
 @pytest.mark.parametrize("refresh", ["", "--refresh"])

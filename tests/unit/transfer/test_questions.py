@@ -27,6 +27,8 @@ QUESTIONS = {
     "nested": {"a.json": '[{"id": 1, "parts": [{"n": 1}]}, {"id": 2}]'},
     "footer": {"a.csv": "id,mean\n1,4\n2,6\nTotal,5\n"},
     "titles": {"a.csv": "rate,1.25\nid,p,q,r\n1,2,3,4\n2,3,4,5\n"},
+    "groups": {"a.csv": ",2023,,2024\nid,p1,p2,p3\n1,2,3,4\n2,3,4,5\n"},
+    "header as a row": {"a.csv": "word,sign\noak,tree\nword,sign\n"},
     "other files": {"a.csv": "id\n1\n", "a.avro": "x", "old/a.csv": "id\n2\n"},
 }
 

@@ -60,7 +60,7 @@ def test_values_as_people_write_them(
         ("id;x\n1;52.000\n2;900\n", "add --decimal ,"),
         ('id,x\n1,"1,234"\n', "add --decimal ."),
         ("id,x\n1,01/02/2024\n", "add --dates dmy"),
-        ("name,x,y\n,kg,m\na,1,2\nb,3,4\n", "a row of units"),
+        ("name,x,y\nunit,kg,m\na,1,2\nb,3,4\n", "a row of units"),
         ("1,Ada\n2,Bob\n", "no header"),
     ],
 )

@@ -1,6 +1,4 @@
-"""No reader changes a value: ids that look like floats, encodings, and rows like a header."""
-
-from pathlib import Path
+"""No reader changes a value: ids that look like floats, single columns, and rows like a header."""
 
 import pytest
 
@@ -67,3 +65,61 @@ def test_the_text_keys_of_a_frame_stay_apart() -> None:
             db.import_nodes(rows, "Fraction", key="key")
         found = db.query("MATCH (n) RETURN toString(n.key) AS key ORDER BY id(n)").data()
         assert [row["key"] for row in found] == ["1", "1.1", "1.1", "1.10"]
+
+
+@pytest.mark.parametrize(
+    "cells", [["red;green", "blue;grey", "red;blue"], ["a|b", "c", "d|e|f"], ["a;b", "c", "d", "e"]]
+)
+def test_one_column_keeps_its_cells_whole(command: Command, cells: list[str]) -> None:
+    command.write({"flags.csv": "\n".join(["colours", *cells])})
+    command("flags.csv")
+    assert command.nodes() == [{"colours": cell} for cell in cells]
+
+
+@pytest.mark.parametrize(
+    ("text", "answer", "nodes"),
+    [
+        ("tags\na;b\nc;d\n", "--convention t=header:1", [{"tags": "a;b"}, {"tags": "c;d"}]),
+        ("Staff\nname;town\nAda;Linz\n", "--leave-out t:titles", [{"name": "Ada", "town": "Linz"}]),
+        (
+            "word,sign\noak,tree\nword,sign\n",
+            "--convention t=header:1",
+            [{"word": "oak", "sign": "tree"}, {"word": "word", "sign": "sign"}],
+        ),
+        (
+            "word,sign\noak,tree\nword,sign\n",
+            "--leave-out t:headers",
+            [{"word": "oak", "sign": "tree"}],
+        ),
+    ],
+    ids=range(4),
+)
+def test_a_row_that_may_be_a_header_is_a_question(command: Command, text, answer, nodes) -> None:
+    command.write({"t.csv": text})
+    command("t.csv", status=1)
+    assert f"add {answer}" in command.said and not command.nodes()
+    command(f"t.csv {answer} --save-mapping m.yaml")
+    command("--mapping m.yaml")
+    assert command.nodes() == nodes
+
+
+def test_a_header_among_numbers_is_no_row(command: Command) -> None:
+    command.write({"t.csv": "name,pay\nAda,1\nname,pay\nBob,2\n"})
+    command("t.csv")
+    assert command.nodes() == [{"name": "Ada", "pay": 1}, {"name": "Bob", "pay": 2}]
+
+
+def test_a_saved_mapping_drops_no_row_that_equals_the_header(command: Command) -> None:
+    command.write({"t.csv": "word,sign\noak,tree\n"})
+    command("t.csv --save-mapping m.yaml")
+    command.write({"t.csv": "word,sign\noak,tree\nword,sign\n"})
+    command("--mapping m.yaml", status=1)
+    assert "line 3 equals the header" in command.said
+
+
+def test_an_answer_at_a_terminal_gives_another_header(command: Command, monkeypatch) -> None:
+    monkeypatch.setattr("rayft.cli.terminal.has_terminal", lambda: True)
+    monkeypatch.setattr("rayft.cli.terminal.Terminal.choose", lambda *_: 0)
+    command.write({"t.csv": "tags\na;b\nc;d\n"})
+    command("t.csv --yes")
+    assert command.nodes() == [{"tags": "a;b"}, {"tags": "c;d"}]

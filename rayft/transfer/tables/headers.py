@@ -1,0 +1,185 @@
+"""Finds the header among the first rows of a CSV file or a sheet. An empty cell is ``None``.
+
+A header may have several rows: titles of groups of columns above the names, and units below them.
+A column's name then has the cells of all these rows, such as ``Cheese Hard kg``.
+"""
+
+import datetime
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from statistics import multimode
+from typing import Any, Final
+
+from rayft.transfer.entities import FileProblem
+from rayft.transfer.tables.table import Table
+from rayft.transfer.tables.type_guess import NULL_MARKS
+
+type Rows = Sequence[Sequence[Any]]
+
+SAMPLE_ROWS: Final = 50
+_TITLES: Final = 5  # more lines above a header are titles only if as many rows follow
+_JOINED_MAX: Final = 3  # the most rows that are joined to the names from above, and from below
+_NUMBER: Final = re.compile(r" *-?\d[\d.,:/ -]*")
+
+
+@dataclass(frozen=True, slots=True)
+class Header:
+    """The names of a table's columns, and the lines that have them."""
+
+    names: Sequence[Any] = ()
+    lines: range = range(0)
+    above: str = ""  # the first row above the header that is no plain title, if any
+    is_guessed: bool = False  # whether it is not simply the first row, and no flag has named it
+    other_lines: range = range(0)  # another header, which would keep the row ``above``
+
+    def describe(self, table: Table) -> None:
+        """Tell a table where its header is, and what is left out above it."""
+        table.header_lines = table.header_lines or self.lines
+        table.has_guessed_header |= self.is_guessed
+        if self.above:
+            name = f"{table.name}:titles"
+            text = f"the header seems to be line {self.lines[0]}, below {self.above!r}"
+            table.omissions[name] = text
+            if self.other_lines:
+                table.alternatives[name] = "it belongs to the header", self.other_lines
+
+
+def named_header(rows: Rows, lines: Sequence[int], named: range, origin: str) -> Header:
+    """The header in the lines that the user has named. Raises ``FileProblem`` if they are empty."""
+    found = [row for line, row in zip(lines, rows, strict=True) if line in named]
+    if not found:
+        raise FileProblem(
+            f"{origin}: the lines that are named as its header have no cells. Name other lines"
+        )
+    return Header(_joined(found), named)
+
+
+def declared_header(rows: Rows, lines: Sequence[int], place: int) -> Header:
+    """The header ``rows[place]``, whose cells show that it is one."""
+    own = range(lines[place], lines[place] + 1)
+    return Header(rows[place], own, _above_header(rows, lines, place))
+
+
+def find_header(rows: Rows, lines: Sequence[int]) -> Header:
+    """Guess the header of a table from its first rows that are not empty, and their lines."""
+    used = sorted({n for row in rows for n, cell in enumerate(row) if cell is not None})
+    place = _header_place([[row[n] for n in used if n < len(row)] for row in rows])
+    cells = [[row[n] if n < len(row) else None for n in used] for row in rows]
+    place -= _is_data_below_header(cells, place)
+    last = place + _count_units(cells, place)
+    first = place
+    names = [name for name in cells[place] if name is not None]
+    pairs = zip(cells[place - 1], cells[place], strict=True) if place else ()
+    fills_gap = any(upper is not None and name is None for upper, name in pairs)
+    if last > place or fills_gap or len(set(names)) < len(names):
+        while place - first < _JOINED_MAX and _has_groups(cells, lines, first - 1):
+            first -= 1
+    header = _joined(rows[first : last + 1])
+    rest = [*rows[:first], header, *rows[last + 1 :]]
+    above = _above_header(rest, [*lines[: first + 1], *lines[last + 1 :]], first)
+    has_groups = _has_groups(cells, lines, first - 1)
+    other = range(lines[first] - 1, lines[last] + 1) if has_groups else range(0)
+    return Header(header, range(lines[first], lines[last] + 1), above, last > 0, other)
+
+
+def _is_number(cell: Any) -> bool:
+    if isinstance(cell, str):
+        return _NUMBER.fullmatch(cell) is not None
+    return isinstance(cell, int | float | datetime.date | datetime.time)
+
+
+def _is_data_below_header(rows: Rows, place: int) -> bool:
+    """Whether a row has numbers, below two rows of words that name its columns only together."""
+    if place < 2 or not any(map(_is_number, rows[place])):
+        return False
+    groups, names, cells = rows[place - 2 : place + 1]
+    are_words = not any(map(_is_number, (*groups, *names)))
+    columns = zip(groups, names, cells, strict=True)
+    return are_words and all(group or name for group, name, cell in columns if cell is not None)
+
+
+def _count_units(rows: Rows, place: int) -> int:
+    """Count the rows below the names that have words above numbers, and no name of their own."""
+    header, *below = rows[place:]
+    count = next((n for n, row in enumerate(below) if any(map(_is_number, row))), 0)
+    if not 0 < count <= _JOINED_MAX or any(row[0] is None for row in below[count:]):
+        return 0
+    for row in below[:count]:
+        own = [n for n, cell in enumerate(row) if cell not in (None, header[n])]
+        are_units = [_is_number(below[count][n]) and row[n] not in NULL_MARKS for n in own]
+        in_groups = (None in header[n : n + 2] for n in own)
+        fits = all(map(any, zip(are_units, in_groups, strict=True)))
+        if 0 in own or not (fits and any(are_units)):
+            return 0
+    return count
+
+
+def _has_groups(rows: Rows, lines: Sequence[int], place: int) -> bool:
+    """Whether a row stands directly above the next one, and has more than a title."""
+    if place < 0 or lines[place] + 1 != lines[place + 1] or str(rows[place][0]).startswith("#"):
+        return False
+    return any(cell is not None for cell in rows[place][1:])
+
+
+def _joined(rows: Rows) -> Sequence[Any]:
+    """Join the rows of a header. A title holds for the named columns up to the next title."""
+    if len(rows) == 1:
+        return rows[0]
+    names: list[str | None] = []
+    titles: list[Any] = [None] * len(rows)
+    for place in range(max(map(len, rows))):
+        own = [row[place] if place < len(row) else None for row in rows]
+        filled = [depth for depth, cell in enumerate(own) if cell is not None]
+        parts = [*titles[: filled[0]], *own[filled[0] :]] if filled else own
+        words = dict.fromkeys(" ".join(str(cell).split()) for cell in parts if cell is not None)
+        names.append(" ".join(words) or None)
+        # Only a cell with another one below it is the title of a group.
+        lowest = parts[filled[-1]] if filled else None
+        titles = [None if cell == lowest else cell for cell in parts]
+    return names
+
+
+def _header_place(rows: Rows) -> int:
+    """Find the header among the first rows: the first one about as wide as those below it."""
+    rows = rows[:SAMPLE_ROWS]
+    filled = [[n for n, cell in enumerate(row) if cell is not None] for row in rows]
+    first = next((n for n, places in enumerate(filled) if len(places) > 1), 0)
+    # A remark beside a single column, or pandas' index without a name, makes no titles.
+    has_index = len(rows[0]) == 2 and filled[0] == [1]
+    if has_index or first > max(len(rows) - first, _TITLES):
+        return 0
+    span = max(multimode(places[-1] - places[0] + 1 for places in filled[first:]))
+    if span == 1 and len(rows[0]) == len(rows[first]):
+        return 0
+    return next((n for n in range(first, len(rows)) if len(filled[n]) >= span - 1), first)
+
+
+def has_numbers(rows: Rows) -> bool:
+    """Whether the first row has a word above a column of numbers or dates."""
+    filled = (column for column in zip(*rows, strict=False) if column[0] is not None)
+    columns = ([str(cell) for cell in column if cell is not None] for column in filled)
+    named = (cells for name, *cells in columns if name[:1].isalpha() and name not in NULL_MARKS)
+    return any(cells and all(map(_NUMBER.fullmatch, cells)) for cells in named)
+
+
+def _above_header(rows: Rows, lines: Sequence[int], place: int) -> str:
+    """Show the first row above the header ``rows[place]`` that is no plain title, if any."""
+    has_digits = [bool(re.search(r"\d", "".join(map(str, row)))) for row in rows[: place + 2]]
+    # Several rows may be the start of a column, beside which only later rows have remarks.
+    is_marked = lines[place] - lines[place - 1] > 1 or has_numbers(rows[place:])
+    is_wide = sum(map(bool, rows[place])) > 3
+    is_marked |= not has_digits[place] and (is_wide or any(has_digits[:place]))
+    words = sum(" " not in "".join(map(str, row)) for row in rows[:place])
+    may_be_column = place > (_TITLES if is_marked and words < 3 else 1)
+    for number, row in enumerate(rows[:place]):
+        cells = [str(cell) for cell in row if cell is not None]
+        is_sentence = not may_be_column and all(cell[:1] == " " for cell in cells[1:])
+        # The title of a group of columns has empty cells to its right. So may a header with
+        # unnamed columns, unless the next row is words above numbers.
+        has_gaps = all(None in pair for pair in pairwise(row))
+        is_groups = has_gaps and has_digits[number:] == [False, False, True] and number == place - 1
+        if not (cells[0].startswith("#") or is_sentence or is_groups):
+            return ", ".join(cells)[:60]
+    return ""
