@@ -12,8 +12,8 @@ from rayft.client.handle_result import Result
 from rayft.client.transaction import Transaction
 from rayft.tool_output import ToolOutput
 from rayft.transfer.databases.automation import omitted_automation
-from rayft.transfer.export_files import ENDINGS, replacing, write_graph
 from rayft.transfer.databases.exported_denials import ExportedDenials, denials_of
+from rayft.transfer.export_files import ENDINGS, replacing, write_graph
 from rayft.transfer.exporter import ExportReader
 from rayft.transfer.row_files import write_batches
 

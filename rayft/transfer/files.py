@@ -28,7 +28,6 @@ from rayft.transfer.mapping.options import (
 )
 from rayft.transfer.mapping.reshaping import reshaped
 from rayft.transfer.mapping.sheet_series import is_series, with_joined_sheets
-from rayft.transfer.tables.other_files import is_no_data
 from rayft.transfer.sources.address import SourceAddress, is_address
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
@@ -40,6 +39,7 @@ from rayft.transfer.tables.csv_tables import CsvTable
 from rayft.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
 from rayft.transfer.tables.json_tables import json_tables
 from rayft.transfer.tables.lake_folders import lake_format, refuse_lake_files
+from rayft.transfer.tables.other_files import is_no_data
 from rayft.transfer.tables.part_names import is_numbered, is_part, partition_of, table_name
 from rayft.transfer.tables.sqlite_tables import sqlite_tables
 from rayft.transfer.tables.table import Table

@@ -190,7 +190,11 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
     help="Order of day and month in dates such as 01/02/2024.",
 )
 @_text_option("--century", "", "YEAR", "The earliest year that two digits mean, with --dates.")
-@_repeated_option("--convention", "TABLE=VALUE", "One table's decimal, dates, century or encoding.")
+@_repeated_option(
+    "--convention",
+    "TABLE=VALUE",
+    "One table's decimal, dates, century or encoding, or its header's lines, as header:1-2.",
+)
 @click.option(
     "--bad-tolerance",
     type=click.IntRange(min=0),

@@ -8,8 +8,7 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
-from rayft.transfer.sources import spool_directory
-from rayft.transfer.sources import spool_file
+from rayft.transfer.sources import spool_directory, spool_file
 
 
 @pytest.mark.parametrize(
