@@ -346,6 +346,7 @@ def on_own_host(db: BaseHandle) -> Iterator[BaseHandle]:
 
     Only that socket takes functions, whatever the login (``security/handle_access.py``).
     """
+    assert isinstance(db, Database)  # the tools pass back the handles that the commands gave them
     ports = {endpoint.port for endpoint in db._pool.place.endpoints()}
     for path in (one for paths in found_sockets().values() for one in paths):
         if port_of(path) in ports:
@@ -356,7 +357,7 @@ def on_own_host(db: BaseHandle) -> Iterator[BaseHandle]:
     yield db
 
 
-def _processes(db: BaseHandle) -> set[tuple[str, int]]:
+def _processes(db: Database) -> set[tuple[str, int]]:
     """Identify the servers that answer. A copy of a directory has the same cluster id."""
     with suppress(NotReachable):  # the socket of a gateway that has ended
         return {(one["cluster_id"], one["pid"]) for one in db.use(SYSTEM_DATABASE).raft_info()}

@@ -27,6 +27,11 @@ PROTOCOLS |= {"__aiter__", "__getitem__", "__len__", "__contains__"}
 NOT_CONSTRUCTED = {"Changes", "Database", "Result", "Transaction"}
 # These take the flags of the servers, or a file. Not all of them know --help, so none is called.
 ONLY_NAMED = {"keep", "start", "start-workers", "stop", "stop-workers"}
+# The handle returns these classes, which ``rayft`` does not export. Each has its module here.
+RETURNED = {
+    "BackupHead": "rayft.actors.database.storage.backup_file",
+    "Changes": "rayft.client.cdc",
+}
 PACKAGES = ("rayft", "actors", "graph")
 
 
@@ -34,24 +39,14 @@ def surface() -> dict[str, Any]:
     """``python``: what each name is. ``commands``: the flags and arguments of each command."""
     python = {}
     public = {name: getattr(rayft, name) for name in rayft.__all__}
-    handle = vars(importlib.import_module(_handle_module()))
-    handle = handle | _lazily_returned(handle)
-    returned = {name: handle[name] for name in ("BackupHead", "Changes") if name in handle}
+    returned = {
+        name: getattr(importlib.import_module(module), name) for name, module in RETURNED.items()
+    }
     for name, value in {**public, **returned}.items():
         python[name] = _describe(value)
         if inspect.isclass(value):
             python |= {f"{name}.{member}": found for member, found in _members(name, value)}
     return {"python": python, "commands": _commands()}
-
-
-def _lazily_returned(handle: dict[str, Any]) -> dict[str, Any]:
-    """The classes that the handle returns without importing them, as it does from 0.9.0 on."""
-    files = handle.get("backup_files")
-    return {} if files is None else {"BackupHead": files.BackupHead}
-
-
-def _handle_module() -> str:
-    return str(rayft.Database.query.__module__)
 
 
 def _describe(value: Any) -> dict[str, Any]:
