@@ -1,14 +1,19 @@
 """Compiles the plan nodes of CALL { } and FOREACH."""
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.algebra.columns import assigned_by, bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random, is_repeatable_subquery
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators import apply, subquery
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.writes.kept_subqueries import KeptSubqueryOperator
 from rayft.graph.cypher.operators.writes.subquery import WritingApplyOperator
+from rayft.graph.cypher.plan.walk import chain_of
+from rayft.graph.cypher.syntax import Variable
 from rayft.graph.values.vector import Kind
+
+# The procedures that merge nodes, and yield the one that remains.
+_NODE_MERGES = ("apoc.refactor.mergenodes", "rayft.refactor.mergenodes")
 
 
 def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator, Columns]:
@@ -32,9 +37,29 @@ def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator,
     if plan.writes:
         generated = compiler.generated(plan)
         operator = WritingApplyOperator(
-            source, generated, inner=inner, shape=shape, is_clause=plan.is_clause
+            source,
+            generated,
+            inner=inner,
+            shape=shape,
+            is_clause=plan.is_clause,
+            survivors=tuple(sorted(_survivors(plan))),
         )
     return operator, {**columns, **kinds}
+
+
+def _survivors(plan: p.Apply) -> set[str]:
+    """The columns of a subquery's result that hold what a merge of nodes has yielded."""
+    found: set[str] = set()
+    for step in chain_of(plan.inner):
+        new: set[str] = set()
+        if isinstance(step, p.WritingCall) and step.name.lower() in _NODE_MERGES:
+            new = {variable for _, variable in step.yields}
+        elif isinstance(step, p.Apply) and step.writes:
+            new = _survivors(step)
+        elif isinstance(step, p.Project | p.Extend):
+            new = {name for name, v in step.items if isinstance(v, Variable) and v.name in found}
+        found = (found - assigned_by(step)) | new
+    return found & {name for name, _ in plan.names}
 
 
 def _with_kept_results(plan: p.Plan, operator: Operator) -> Operator:

@@ -20,7 +20,7 @@ from rayft.graph.storage.overlay import NeedsRootError
 from rayft.graph.storage.reading.accesses import OutOfOrderError
 from rayft.graph.storage.reading.recorded import RecordedReads
 from rayft.graph.storage.reading.watches import WATCHED_ROW
-from rayft.graph.values.references import NodeRef, boxed, tighten
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk
 
 _Arguments = Iterable[tuple[Any, ...]]  # those of each row of a chunk
@@ -59,6 +59,7 @@ class ProcedureCallOperator(UnaryOperator):
     ) -> list[Chunk]:
         root, changes, found = execution.context.root, ProcedureWrites(execution), []
         call = Call(root, execution.budget, wanted, execution=execution, changes=changes)
+        merged_before = len(changes.survivors)
         try:
             for chunk in chunks:
                 arguments = self._current(execution, call, chunk)
@@ -69,19 +70,12 @@ class ProcedureCallOperator(UnaryOperator):
         except GraphError:
             changes.flush()  # the error of an earlier row comes first
             raise
-        if changes.has_merged:
-            return [self._with_survivors(rows, changes) for rows in found]
-        return found
-
-    def _with_survivors(self, rows: Chunk, changes: ProcedureWrites) -> Chunk:
-        """Replace each yielded node that a later row has merged away by the node that remains."""
-        columns = dict(rows.columns)
+        if len(changes.survivors) == merged_before:
+            return found
+        # A later row may have merged away the node that an earlier one has yielded.
         kinds = dict(self.procedure.outputs)
-        for name, variable in self.yields:
-            if kinds[name] == "node":
-                nodes = boxed(columns[variable])
-                columns[variable] = tighten([NodeRef(changes.survivor_of(n.id)) for n in nodes])
-        return Chunk(columns, rows.length)
+        nodes = [variable for name, variable in self.yields if kinds[name] == "node"]
+        return [changes.survivors.in_columns(rows, nodes) for rows in found]
 
     def _evaluated(self, execution: Execution, chunk: Chunk) -> _Arguments:
         columns = [boxed(each.evaluate(chunk, execution.context)) for each in self.arguments]

@@ -26,7 +26,7 @@ KEYED_MERGES = Namespace()
 def merge_nodes(call: Call, nodes: Sequence[Any] | None, keys: Any) -> Iterator[Any]:
     changes = call.changes
     # An earlier row may have merged a node away, as in the pairs (a, b) and (b, c).
-    ids = list(dict.fromkeys(changes.survivor_of(node.id) for node in nodes or () if node))
+    ids = list(dict.fromkeys(changes.survivors.of(node.id) for node in nodes or () if node))
     if not ids:
         return
     if not all(map(changes.root_at(ids).has_node, ids)):
@@ -60,13 +60,13 @@ class _PlannedMerges:
         for id in new:
             self._listings[id] = _keyed_listings(root, id, keys)
         self._absorbed.setdefault(first, []).extend(others)
-        self._call.changes.note_merge(first, others)
+        self._call.changes.survivors.add(first, others)
 
     def carry_out(self) -> None:
         """Merge each group of nodes into its survivor."""
         changes = self._call.changes
         for node in self._absorbed:
-            if changes.survivor_of(node) == node:
+            if changes.survivors.of(node) == node:
                 self._call.budget.check()
                 changes.begin_row()
                 self._merge(self._group_of(node))

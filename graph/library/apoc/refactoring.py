@@ -148,7 +148,7 @@ def merge_nodes(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> 
     if not given:
         return
     # An earlier row may have merged the first node away. As in APOC, other such nodes are skipped.
-    chosen = list(dict.fromkeys([call.changes.survivor_of(given[0]), *given[1:]]))
+    chosen = list(dict.fromkeys([call.changes.survivors.of(given[0]), *given[1:]]))
     root = call.changes.root_at(chosen)
     first = NodeRef(chosen[0])
     if others := list(filter(root.has_node, chosen[1:])):
@@ -161,7 +161,7 @@ def merge_nodes(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> 
             held |= merged
             changed |= merged
         merge_into(call, first, others, changed, options)
-        call.changes.note_merge(first.id, others)
+        call.changes.survivors.add(first.id, others)
     yield (first,)
 
 

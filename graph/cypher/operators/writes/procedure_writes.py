@@ -51,7 +51,7 @@ class ProcedureWrites:
         self._is_merge = False
         self._accesses: dict[_Key, list[Access]] = {}  # for each kind of pending change
         self.log = AccessLog(stored_root(self._writer.root))  # of the pending changes
-        self._survivors: dict[int, int] = {}  # a node that was merged away -> the node it went into
+        self.survivors = self._writer.survivors
         self._deferred: list[Callable[[], None]] = []
 
     @property
@@ -150,23 +150,6 @@ class ProcedureWrites:
         for id in nodes:
             attached, neighbours = root.expander("both", None)(id)
             self._add(_DELETION, (id, [id], attached), [id, *neighbours], attached)
-
-    def note_merge(self, survivor: int, others: Iterable[int]) -> None:
-        """Record that nodes are merged into another one, which the CALL yields in their place."""
-        self._survivors.update(dict.fromkeys(others, survivor))
-
-    @property
-    def has_merged(self) -> bool:
-        return bool(self._survivors)
-
-    def survivor_of(self, node: int) -> int:
-        """The node into which this CALL has merged a node, or else that node itself."""
-        path = []
-        while node in self._survivors:
-            path.append(node)
-            node = self._survivors[node]
-        self.note_merge(node, path)  # shortens the path, so that a long chain is walked only once
-        return node
 
     def defer(self, work: Callable[[], None]) -> None:
         """Run ``work`` after the procedure was called for the last row."""

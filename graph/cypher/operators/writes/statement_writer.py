@@ -19,6 +19,7 @@ from msgspec.structs import astuple
 from rayft.graph import gql
 from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.operators.writes.survivors import Survivors
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import ENTITY_NOT_FOUND, Compiled
 from rayft.graph.cypher.runtime.outside_calls import OutsideCalls
@@ -65,6 +66,7 @@ class StatementWriter:
         self.is_optimized = is_optimized
         self.write_set = WriteSet()
         self.counters = Counters()
+        self.survivors = Survivors()
         self.applied = 0  # grows whenever what was read before may no longer be used
         self.calls = execution.context.outside_calls = OutsideCalls()
         # ``run_piece`` of ``codegen/pieces.py``, or None if generated code must not run.
@@ -221,6 +223,7 @@ class StatementWriter:
         root, whole = self.root.fork(), self.write_set
         steps, merged, last_unique = len(whole.steps), len(whole.merged), self._last_unique
         counters = astuple(self.counters)
+        forget_merges = self.survivors.savepoint()
 
         def go_back() -> None:
             self.root.go_back_to(root)
@@ -228,6 +231,7 @@ class StatementWriter:
             for name, count in zip(Counters.__struct_fields__, counters, strict=True):
                 setattr(self.counters, name, count)
             self._last_unique = last_unique
+            forget_merges()
             self.applied += 1
 
         return go_back

@@ -1,6 +1,6 @@
 """CALL { } and FOREACH with an inner plan that writes."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from rayft.graph.cypher.operators.apply import sorted_by
 from rayft.graph.cypher.operators.base import (
@@ -17,16 +17,27 @@ from rayft.graph.values.vector import Chunk
 
 
 class WritingApplyOperator(WriteOperator, kw_only=True):
-    """Runs an inner plan that writes. ``is_clause`` says that this plan is one clause."""
+    """Runs an inner plan that writes. ``is_clause`` says that this plan is one clause.
+
+    ``survivors`` names the returned columns that a merge of nodes has yielded.
+    """
 
     inner: Operator
     shape: ApplyShape
     is_clause: bool
+    survivors: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         self.gives_rows = not self.shape.unit
         if self.is_clause and isinstance(self.inner, WriteOperator):
             self.ends_clause = self.inner.ends_clause
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        chunks = super().run(execution)
+        if not self.survivors:
+            return chunks
+        # All rows are written before the first is given. Each may merge an earlier one's node away.
+        return (writer_of(execution).survivors.in_columns(rows, self.survivors) for rows in chunks)
 
     def rows_max(self, execution: Execution) -> int | None:
         """A subquery holds the rows of all its clauses, so it takes one chunk at a time."""

@@ -30,6 +30,41 @@ def test_each_row_yields_the_surviving_node(call, pairs):
     assert left == [(0, None, 1), (1, True, 3)]
 
 
+@pytest.mark.parametrize("call", [KEYED, OF_APOC], ids=["rayft", "apoc"])
+@pytest.mark.parametrize(
+    "form",
+    [
+        "OPTIONAL %s",
+        "CALL (a, b) { %s RETURN node }",
+        "CALL (a, b) { %s SET node.seen = true RETURN node AS kept } WITH kept AS node",
+        "CALL (a, b) { OPTIONAL %s RETURN node }",
+    ],
+)
+def test_the_rows_of_a_subquery_may_share_nodes(call, form):
+    for prefix in ("", "CYPHER optimizer=off "):
+        for pairs in ([[2, 3], [1, 2]], [[1, 2], [2, 3]]):
+            graph = people(3)
+            assert graph.column(f"{prefix}{PAIRS}{form % call} RETURN node.id", pairs=pairs) == [
+                1,
+                1,
+            ]
+            left = graph.run("MATCH (p:P) RETURN p.id, COUNT { (p)-->() } ORDER BY p.id")
+            assert left == [(0, 1), (1, 3)]
+
+
+def test_a_subquery_can_return_the_node_that_it_has_merged_away():
+    graph = people(3)
+    ids = graph.column("MATCH (p:P) RETURN id(p) ORDER BY p.id")
+    text = f"{PAIRS}CALL (a, b) {{ {KEYED}RETURN node, b AS gone }} RETURN id(node), id(gone)"
+    assert graph.run(text, pairs=[[2, 3], [1, 2]]) == [(ids[1], ids[3]), (ids[1], ids[2])]
+
+
+def test_an_optional_merge_of_no_nodes_yields_null():
+    call = "CALL rayft.refactor.mergeNodes([n IN [a, b] WHERE pair[0] > 0]) YIELD node"
+    text = f"{PAIRS}OPTIONAL {call} RETURN node.id"
+    assert people(3).column(text, pairs=[[0, 0], [2, 3], [1, 2]]) == [None, 1, 1]
+
+
 @pytest.mark.parametrize("shape", ["star", "chain", "backwards"])
 def test_each_relationship_moves_once_and_the_keys_are_written_once(shape):
     count = 60
