@@ -18,6 +18,7 @@ pytestmark = pytest.mark.extended(needs="generated cases")
 _SAME = ("", "last digits", "more notifications of unknown names")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("policy", [NEVER, ALWAYS], ids=["operators", "generated"])
 def test_answers_are_those_of_neo4j(policy: Policy) -> None:
     database, found = Embedded(policy), []

@@ -47,7 +47,7 @@ def install(host: Host, *, released: bool = False) -> None:
     (home / "packages.pth").write_text(f"{packages}\n")
     fill = "~/rayft/venv/bin/pip"
     if released:
-        fill = f"fill ~/rayft/venv {released_package()} rayft"
+        fill = f"fill ~/rayft/venv {released_package()} rayft.cli"
     host.run("sh", "-c", f"{python} -m venv ~/rayft/venv && {fill}")
     for name in (".bashrc", ".bash_profile"):
         with (home / name).open("a") as file:

@@ -531,8 +531,10 @@ def play(seed):
     return operator
 
 
-def test_no_sequence_breaks_a_promise():
-    for seed in range(SEEDS):
+@pytest.mark.sampled(1)
+@pytest.mark.parametrize("first_seed", range(8))
+def test_no_sequence_breaks_a_promise(first_seed):
+    for seed in range(first_seed, SEEDS, 8):
         play(seed)
 
 

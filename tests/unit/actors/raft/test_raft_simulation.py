@@ -14,7 +14,6 @@ DURATION_MS = 700
 TOTAL: Counter[str] = Counter()
 
 
-@pytest.mark.sampled(1)
 @pytest.mark.parametrize("block", range(10))
 def test_safety_under_faults_and_liveness_after_them(block: int) -> None:
     for seed in range(block * SEEDS // 10, (block + 1) * SEEDS // 10):

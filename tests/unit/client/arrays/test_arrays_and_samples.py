@@ -228,7 +228,7 @@ def test_an_answer_that_breaks_off_is_asked_for_again(db, monkeypatch):
     def broken(result):
         monkeypatch.undo()
         yield next(iter(result))
-        raise rayft.QueryError(codes.COMMIT_OUTCOME_UNKNOWN, "lost")
+        raise rayft.QueryError(codes.DATABASE_UNAVAILABLE, "lost")
 
     monkeypatch.setattr(Result, "__iter__", broken)
     assert len(db.subgraph("P").node_ids) == 3
