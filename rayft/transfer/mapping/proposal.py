@@ -247,19 +247,25 @@ class _Proposer:
             raise FileProblem(f"--extract needs rows that are nodes: add --kind {name}={NODES}")
 
     def _choose_spelling(self, draft: MappingDraft) -> None:
-        """If the graph has both spellings of a table's label, take the one with its columns."""
+        """If the graph has both spellings of a table's label, take the one with its columns.
+
+        If both have them, as after a user has added a label, take the one that has a key.
+        """
         new, old = names.labels_for(draft.full_name, draft.subject)
         if self._types and new != old and {new, old} <= self._types.labels:
             columns = {column.name for column in draft.profile.columns.values()}
             of_new, of_old = (columns & self._types.properties_of(one) for one in (new, old))
-            if len(of_old) > len(of_new):
+            keyed = {one.owner for one in self._types.constraints if one.of_nodes and one.is_unique}
+            if (len(of_old), old in keyed) > (len(of_new), new in keyed):
                 draft.graph_labels = self._types.labels - {new}
 
     def _spelled(self, kind: str, label: str) -> str:
-        """Spell the type of a reference to ``label`` in words, unless the graph has it as it is."""
+        """Spell the type of a reference as its ``label`` is, unless the graph has that type."""
         if self._types and kind in self._types.relationship_types:
             return kind
         if owner := next((one for one in self._drafts if one.labels[:1] == (label,)), None):
+            if label == names.label_of(owner.subject):
+                return kind
             return names.respelled_type(kind, owner.full_name, owner.subject)
         return names.respelled_type(kind, label, names.words(label))
 

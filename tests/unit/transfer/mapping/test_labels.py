@@ -68,3 +68,20 @@ def test_of_both_spellings_the_one_with_its_columns_is_taken(command: Command, o
     command.graph.run(f"CREATE (:{own} {{id: 1, total: 5}}), (:{other} {{id: 7}})", {})
     command("sales_orders.csv")
     assert len(command.nodes()) == 2
+
+
+def test_a_first_reference_to_a_former_label_is_spelled_like_it(command: Command) -> None:
+    """An interrupted import of an earlier release only goes on if its types stay the same."""
+    command.write(FILES)
+    command.graph.run("CREATE (:PolouseStation {id: 'S17', name: 'North'})", {})
+    command("d")
+    assert command.shape() == {"Call HAS_POLOUSE_STATION PolouseStation": 3}
+
+
+def test_a_label_that_a_user_has_added_does_not_replace_the_former_one(command: Command) -> None:
+    command.write({"sales_orders.csv": "id,total\n1,5\n"})
+    command("--nodes SaleOrder=sales_orders.csv")
+    command.graph.run("MATCH (n:SaleOrder) SET n:SalesOrder", {})
+    command.write({"sales_orders.csv": "id,total\n1,5\n2,6\n"})
+    command("sales_orders.csv")
+    assert len(command.nodes()) == len(command.nodes("SaleOrder")) == 2
