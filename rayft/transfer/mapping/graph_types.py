@@ -104,6 +104,15 @@ class GraphTypes:
         )
         return bool(name and self._database.run(query, self._first_imported_ids))
 
+    def texts_of(self, label: str, name: str) -> set[str]:
+        """The distinct values of a label's property as text, if its oldest nodes have it."""
+        if label not in self.labels or name not in self.properties_of(label):
+            return set()
+        pattern = _NODES.format(quoted_name(label))
+        query = f"MATCH {pattern} RETURN DISTINCT x.{quoted_name(name)}"
+        rows = self._database.run(query, self._first_imported_ids)
+        return {str(value) for (value,) in rows if value is not None}
+
     def _type_of(self, owner: str, name: str, *, of_nodes: bool) -> str:
         """The type of the property ``name`` of a label or type; empty if the graph has none."""
         if not name or owner not in (self.labels if of_nodes else self.relationship_types):

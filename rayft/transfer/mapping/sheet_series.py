@@ -2,16 +2,19 @@
 
 A sheet stays a table of its own if a flag, a mapping file or another table's column names it.
 All sheets stay apart if the graph has one of them under its own name, so that no row is doubled.
+For the same reason, a sheet that the graph has in a series stays in it, whatever its columns are.
 """
 
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
+from functools import cache
+from pathlib import Path
 
 from rayft.client.job_handle import JobHandle
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.graph_types import GraphTypes
 from rayft.transfer.mapping.options import MappingOptions, NamedTable
 from rayft.transfer.tables.table import Table
-from rayft.transfer.tables.workbook_tables import JoinedSheets, Sheet, series_names
+from rayft.transfer.tables.workbook_tables import SHEET_COLUMN, JoinedSheets, Sheet, series_names
 
 
 def is_series(tables: Sequence[Table]) -> bool:
@@ -30,7 +33,7 @@ def with_joined_sheets(
 
     ``in_mapping`` has the tables that a mapping file knows, if there is one.
     """
-    if not any(_shape(named.table) for named in tables):
+    if not any(isinstance(named.table, Sheet) for named in tables):
         return list(tables)
     graph = GraphTypes(database) if database else None
     in_graph = graph.labels | graph.relationship_types if graph else set()
@@ -38,21 +41,35 @@ def with_joined_sheets(
     shapes = [(frozenset(one.header), one.part if one.is_declared else "") for one in opened]
     subjects = names.distinct_subjects([one.name for one in opened], shapes)
     subject_of = dict(zip(opened, subjects, strict=True))
+    stored = _stored_series(tables, graph) if graph and not in_mapping else {}
+    stored_shapes = {_shape(sheet): name for sheet, name in stored.items()}
+    series: dict[tuple[Path, str], list[Sheet]] = {}  # those that the graph has, by file and name
     groups: dict[Hashable, list[Sheet]] = {}
     for named in tables:
         sheet = named.table
-        if isinstance(sheet, Sheet) and (shape := _shape(sheet)):
-            is_named = _is_flagged(sheet, options) or sheet.name in in_mapping
-            if not (is_named or _is_referred_to(sheet, subject_of[sheet], opened)):
-                groups.setdefault((shape, named.kind, named.names), []).append(sheet)
+        if not isinstance(sheet, Sheet) or _is_flagged(sheet, options) or sheet.name in in_mapping:
+            continue
+        shape = _shape(sheet)
+        if sheet in stored:
+            series.setdefault((sheet.paths[0], stored[sheet]), []).append(sheet)
+        elif not shape or _is_referred_to(sheet, subject_of[sheet], opened):
+            continue
+        elif shape not in stored_shapes:
+            groups.setdefault((shape, named.kind, named.names), []).append(sheet)
+        elif _own_names([sheet], subject_of, stored_shapes[shape]).isdisjoint(in_graph):
+            series.setdefault((sheet.paths[0], stored_shapes[shape]), []).append(sheet)
     replaced: dict[Table, Table | None] = {}
     taken = {table.name.lower() for table in opened}
     has_label = {named.table for named in tables if named.names}
+    for (_, stored_name), sheets in series.items():
+        name = stored_name + "_" * (stored_name.lower() in taken)
+        taken.add(name.lower())
+        replaced |= dict.fromkeys(sheets)
+        replaced[sheets[0]] = JoinedSheets(name, sheets)
     for sheets in (sheets for sheets in groups.values() if len(sheets) > 1):
         name = _series_name(sheets, taken)
         taken.add(name.lower())
-        own = {one for sheet in sheets for one in _graph_names(sheet.name, subject_of[sheet])}
-        own -= _graph_names(name, *names.subjects([name]))
+        own = _own_names(sheets, subject_of, name)
         is_stored_apart = sheets[0] not in has_label and not own.isdisjoint(in_graph)
         is_joined = name in in_mapping if in_mapping else not is_stored_apart
         if is_joined:
@@ -60,6 +77,32 @@ def with_joined_sheets(
             replaced[sheets[0]] = JoinedSheets(name, sheets)
     pairs = ((replaced.get(named.table, named.table), named) for named in tables)
     return [NamedTable(table, named.kind, named.names) for table, named in pairs if table]
+
+
+def _stored_series(tables: Sequence[NamedTable], graph: GraphTypes) -> dict[Sheet, str]:
+    """Find the sheets that the graph's nodes name as theirs, and the name of each one's series."""
+
+    @cache
+    def sheets_in(name: str) -> set[str]:
+        label = names.label_for(name, *names.subjects([name]), existing=graph.labels)
+        return graph.texts_of(label, SHEET_COLUMN)
+
+    sheets = (one.table for one in tables if isinstance(one.table, Sheet) and not one.names)
+    return {
+        sheet: name
+        for sheet in sheets
+        if sheet.is_typed_in and SHEET_COLUMN not in sheet.own_columns
+        for name in series_names(sheet.paths[0], sheet.name)
+        if name and sheet.part in sheets_in(name)
+    }
+
+
+def _own_names(
+    sheets: Sequence[Sheet], subject_of: Mapping[Table, names.Words], series: str
+) -> set[str]:
+    """The labels and types that sheets have as tables of their own, but not in their series."""
+    own = {one for sheet in sheets for one in _graph_names(sheet.name, subject_of[sheet])}
+    return own - _graph_names(series, *names.subjects([series]))
 
 
 def _shape(table: Table) -> Hashable:

@@ -5,6 +5,7 @@ A cell of text is like a quoted cell of a CSV file: a column of text keeps it as
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -27,7 +28,7 @@ _UNNAMED: Final = re.compile(r"(sheet|tabelle|feuil|feuille|hoja|foglio|blad|pla
 _REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
 # Workbooks store only doubles, which represent all integers up to this value exactly.
 _EXACT_MAX: Final = 2**53
-_SHEET_COLUMN: Final = "sheet"
+SHEET_COLUMN: Final = "sheet"
 
 type _Rows = list[tuple[int, list[Any]]]  # each with its number
 
@@ -74,7 +75,7 @@ class Sheet(Table):
     @property
     def own_columns(self) -> list[str]:
         """The columns, without the one that names the sheet."""
-        return [n for n in self.header if not (n == _SHEET_COLUMN and n in self.partitions)]
+        return [n for n in self.header if not (n == SHEET_COLUMN and n in self.partitions)]
 
     def blocks(self) -> Iterator[TableBlock]:
         return self.blocks_for(self)
@@ -92,16 +93,17 @@ class Sheet(Table):
 
 
 class JoinedSheets(Table):
-    """Sheets with the same columns as one table. A further column names each row's sheet."""
+    """The sheets of a series as one table. A further column names each row's sheet."""
 
     is_typed_in = decimal_is_unknown = True
 
     def __init__(self, name: str, sheets: Sequence[Sheet]) -> None:
         first = sheets[0]
         self._sheets = sheets
-        self._columns = first.own_columns
-        raw = dict(zip(first.header, first.raw_header, strict=True))
-        header = [*(raw[column] for column in self._columns), _SHEET_COLUMN]
+        self._columns = [*dict.fromkeys(name for one in sheets for name in one.own_columns)]
+        pairs = (zip(one.header, one.raw_header, strict=True) for one in reversed(sheets))
+        raw = dict(chain.from_iterable(pairs))
+        header = [*(raw[column] for column in self._columns), SHEET_COLUMN]
         origin = f"{first.paths[0]}[{first.part} to {sheets[-1].part}]"
         super().__init__(name, origin, header, sum(one.row_count for one in sheets), first.paths)
         self.sheet_column = self.header[-1]
@@ -115,16 +117,17 @@ class JoinedSheets(Table):
             self.omissions |= sheet.omissions
             self.alternatives |= sheet.alternatives
         self.notes.append(
-            f"{len(sheets)} sheets with the same columns are one table, and {self.sheet_column!r} "
-            "has their names; --table names sheets that stay apart"
+            f"the sheets of a series are one table, and {self.sheet_column!r} has their names; "
+            "--table names sheets that stay apart"
         )
 
     def blocks(self) -> Iterator[TableBlock]:
         for sheet in self._sheets:
             for block in sheet.blocks_for(self):
                 cells = dict(zip(sheet.header, block.columns, strict=True))
-                columns = [*(cells[n] for n in self._columns), [sheet.part] * len(block.lines)]
-                yield TableBlock(block.lines, columns, file=sheet.origin)
+                count = len(block.lines)
+                own = (cells[n] if n in cells else [None] * count for n in self._columns)
+                yield TableBlock(block.lines, [*own, [sheet.part] * count], file=sheet.origin)
 
 
 def series_names(path: Path, sheet: str) -> tuple[str, str]:
@@ -151,7 +154,7 @@ def workbook_tables(
     tables: list[Table] = []
     for name, rows in filled.items():
         own = table_name(path) if count == 1 and _UNNAMED.fullmatch(name) else name
-        added = partition_of(path) | ({_SHEET_COLUMN: name} if name in series else {})
+        added = partition_of(path) | ({SHEET_COLUMN: name} if name in series else {})
         lines = header_lines(own) or header_lines(*series_names(path, name))
         table = Sheet(own, name, path, rows, added, lines)
         exported = {key: types[key] for key in table.header if key in types}

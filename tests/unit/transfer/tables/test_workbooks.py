@@ -135,6 +135,31 @@ def test_sheets_that_the_graph_has_apart_stay_so(command: Command, flags: str) -
     assert (command.nodes(), command.nodes("South")) == ([{"id": 1}, {"id": 2}], [{"id": 2}])
 
 
+@pytest.mark.parametrize("step", [0, 10], ids=["the same ids", "other ids"])
+def test_a_sheet_that_the_graph_has_joined_stays_so(command: Command, step: int) -> None:
+    sheets = {
+        name: [["id", "price"], [1 + step * n, 5], [2 + step * n, 6]]
+        for n, name in enumerate(["Jan", "Feb", "Mar"])
+    }
+    save("prices.xlsx", {name: sheets[name] for name in ("Jan", "Feb")})
+    command("prices.xlsx")
+    command.graph.run("MATCH (n:Price) SET n.score = 1", {})
+    sheets["Feb"] = [[*row, cell] for row, cell in zip(sheets["Feb"], ("tag", *"ab"), strict=True)]
+    save("prices.xlsx", sheets)
+    for flags in ("", "--refresh"):
+        command(f"prices.xlsx {flags}")
+        found = [(one["sheet"], one.get("tag"), one.get("score")) for one in command.nodes()]
+        assert found == [
+            *[("Jan", None, 1)] * 2,
+            *(("Feb", tag, 1) for tag in "ab"),
+            *[("Mar", None, None)] * 2,
+        ]
+    nodes = command.nodes("Price")
+    save("prices.xlsx", {"Feb": sheets["Feb"]})
+    command("prices.xlsx")
+    assert command.nodes() == nodes
+
+
 def test_sheets_that_columns_name_stay_apart(command: Command) -> None:
     sheets = {"Genres": [["id", "name"], [7, "Jazz"]], "Artists": [["id", "name"], [9, "Ada"]]}
     sheets["Albums"] = [["id", "name", "genre_id", "artist_id"], [1, "Blue", 7, 9]]
