@@ -2,11 +2,12 @@
 
 An export of a graph notes its database's denials in one of the first two lines of its file, or of
 its folder's schema file. An import into a cluster that has those roles is refused until its own
-database has the same denials.
+database has the same denials. The note has only digests, since the export's readers need not be
+allowed to list roles, or the names and values in their rules.
 """
 
+import hashlib
 import io
-import json
 from collections.abc import Iterable
 from pathlib import Path
 from typing import IO, Final
@@ -16,7 +17,6 @@ import msgspec
 from rayft.backup.remote_directory import listed
 from rayft.transfer.databases.automation import (
     ANY_USER,
-    Denial,
     database_name,
     read_denials,
     role_names,
@@ -33,26 +33,30 @@ _LINES: Final = {
     "graphml": (f"<!-- {DENIALS_MARK} ", " -->\n"),
     "jsonl": (f'{{"type": "{DENIALS_MARK}", "source": ', "}\n"),
 }
+_DIGEST_CHARS: Final = 32
 _LINE_BYTES_MAX: Final = 2**27  # more than the text of the largest node that an import can write
 
 
 class ExportedDenials(msgspec.Struct):
     """The denials that hide data of the database of an export."""
 
-    database: str
-    denials: list[Denial]
+    database: str  # the digest of its name
+    denials: list[tuple[str, str]]  # the digests of each one's role, and of the whole denial
 
     def line(self, form: str) -> str:
         """The line that notes the denials in a file of the format ``form``."""
         before, after = _LINES[form]
-        text = json.dumps(msgspec.to_builtins(self))
-        return before + text.replace("-", r"\u002d") + after  # a comment of XML has no "--"
+        return before + msgspec.json.encode(self).decode() + after
+
+
+def _digest(*texts: str) -> str:
+    return hashlib.sha256(msgspec.json.encode(texts)).hexdigest()[:_DIGEST_CHARS]
 
 
 def denials_of(query: Query) -> ExportedDenials | None:
     """The denials of a database; None if it has none, or if its user may not list them."""
-    found = read_denials(query, "HOME")
-    return ExportedDenials(database_name(query), sorted(found)) if found else None
+    found = sorted((_digest(one[0]), _digest(*one)) for one in read_denials(query, "HOME") or ())
+    return ExportedDenials(_digest(database_name(query)), found) if found else None
 
 
 class WithSecondLine(io.TextIOBase):
@@ -100,11 +104,13 @@ def shed_denials(exports: Iterable[ExportedDenials], query: Query) -> str:
     """Describe the exports' denials that the database of ``query`` lacks; empty if it has all."""
     exposed: set[str] = set()
     for export in exports:
-        is_source = database_name(query) == export.database
-        present = read_denials(query, *["HOME"] * is_source)
-        roles = role_names(query)
-        lacking = {role for role, *_ in set(export.denials) - (present or set())}
-        exposed |= lacking if roles is None else lacking & {*roles, ANY_USER}
+        is_source = _digest(database_name(query)) == export.database
+        present = {_digest(*one) for one in read_denials(query, *["HOME"] * is_source) or ()}
+        lacking = {role for role, denial in export.denials if denial not in present}
+        if (roles := role_names(query)) is not None:
+            exposed |= {role for role in (*roles, ANY_USER) if _digest(role) in lacking}
+        elif lacking:
+            exposed.add("some roles")
     if not exposed:
         return ""
     return (

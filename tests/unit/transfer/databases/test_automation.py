@@ -70,5 +70,8 @@ def test_an_export_and_its_import_shed_no_denial(tmp_path):
             db.query("REVOKE DENY " + denial % ("other", "FROM"))
         with pytest.raises(rayft.FrameError, match="denials"):
             other.import_files(next((tmp_path / "folder").glob("*Person*.csv")))
+        note = (tmp_path / "a.jsonl").read_text().splitlines()[1]
+        assert "rayft_denials" in note
+        assert not any(name in note for name in ("staff", "pay", "Person"))
         db.query("DROP ROLE `the--staff`")  # as in another cluster
         other.import_files(tmp_path / "a.jsonl")
