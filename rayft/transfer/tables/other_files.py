@@ -10,7 +10,8 @@ from typing import Final
 from rayft.actors.base.output_paths import is_database, is_part_of_database
 
 _DOCUMENTS: Final = (
-    r"(readme|licen[cs]e|copying|notice|changelog|contributing|citation)(\.txt)?",
+    r"(readme|licen[cs]e|copying|contributing)(\.txt)?|notice|changelog|citation",
+    r"(?-i:NOTICE|CHANGELOG|CITATION)\.txt",  # in lower case, these are also names of tables
     r".*\.(md|rst|adoc|tex|bib|cff|pdf|docx?|odt|rtf|pptx?|odp|html?|css)",
     r".*\.(png|jpe?g|gif|svg|webp|bmp|tiff?|ico)",
 )
@@ -23,10 +24,8 @@ _PROGRAMS: Final = (
     r"(pyproject|cargo|pixi)\.toml|(docker-)?compose\.ya?ml|environment\.ya?ml|go\.(mod|sum)",
     r".*\.(lock|ini|cfg|conf)",
 )
-_MARKERS: Final = (
-    r"_[^.]*|(\.|~\$).*|.*manifest|.*\.(ya?ml\.bak|crc|args)",
-    r".*-(wal|shm|journal)",  # SQLite reads these together with its database
-)
+_MARKERS: Final = (r"_[^.]*|(\.|~\$).*|.*manifest|.*\.(ya?ml\.bak|crc|args)",)
+_OF_SQLITE: Final = re.compile(r"(.+)-(wal|shm|journal)")  # it reads these with its database
 _FILE: Final = re.compile("|".join((*_DOCUMENTS, *_PROGRAMS, *_MARKERS)), re.IGNORECASE)
 _FOLDER: Final = re.compile(r"\..*|_temporary|_spark_metadata|__pycache__|node_modules")
 _SQL_ROWS: Final = re.compile(rb"(?i)\bVALUES\b|\bFROM\s+stdin\b")
@@ -41,6 +40,8 @@ def is_no_data(path: Path) -> bool:
         is_environment = (path / "pyvenv.cfg").exists()
         return bool(_FOLDER.fullmatch(path.name)) or is_environment or is_database(path)
     if _FILE.fullmatch(path.name):
+        return True
+    if (log := _OF_SQLITE.fullmatch(path.name)) and (path.parent / log[1]).is_file():
         return True
     if path.suffix.lower() not in ("", ".sql") or not path.is_file():
         return False

@@ -29,7 +29,7 @@ def test_they_are_passed_over(command: Command, files: dict[str, str]) -> None:
     assert command.nodes() == [{"id": 1, "name": "Oak"}]
 
 
-@pytest.mark.parametrize("name", ["dump.sql", "rows"])
+@pytest.mark.parametrize("name", ["dump.sql", "rows", "sales-journal"])
 def test_an_unknown_file_with_rows_stops_the_import(command: Command, name: str) -> None:
     command.write({"trees.csv": "id,name\n1,Oak\n", name: "INSERT INTO trees VALUES (2, 'Elm')"})
     command(".", status=1)
@@ -44,3 +44,9 @@ def test_the_rows_in_the_log_of_sqlite_are_read(command: Command) -> None:
         assert Path("wood.db-wal").stat().st_size
         command(".")
     assert command.nodes() == [{"id": 1}]
+
+
+def test_a_table_with_the_name_of_a_document_is_imported(command: Command) -> None:
+    command.write({"citation.txt": "id\tyear\n1\t1999\n", "NOTICE.txt": "Made by us."})
+    command(".")
+    assert command.nodes() == [{"id": 1, "year": 1999}]
