@@ -45,8 +45,8 @@ _CODE_PAGES: Final = (
 )
 _READINGS_MAX: Final = 5
 _WORD: Final = re.compile(r"[A-Za-z]{0,12}[^\0-\x7f][A-Za-z\x80-\U0010ffff]{0,12}")
-# A letter of two bytes in UTF-8 that is no part of a word.
-_LONE_CHARACTER: Final = re.compile(r"(?<!\w)[\u00c0-\u07ff](?!\w)")
+# Up to three letters of two bytes in UTF-8 that are no part of a longer word.
+_SHORT_WORD: Final = re.compile(r"(?<!\w)[\u00c0-\u07ff]{1,3}(?!\w)")
 
 
 class UnknownEncoding(FileProblem):
@@ -141,9 +141,9 @@ def _is_utf8(text: str, named: str) -> bool:
     if named.startswith(("utf-16", "utf-32")):
         return False
     has_single_bytes = len("\u00e9\u00e9".encode().decode(named, "replace")) == 4
-    # A lone character of a code page such as GB 18030 may be valid UTF-8 by chance.
+    # A short word of a code page such as GB 18030 may be valid UTF-8 by chance.
     is_invalid = "\ufffd" in text.encode().decode(named, "replace")
-    return has_single_bytes or is_invalid or not _LONE_CHARACTER.sub("", text).isascii()
+    return has_single_bytes or is_invalid or not _SHORT_WORD.sub("", text).isascii()
 
 
 def _encoding(path: Path, named: str) -> str:

@@ -23,6 +23,7 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import IntArray, Kind
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping.cell_hashes import MISSING, cell_hashes, comparable
+from rayft.transfer.mapping.names import is_amount, measures
 from rayft.transfer.mapping.options import (
     NODES,
     MappingOptions,
@@ -225,7 +226,7 @@ class TableProfile:
     def _read(self) -> None:
         nulls = frozenset(self._options.null) or self.table.null_marks or None
         guesses = {
-            name: TypeGuess(self.table, nulls)
+            name: TypeGuess(self.table, nulls, is_quantity=measures(name) or is_amount(name))
             for name, column in self.columns.items()
             if not (column.declared or self.is_neo4j) and column.role in ("", "ID")
         }

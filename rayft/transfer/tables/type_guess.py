@@ -100,10 +100,14 @@ def nulls_among_text(table: Table) -> frozenset[str]:
 class TypeGuess:
     """Guesses the type of one column: call ``see`` with all its cells, then ``result``.
 
-    ``nulls`` are the marks of missing values that the user has named, if any.
+    ``nulls`` are the marks of missing values that the user has named, if any. In a column that
+    ``is_quantity``, 2.5 and 2.50 are the same number.
     """
 
-    def __init__(self, table: Table, nulls: frozenset[str] | None) -> None:
+    def __init__(
+        self, table: Table, nulls: frozenset[str] | None, *, is_quantity: bool = False
+    ) -> None:
+        self._is_quantity = is_quantity
         self._table = table
         self._given_nulls = nulls
         # In JSON and databases, numbers are already typed, so text is only tested for dates.
@@ -246,6 +250,8 @@ class TypeGuess:
 
     def _are_unique_only_as_text(self) -> bool:
         """Whether all cells differ, but two are the same number, as sections 1.1 and 1.10 are."""
+        if self._is_quantity:
+            return False
         texts = set(filter(_FRACTION.fullmatch, self._sample))
         return not self._has_repeats and len({text.rstrip("0") for text in texts}) < len(texts)
 

@@ -1,5 +1,7 @@
 """No reader changes a value: ids that look like floats, single columns, and rows like a header."""
 
+from pathlib import Path
+
 import pytest
 
 import rayft
@@ -123,3 +125,17 @@ def test_an_answer_at_a_terminal_gives_another_header(command: Command, monkeypa
     command.write({"t.csv": "tags\na;b\nc;d\n"})
     command("t.csv --yes")
     assert command.nodes() == [{"tags": "a;b"}, {"tags": "c;d"}]
+
+
+@pytest.mark.parametrize("name", ["unit_price", "total"])
+def test_quantities_that_all_differ_as_text_stay_numbers(command: Command, name: str) -> None:
+    command.write({"items.csv": f"id,{name}\n1,2.5\n2,2.50\n3,19.99\n"})
+    for flags in ("", "--refresh"):
+        command(f"items.csv {flags}")
+        assert [node[name] for node in command.nodes()] == [2.5, 2.5, 19.99]
+
+
+def test_a_short_word_that_is_also_utf8_keeps_the_named_encoding(command: Command) -> None:
+    Path("towns.csv").write_bytes("id,name\n1,\u8305\u53f0\n".encode("gb18030"))
+    command("towns.csv --encoding gb18030")
+    assert command.nodes() == [{"id": 1, "name": "\u8305\u53f0"}]
