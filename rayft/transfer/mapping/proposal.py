@@ -43,6 +43,7 @@ from rayft.transfer.mapping.options import (
     column_in,
     header_choice,
 )
+from rayft.transfer.mapping.padded_ids import padded_numbers
 from rayft.transfer.mapping.profiles import TableProfile
 from rayft.transfer.mapping.reshaping import flag_value
 from rayft.transfer.mapping.second_ids import with_second_ids
@@ -169,6 +170,8 @@ class _Proposer:
             MappingDraft(named, TableProfile(named, options), subject, labels)
             for named, subject in zip(tables, subjects, strict=True)
         ]
+        for draft, name in [*padded_numbers(self._drafts, self._graph, self._types)]:
+            self._read_as_numbers(draft, name)
         for draft in self._drafts:
             self._choose_spelling(draft)
         self._declared = Declarations(self._drafts, self._types)
@@ -245,6 +248,17 @@ class _Proposer:
         elif chosen and draft.kind:
             name = draft.profile.table.name
             raise FileProblem(f"--extract needs rows that are nodes: add --kind {name}={NODES}")
+
+    def _read_as_numbers(self, draft: MappingDraft, name: str) -> None:
+        """Profile a table again, without the leading zeros that a column's format shows."""
+        table = draft.profile.table
+        if name in table.padded_columns:
+            table.padded_columns -= {name}
+            table.notes.append(
+                f"{name!r} loses the leading zeros of its format, because its ids are numbers "
+                "elsewhere"
+            )
+            draft.profile = TableProfile(draft.named, self._options)
 
     def _choose_spelling(self, draft: MappingDraft) -> None:
         """If the graph has both spellings of a table's label, take the one with its columns.
@@ -446,7 +460,7 @@ class _Proposer:
         clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
         if self._declared.is_complete(draft):
             draft.key = tuple(name for name in clear if name in unique)
-        elif (of_sheets := self._key_within_sheets(draft, clear)) and clear != unique[:1]:
+        elif of_sheets := self._key_within_sheets(draft, clear, are_unique=clear == unique[:1]):
             draft.key = of_sheets
         elif unique and (clear in ([], unique[:1]) or profile.distinct_share(*clear) < 0.5):
             draft.key = (unique[0],)
@@ -457,11 +471,21 @@ class _Proposer:
             draft.key = (clear[0],)  # assume this key for now, to evaluate the other tables
             self._doubtful_keys.append(draft)
 
-    def _key_within_sheets(self, draft: MappingDraft, ids: Sequence[str]) -> tuple[str, ...]:
-        """The key of joined sheets that each have the same ids, such as one for each month."""
+    def _key_within_sheets(
+        self, draft: MappingDraft, ids: Sequence[str], *, are_unique: bool
+    ) -> tuple[str, ...]:
+        """The key of joined sheets that each have the same ids, such as one for each month.
+
+        Ids that ``are_unique`` in today's sheets get that key only if the graph has it.
+        """
         table = draft.profile.table
         key = (table.sheet_column, *ids) if isinstance(table, JoinedSheets) and ids else ()
-        return key if key and draft.profile.distinct_share(*key) == 1 else ()
+        if not key or draft.profile.distinct_share(*key) < 1:
+            return ()
+        stored = ("".join(draft.labels[:1]), tuple(draft.profile.columns[n].name for n in key))
+        constraints = self._types.constraints if self._types else ()
+        is_stored = any(c.is_unique and (c.owner, c.properties) == stored for c in constraints)
+        return key if is_stored or not are_unique else ()
 
     def _ask_about_key(self, draft: MappingDraft) -> None:
         table = draft.profile.table.name

@@ -65,7 +65,12 @@ class Sheet(Table):
         self.part = part
         header.describe(self)
         places = {n for _, row in self._rows for n, cell in enumerate(row) if type(cell) is Padded}
-        self.padded_columns = frozenset(self.header[place] for place in places)
+        self._with_padding = frozenset(self.header[place] for place in places)
+        self.padded_columns = frozenset(
+            self.header[place]
+            for place in places
+            if not any(_is_quantity(row[place]) for _, row in self._rows)
+        )
 
     @property
     def is_unnamed(self) -> bool:
@@ -83,12 +88,11 @@ class Sheet(Table):
     def blocks_for(self, table: Table) -> Iterator[TableBlock]:
         """Yield the rows. A padded column is text, unless ``table`` is read as numbers there."""
         for block in blocks_of(self._rows, len(self.header)):
-            block.columns = [
-                _unpadded(cells, table.read_as.get(name, NATIVE))
-                if name in table.padded_columns
-                else cells
-                for name, cells in zip(self.header, block.columns, strict=True)
-            ]
+            columns = dict(zip(self.header, block.columns, strict=True))
+            for name in columns.keys() & (table.padded_columns | self._with_padding):
+                kind = table.read_as.get(name, NATIVE) if name in table.padded_columns else "long"
+                columns[name] = _unpadded(columns[name], kind)
+            block.columns = [*columns.values()]
             yield block
 
 
@@ -193,6 +197,11 @@ def _header_of(rows: _Rows, named: range, origin: str) -> Header:
     sample = [[cell if _is_filled(cell) else None for cell in row] for _, row in first]
     lines = [number for number, _ in first]
     return named_header(sample, lines, named, origin) if named else find_header(sample, lines)
+
+
+def _is_quantity(cell: Any) -> bool:
+    """Whether a cell has a fraction or a sign, which no code with leading zeros has."""
+    return type(cell) is float or (type(cell) is int and cell < 0)
 
 
 def _unpadded(cells: Sequence[Any], column_type: str) -> list[Any]:

@@ -255,3 +255,23 @@ def test_the_cells_of_an_opendocument_file(command: Command) -> None:
     command("a.ods", status=1)
     command("a.ods --leave-out a:formulas")
     assert command.nodes() == [{"zip": "02134"}]
+
+
+@pytest.mark.parametrize("padded", ["A2:A3", "B2:B4"], ids=["key", "reference"])
+def test_a_format_does_not_part_an_id_from_its_references(command: Command, padded: str) -> None:
+    orders = [["name", "customer_id"], ["x", 2134], ["y", 517], ["z", 517]]
+    save("shop.xlsx", {"Customers": [["id", "name"], [2134, "a"], [517, "b"]], "Orders": orders})
+    book = openpyxl.load_workbook("shop.xlsx")
+    for (cell,) in book["Customers" if "A" in padded else "Orders"][padded]:
+        cell.number_format = "00000"
+    book.save("shop.xlsx")
+    for flags in ("", "--refresh", "--table Orders"):
+        command(f"shop.xlsx {flags}")
+        assert command.relationships() == [f"{a} HAS_CUSTOMER {b}" for a, b in ("xa", "yb", "zb")]
+        assert [node["customer_id"] for node in command.nodes("Order")] == [2134, 517, 517]
+
+
+def test_quantities_with_leading_zeros_stay_numbers(command: Command) -> None:
+    save("a.xlsx", {"Sheet1": [["id", "hours"], [1, 5], [2, 7.5]]}, {"B2": "00", "B3": "00"})
+    command("a.xlsx")
+    assert [node["hours"] for node in command.nodes()] == [5, 7.5]
