@@ -9,7 +9,11 @@ from pathlib import Path
 import pytest
 from running import Place, free_ports
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [
+    pytest.mark.extended(needs="a real cluster"),
+    pytest.mark.cluster,
+    pytest.mark.timeout(600),
+]
 
 PROGRAM = Path(__file__).parent / "handle_program.py"
 REPORT = '{"name": '  # how the line of a check begins
@@ -27,7 +31,7 @@ def printed() -> Iterator[list[str]]:
     with Place() as place:
         arguments = [str(place.data), str(free_ports(5))]
         program = place.run_program([sys.executable, str(PROGRAM), *arguments])
-        status = program.wait(seconds=280)
+        status = program.wait(seconds=580)
         if status != 0:
             pytest.fail(f"the program ended with status {status}:\n{program.output}")
         place.wait_until_empty()

@@ -2,7 +2,8 @@
 
 The newest line of each driver plays all of them. Older lines, and old versions of Bolt, play one in
 five here, each column other ones; ``make conformance`` has them play all.
-CI runs every driver. ``make slow`` adds line 5.28, and the JavaScript driver in a browser.
+CI runs every driver, but only Python's plays more than one scenario in five. ``make slow`` adds the
+other scenarios, line 5.28, and the JavaScript driver in a browser.
 """
 
 from collections.abc import Iterator
@@ -22,14 +23,20 @@ PART = 5
 # Each line of a driver takes its time to install.
 SLOW_LINE = "5.28"
 SLOW_DRIVER = "Chromium"  # in CI, tests/system/cluster/test_transport.py tries a browser
+
+
+def is_in_ci(column: Column, is_in_sample: bool) -> bool:
+    if column.line == SLOW_LINE or column.driver == SLOW_DRIVER:
+        return False
+    return is_in_sample or column.driver == "Python"
+
+
 CELLS = [
     pytest.param(
         column,
         scenario,
         id=f"{column.name}-{scenario.name}",
-        marks=[pytest.mark.slow]
-        if column.line == SLOW_LINE or column.driver == SLOW_DRIVER
-        else [],
+        marks=[] if is_in_ci(column, (place + number) % PART == 0) else [pytest.mark.slow],
     )
     for number, column in enumerate(COLUMNS)
     for place, scenario in enumerate(ALL)
