@@ -84,7 +84,8 @@ def _stored_series(tables: Sequence[NamedTable], graph: GraphTypes) -> dict[Shee
 
     @cache
     def sheets_in(name: str) -> set[str]:
-        label = names.label_for(name, *names.subjects([name]), existing=graph.labels)
+        (subject,) = names.subjects([name])
+        label = names.label_for(name, subject, existing=graph.labels)
         return graph.texts_of(label, SHEET_COLUMN)
 
     sheets = (one.table for one in tables if isinstance(one.table, Sheet) and not one.names)

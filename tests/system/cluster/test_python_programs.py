@@ -22,7 +22,11 @@ from running import ROOT, SERVERS, Cluster, eventually, free_ports
 
 from tests.project.manual import examples as manual
 
-pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
+pytestmark = [
+    pytest.mark.extended(needs="a real cluster"),
+    pytest.mark.cluster,
+    pytest.mark.timeout(600),
+]
 
 
 @pytest.fixture(scope="session")
