@@ -6,7 +6,7 @@ PYTHON ?= python
 SECONDS ?= 60
 
 # What a release must pass besides .ci/run, the quickest first. Each is a target of its own, too.
-RELEASE_CHECKS = fuzz-bolt fuzz tck drawn writes restricted simulate life installations \
+RELEASE_CHECKS = fuzz-bolt fuzz tck randomized writes restricted simulate life installations \
 	conformance macos regression mutations slow
 
 .PHONY: help verify lint fix lock reference site test release-check release libraries referee nemesis \
@@ -85,9 +85,9 @@ libraries:
 installations:  ## a seeded history on three servers with different installations, from seed FIRST
 	.ci/installations build/installations $(FIRST)
 
-drawn: SECONDS = 600
-drawn:  ## compare answers under drawn thresholds and states of the storage, for SECONDS from seed FIRST
-	$(PYTHON) -m tests.queries.drawn --seconds $(SECONDS) --first $(FIRST)
+randomized: SECONDS = 600
+randomized:  ## compare answers under randomized thresholds and states of the storage, for SECONDS from seed FIRST
+	$(PYTHON) -m tests.queries.randomized --seconds $(SECONDS) --first $(FIRST)
 
 # Every way to write with every way to read, beside `CYPHER optimizer=off`. PART=1/8 takes an eighth.
 PART ?= 1/1

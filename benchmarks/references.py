@@ -4,8 +4,8 @@
 
 Each database is written as CSV files, which have no declarations, and the proposed references are
 compared with the true ones. The databases are the given SQLite files, which must declare their
-foreign keys, and drawn schemas with the usual traps. A question counts as no link. The script needs
-no server, and also runs with the Python of an earlier release.
+foreign keys, and random schemas with the usual traps. A question counts as no link. The script
+needs no server, and also runs with the Python of an earlier release.
 """
 
 import argparse
@@ -43,7 +43,7 @@ LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 @dataclass
 class Database:
-    """Tables by columns, their true references, and what each drawn column is meant to be."""
+    """Tables by columns, their true references, and what each randomized column is meant to be."""
 
     tables: dict[str, Columns] = field(default_factory=dict)
     links: set[Link] = field(default_factory=set)

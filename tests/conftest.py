@@ -36,10 +36,10 @@ _soft, _hard = resource.getrlimit(resource.RLIMIT_NOFILE)
 if 0 <= _soft < 4096 <= _hard:
     resource.setrlimit(resource.RLIMIT_NOFILE, (4096, _hard))
 
-# ``make fuzz`` and ``make drawn`` try new examples each time. All other runs repeat a few.
+# ``make fuzz`` and ``make randomized`` try new examples each time. All other runs repeat a few.
 # A test that needs more than these few has a number of its own.
 settings.register_profile("fuzz", deadline=None, max_examples=500, derandomize=False)
-settings.register_profile("drawn", deadline=None, max_examples=50, derandomize=False)
+settings.register_profile("randomized", deadline=None, max_examples=50, derandomize=False)
 settings.register_profile("quick", deadline=None, max_examples=25, derandomize=True)
 settings.load_profile("quick")
 
@@ -59,7 +59,7 @@ STDERR = pytest.StashKey[int]()
 def pytest_addoption(parser):
     parser.addoption("--cores", type=int, help="use the defaults of a host with this many cores")
     parser.addoption(
-        "--settings", type=json.loads, help="of the engine, as JSON (tests/queries/drawn)"
+        "--settings", type=json.loads, help="of the engine, as JSON (tests/queries/randomized)"
     )
 
 
@@ -71,7 +71,7 @@ def pytest_configure(config):
         os.environ.update(RAYFT_TEST_CORES=str(cores), PYTHONPATH=os.pathsep.join(paths))
         runpy.run_path(str(folder / "sitecustomize.py"))
     if settings := config.getoption("settings"):
-        from tests.queries.drawn.settings import applied
+        from tests.queries.randomized.settings import applied
 
         config.add_cleanup((stack := ExitStack()).close)
         stack.enter_context(applied(settings))

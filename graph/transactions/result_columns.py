@@ -23,9 +23,9 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 _PLAIN = (Kind.BOOL, Kind.INT, Kind.FLOAT, Kind.STRING)
 # A column costs as much as this many rows more than it has.
-_ROWS_PER_COLUMN = 1_024  # drawn: 0..16
+_ROWS_PER_COLUMN = 1_024  # randomized: 0..16
 # This many cells of a column cost as much as one property in an object.
-_CELLS_PER_PROPERTY = 16  # drawn: 1_000..1
+_CELLS_PER_PROPERTY = 16  # randomized: 1_000..1
 
 
 def result_column(

@@ -31,10 +31,10 @@ _FORECAST_MAX = 8
 # A search that has reached ``_TRIMMED_NODES_MIN`` nodes searches backwards from its end nodes, to
 # prune the nodes that lead to none. The backward search is abandoned once it costs more than
 # ``_TRIMMING_WORK`` for each reached node.
-_TRIMMED_NODES_MIN = 4_096  # drawn: 0..16
-_TRIMMING_WORK = 50  # drawn: 1e6..1
+_TRIMMED_NODES_MIN = 4_096  # randomized: 0..16
+_TRIMMING_WORK = 50  # randomized: 1e6..1
 # A lazy search yields its partial tree each time the tree has grown by this factor.
-_GROWTH = 4  # drawn: 2..3
+_GROWTH = 4  # randomized: 2..3
 _NARROW_NODE_BYTES, _WIDE_NODE_BYTES, _UNCHARGED_BYTES_MAX = 48, 24, 1 << 16
 _LEVEL_BYTES, _INCIDENT_BYTES, _LOGGED_STEP_BYTES = 100, 400, 96
 

@@ -15,7 +15,7 @@ from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.vector import IntArray
 
 # The fixed cost of one level of a search, in units of work.
-_LEVEL_WORK = 32  # drawn: 1..16
+_LEVEL_WORK = 32  # randomized: 1..16
 
 type Gradual[Result] = Generator[int, None, Result]
 

@@ -29,7 +29,7 @@ PathTest = Callable[[SearchTree, IntArray, IntArray, IntArray], BoolArray]
 
 # Unless the search proceeds by path length, each round extends only the cheapest third of the
 # queued paths (labels), but at least this many.
-_ROUND_LABELS_MIN = 512  # drawn: 2..8
+_ROUND_LABELS_MIN = 512  # randomized: 2..8
 _LABEL_BYTES = 64
 _NODE, _NUMBER, _PARENT, _RELATIONSHIP, _DEPTH = range(5)
 

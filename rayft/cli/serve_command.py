@@ -31,7 +31,7 @@ PASSWORD_BYTES = 16
 @click.option(
     "--password_file",
     metavar="FILE",
-    help="File that contains only the password.  [default: a new password is drawn]",
+    help="File that contains only the password.  [default: a random password]",
 )
 def serve(
     directory: str, database: str | None, branch: str | None, port: int, password_file: str | None

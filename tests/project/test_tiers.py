@@ -56,7 +56,7 @@ def test_whole_files_decide_the_tier() -> None:
         ("CASES = [pytest.param(1, marks=pytest.mark.extended)]", "only the pytestmark"),
         ("pytestmark = pytest.mark.extended", "with one of"),
         ("pytestmark = pytest.mark.extended(needs='time')", "with one of"),
-        ("pytestmark = pytest.mark.drawn  # not mark.slow", "another tier"),
+        ("pytestmark = pytest.mark.randomized  # not mark.slow", "another tier"),
         ("pytestmark = pytest.mark.cluster", "a real cluster"),
     ],
 )

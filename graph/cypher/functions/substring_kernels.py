@@ -24,10 +24,10 @@ from rayft.graph.values.arrow_texts import (
 from rayft.graph.values.vector import Kind, Vector
 
 # The kernels here need eight bytes for each letter, and take at most so many letters at once.
-_LETTERS_MAX = 1 << 20  # drawn: 4_000..16
+_LETTERS_MAX = 1 << 20  # randomized: 4_000..16
 # Longer strings have nearly all bits of a signature, and longer parts are copied faster whole.
 _SIGNED_MEAN_MAX = 64
-_CUT_MEAN_MAX = 32  # drawn: 1_000..2
+_CUT_MEAN_MAX = 32  # randomized: 1_000..2
 
 
 def _signatures(column: Vector) -> Vector | None:

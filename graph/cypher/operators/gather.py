@@ -37,13 +37,13 @@ from rayft.graph.values.vector import Chunk, Kind
 
 # A read is split into ``_LINEAR_PARTS`` parts per worker, or into ``_OTHER_PARTS`` per worker if
 # the parts repeat some of each other's work. ``_PARTS_MAX`` limits the total.
-_LINEAR_PARTS = 16  # drawn: 1..4
-_OTHER_PARTS = 4  # drawn: 1..4
+_LINEAR_PARTS = 16  # randomized: 1..4
+_OTHER_PARTS = 4  # randomized: 1..4
 _PARTS_MAX = 1_024
 # The minimum expected duration of a part, since starting one takes a millisecond or two.
 _PART_SECONDS_MIN = 0.015
 # No further part starts while the buffered rows of finished parts exceed this size.
-_WAITING_BYTES_MAX = 64 << 20  # drawn: 1..2_000
+_WAITING_BYTES_MAX = 64 << 20  # randomized: 1..2_000
 # The interval at which a waiting statement checks its limits.
 _LOOK_SECONDS = 0.02
 

@@ -30,9 +30,9 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind
 # A half-open range of ids: (start, stop).
 IdRange = tuple[int, int]
 # A part with a larger result is left to the statement's own thread, which can stream it.
-ROWS_BYTES_MAX = 16 << 20  # drawn: 200..1e5
+ROWS_BYTES_MAX = 16 << 20  # randomized: 200..1e5
 _SAMPLED_ROWS, _SAMPLED_LEVELS = 8, 3
-_PAGE_IDS = 1 << 17  # drawn: 1..16
+_PAGE_IDS = 1 << 17  # randomized: 1..16
 _END = 1 << 62
 
 

@@ -57,8 +57,8 @@ _WRITES: dict[type, Callable[[PlannerContext, p.Plan, Any, Scope], Planned]] = {
 
 # These operators pass all variables on. In a larger scope, they see only those that they read.
 _ONLY_ADDING = (logical.MultiJoin, logical.Mutation, logical.PatternJoin)
-_SCOPE_MAX = 32  # drawn: 0..4
-_CLAUSES_WITH_STARS_MAX = 64  # drawn: 0..8
+_SCOPE_MAX = 32  # randomized: 0..4
+_CLAUSES_WITH_STARS_MAX = 64  # randomized: 0..8
 
 
 def plan_query(query: s.Query, statistics: Statistics, procedures: Procedures) -> PlannedQuery:

@@ -18,12 +18,12 @@ from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray
 
-_NODES_MAX = 1_024  # drawn: 4..16
-_RELATIONSHIPS_MAX = 16_384  # drawn: 4..16
+_NODES_MAX = 1_024  # randomized: 4..16
+_RELATIONSHIPS_MAX = 16_384  # randomized: 4..16
 # Planning has no memory budget, so it reads no longer list. This one takes up to 20 MiB.
 _LISTED_DEGREE_MAX = 300_000
 # The minimum number of sampled end nodes from which labels and degrees are estimated.
-_ENDS_MIN = 64  # drawn: 1..16
+_ENDS_MIN = 64  # randomized: 1..16
 _ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
 _ARRIVALS_MAX = 256
 # The sample size for a property, and for a property that may have large values.
@@ -42,11 +42,11 @@ _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 # Samples are cached only for graphs with at least ``_KEPT_RELATIONSHIPS_MIN`` relationships. The
 # other two constants limit the cached arrays and numbers. A cache that exceeds one is discarded.
-_KEPT_RELATIONSHIPS_MIN = 10_000  # drawn: 0..16
+_KEPT_RELATIONSHIPS_MIN = 10_000  # randomized: 0..16
 _KEPT_ARRAYS_MAX = 128
 _KEPT_NUMBERS_MAX = 4_096
 # The maximum number of a graph's caches for restricted users. Equal restrictions share one.
-_KEPT_VIEWS_MAX = 8  # drawn: 1..2
+_KEPT_VIEWS_MAX = 8  # randomized: 1..2
 # The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_PARTS.
 _DRIFT_PARTS = 128
 # Values count as common if they occur this many times in a sample, on average.

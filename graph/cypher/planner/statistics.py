@@ -19,7 +19,7 @@ Counted = tuple[bool, str]  # True for a label or False for a relationship type,
 # A statement is planned again when the number of nodes or relationships has changed by a factor of
 # about 2 ** _BITS. Until then, an outdated plan may be slower but is still correct.
 _BITS = 3
-_SHARED_PLANS_ENTITIES_MAX = 10_000  # drawn: 0..16
+_SHARED_PLANS_ENTITIES_MAX = 10_000  # randomized: 0..16
 
 
 def noting_counts(statistics: Statistics, asked: set[Counted]) -> Statistics:

@@ -48,7 +48,7 @@ _PARTS_MAX = 24
 # The maximum length of a string, and of a list or map, that counts as small.
 _CHARS_MAX, _MEMBERS_MAX = 256, 16
 # The number of runs that reuse a sample. It is then redrawn, to include newly added entities.
-_SAMPLE_USES = 32  # drawn: 1..4
+_SAMPLE_USES = 32  # randomized: 1..4
 _UNUSED_RANDOM = Random(0)  # noqa: S311  # no cheap function is random
 
 

@@ -25,7 +25,7 @@ from rayft.graph.values.vector import IntArray
 CREATED, UPDATED, DELETED = "c", "u", "d"
 
 # The batch size, in entities, for building events.
-_PAGE = 256  # drawn: 1..16
+_PAGE = 256  # randomized: 1..16
 
 Event = dict[str, Any]
 _Entity = Node | Relationship

@@ -19,7 +19,7 @@ _LAYOUT: Layout = ((np.bool_, False),)
 
 
 # The maximum number of chunks from which ``spread`` samples.
-_SPREAD_CHUNKS = 16  # drawn: 1..4
+_SPREAD_CHUNKS = 16  # randomized: 1..4
 
 
 class Bitmap(Chunked):

@@ -35,9 +35,9 @@ _LAYOUT: Layout = ((np.uint8, 0), (np.int64, 0))
 _float_at = Struct("d").unpack_from
 _TAGS, _CELLS = slice(0, 1), slice(1, 2)
 # Below this many rows, reading the tags together with the cells is faster.
-_UNTAGGED_ROWS_MIN = 1_024  # drawn: 1..16
+_UNTAGGED_ROWS_MIN = 1_024  # randomized: 1..16
 # All tags are read if the fraction of cells that are 0 exceeds 1 / _ZEROS_PER_PASS.
-_ZEROS_PER_PASS = 8  # drawn: 1..4
+_ZEROS_PER_PASS = 8  # randomized: 1..4
 # The types whose cells are equal if and only if the values are.
 _CODED_TAGS = (BOOLEAN, INTEGER, STRING)
 

@@ -19,13 +19,13 @@ from rayft.graph.storage.cells.stored_values import DECODED, StoredValues
 from rayft.graph.values import arrow_texts
 from rayft.graph.values.vector import IntArray
 
-_SEGMENT_VALUES = 32_768  # drawn: 2..64
+_SEGMENT_VALUES = 32_768  # randomized: 2..64
 # A segment is cached once the reads from it amount to 1 / _CACHED_PER_READ of its values.
-_CACHED_PER_READ = 16  # drawn: 1_000..1
+_CACHED_PER_READ = 16  # randomized: 1_000..1
 # One read adds at most this many segments to the cache, so that it takes only milliseconds.
-_CACHED_AT_ONCE = 8  # drawn: 1..4
+_CACHED_AT_ONCE = 8  # randomized: 1..4
 # Numbers in no order are taken from their cached range, if it has at most so many for each.
-_SPANNED_PER_READ = 4  # drawn: 0..8
+_SPANNED_PER_READ = 4  # randomized: 0..8
 # A segment for which there was no room is tried again after this many scans.
 _SCANS_PER_ATTEMPT = 8
 

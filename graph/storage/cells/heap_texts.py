@@ -38,11 +38,11 @@ TEXT_TESTS: dict[str, Callable[[str, str], bool]] = {
 _FIRST_LETTERS: dict[Callable[[str], str], int] = {str.lower: ord("A"), str.upper: ord("a")}
 _LETTERS, _CASE_BIT, _ASCII_MAX = 26, 32, 127
 # The number of strings that can be searched as bytes in the time of decoding and testing one.
-_SEARCHED_PER_DECODED = 32  # drawn: 1_000..1
+_SEARCHED_PER_DECODED = 32  # randomized: 1_000..1
 # A longer search text is not matched as bytes, since each of its bytes may cost a pass over a page.
 _TEXT_CHARS_MAX = 64
 # Once at most 1 / _PLACES_PER_CANDIDATE of the positions can still match, only those are checked.
-_PLACES_PER_CANDIDATE = 256  # drawn: 1..16
+_PLACES_PER_CANDIDATE = 256  # randomized: 1..16
 _UNKNOWN, _FALSE, _TRUE = range(3)
 
 

@@ -39,23 +39,23 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 ObjectArray = npt.NDArray[Any]
 
-PAGE_VALUES_MAX = 4_096  # drawn: 2..16
+PAGE_VALUES_MAX = 4_096  # randomized: 2..16
 # A page ends with the value that makes it larger than this.
-PAGE_BYTES = 1024 * 1024  # drawn: 16..2_000
+PAGE_BYTES = 1024 * 1024  # randomized: 16..2_000
 # A page counts as hot once this many of its values have been read singly.
-_PEEKS_MAX = 256  # drawn: 1..4
+_PEEKS_MAX = 256  # randomized: 1..4
 _STRING, _ENCODED, _FLOATS_32, _FLOATS_64 = range(4)
 STRING_KIND = _STRING
 ENCODED_KIND = _ENCODED
 _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
 # The number of strings that can be decoded in a batch in the time of decoding one separately.
-_STRINGS_PER_SINGLE = 8  # drawn: 1..64
+_STRINGS_PER_SINGLE = 8  # randomized: 1..64
 # Up to this many values, fetching one by one is faster.
-_FEW_VALUES = 64  # drawn: 0..4
+_FEW_VALUES = 64  # randomized: 0..4
 # The maximum number of array slots that a heap's cache allocates per decoded value.
-_PLACES_PER_DECODED = 64  # drawn: 1..16
+_PLACES_PER_DECODED = 64  # randomized: 1..16
 # The cache allocates slots for a *stretch* of ``2 ** _STRETCH_BITS`` consecutive values at a time.
-_STRETCH_BITS = 8  # drawn: 1..3
+_STRETCH_BITS = 8  # randomized: 1..3
 _NO_PLACE = 2**62
 # Sizes in bytes: a dictionary entry, a string without its characters, and an object like a date.
 _ITEM_BYTES = 90

@@ -56,7 +56,7 @@ _K1: Final = 1.2
 _B: Final = 0.75
 _BEHIND_NAME: Final = "\0"
 # The maximum number of terms whose match result a pattern caches. Terms recur in each segment.
-_VERDICTS_MAX: Final = 65_536  # drawn: 1..16
+_VERDICTS_MAX: Final = 65_536  # randomized: 1..16
 _EMPTY: Final[IntArray] = np.empty(0, np.int64)
 
 

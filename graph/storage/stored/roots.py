@@ -59,7 +59,7 @@ WITH_PACKS = 256
 WITH_NARROW = 512
 _FLAGS = WITH_PACKS | WITH_NARROW
 # A graph with fewer relationships would gain little from narrow blocks.
-_NARROW_RELATIONSHIPS_MIN = 1 << 18  # drawn: 0..4
+_NARROW_RELATIONSHIPS_MIN = 1 << 18  # randomized: 0..4
 # Change log segments are grouped into directories, each covering this many transaction numbers.
 _TRANSACTIONS_PER_DIRECTORY = 16_384
 

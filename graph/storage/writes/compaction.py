@@ -23,7 +23,7 @@ from rayft.graph.storage.reading.state import RootState
 GARBAGE_PART = 0.25
 STALE_PART = 0.5
 # The number of values above which a heap is large. Compacting this number takes about 25 ms.
-LARGE_HEAP_VALUES = 100_000  # drawn: 0..16
+LARGE_HEAP_VALUES = 100_000  # randomized: 0..16
 _SHARED_HEAP_BYTES_MIN = 2**20
 
 

@@ -47,7 +47,7 @@ from rayft.graph.storage.write_set import (
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # Up to this many entities, reading one by one is faster than using arrays.
-_FEW_ROWS = 32  # drawn: 0..4
+_FEW_ROWS = 32  # randomized: 0..4
 _LABELLINGS = frozenset([LabelAdded, AddLabel, LabelRemoved, RemoveLabel])
 _COLUMNS = {SetNodeProperty: NODE, SetRelationshipProperty: RELATIONSHIP}
 _VALUES = {NodeValue: NODE, RelationshipValue: RELATIONSHIP}

@@ -164,7 +164,7 @@ def cluster_yaml(
 )
 @click.option("--force", is_flag=True, help="Replace the file if it exists.")
 @click.option(
-    "--name", default="", help="Name of the cluster. By default, it is kept, or drawn if new."
+    "--name", default="", help="Name of the cluster. By default, it is kept, or generated."
 )
 @click.option("--ssh-user", default="ubuntu", show_default=True, help="User name for ssh.")
 @click.option(

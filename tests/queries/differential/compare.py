@@ -1,4 +1,4 @@
-"""Runs a script in the plain way and under drawn settings. Both must give the same answers.
+"""Runs a script in the plain way and under randomized settings. Both must give the same answers.
 
 The plain way has ``optimizer=off``, no indexes, and the thresholds of production. After a
 write the two graphs must be alike, and its write set must give what its execution gave, to the bit.
@@ -30,7 +30,7 @@ from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values import Node, Path, Relationship
 from tests.queries.differential.divided import PARALLEL, ShuffledWorkers
 from tests.queries.differential.ordered import SORTED
-from tests.queries.drawn.settings import applied
+from tests.queries.randomized.settings import applied
 from tests.unit.graph.engine_support import all_ids
 
 _NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
@@ -58,7 +58,7 @@ _FUNCTIONS = {
 }
 _FAILS = "an error"
 _CONTENTS = "MATCH (a) OPTIONAL MATCH (a)-[r]->(b) RETURN a, r, b"
-# A statement is left out if it checks its limits more often than this: in the plain way, or drawn.
+# A statement is left out if it checks its limits more often than this: plain, or randomized.
 _PLAIN_CHECKS_MAX, _CHECKS_MAX = 200, 1_000
 
 
@@ -198,7 +198,7 @@ def compare(script, seed, settings, only=None):
                     ours, theirs = Counter(found), Counter(expected)
                     if ours != theirs:
                         found, expected = [*ours - theirs], [*theirs - ours]
-                    raise Difference(f"  plain: {expected!r:.500}\n  drawn: {found!r:.500}")
+                    raise Difference(f"  plain: {expected!r:.500}\n  randomized: {found!r:.500}")
                 elif not statement.is_kept:
                     kinds["with rows" if found else "empty"] += 1
         assert digest(read_snapshot(write_snapshot(database.root))) == digest(database.root)

@@ -24,8 +24,8 @@ from tests.queries.differential import restricted, scripts
 from tests.queries.differential.compare import Difference, compare
 from tests.queries.differential.counted import counted_read
 from tests.queries.differential.recursive import recursive
-from tests.queries.drawn.settings import COUNTING, MEMOIZING, PATH_METHODS, always_counting
-from tests.queries.drawn.thresholds import extremes
+from tests.queries.randomized.settings import COUNTING, MEMOIZING, PATH_METHODS, always_counting
+from tests.queries.randomized.thresholds import extremes
 
 pytestmark = pytest.mark.extended(needs="generated cases")
 
@@ -118,11 +118,11 @@ def test_a_wrong_rewrite_is_noticed(monkeypatch):
         return bottom_up(plan, lambda node: node.input if isinstance(node, Filter) else node)
 
     monkeypatch.setitem(rewrite.RULES, "path_methods", without_filters)
-    with pytest.raises(Difference, match="drawn: "):
+    with pytest.raises(Difference, match="randomized: "):
         _compared(scripts.queries, range(3))
 
 
 def test_a_relationship_that_is_used_twice_is_noticed(monkeypatch):
     monkeypatch.setattr(terms, "_same_link", lambda *_: iter(()))
-    with pytest.raises(Difference, match="drawn: "):
+    with pytest.raises(Difference, match="randomized: "):
         _compared(scripts.counted, range(8), *COUNTING)

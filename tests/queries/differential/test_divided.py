@@ -16,8 +16,8 @@ from tests.queries.differential.compare import _INDEXES, _NOW, Difference
 from tests.queries.differential.counted import _Maker, _named
 from tests.queries.differential.divided import PARALLEL, ShuffledWorkers
 from tests.queries.differential.restricted import _random_grants, _restrictions
-from tests.queries.drawn.settings import COUNTING, applied
-from tests.queries.drawn.thresholds import extremes
+from tests.queries.randomized.settings import COUNTING, applied
+from tests.queries.randomized.thresholds import extremes
 
 pytestmark = pytest.mark.extended(needs="generated cases")
 

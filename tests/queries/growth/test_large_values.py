@@ -15,9 +15,9 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
-from tests.queries.drawn.settings import sparse_cells
-from tests.queries.drawn.thresholds import change
 from tests.queries.growth.steps import cost_of
+from tests.queries.randomized.settings import sparse_cells
+from tests.queries.randomized.thresholds import change
 from tests.support.block_store import BlockStore
 
 pytestmark = pytest.mark.extended(needs="large data")

@@ -38,7 +38,7 @@ class Suite(NamedTuple):
 def engine_tests():
     """What the engine's unit tests run, in the files that check only answers."""
     files = sorted((ROOT / "tests/unit/graph").rglob("test_*.py"))
-    files = [path for path in files if "mark.drawn" in path.read_text("utf-8")]
+    files = [path for path in files if "mark.randomized" in path.read_text("utf-8")]
     with ThreadPoolExecutor() as pool:
         halves = list(pool.map(_recorded_by, [files[::2], files[1::2]]))
     for half in halves:
@@ -53,7 +53,7 @@ def _recorded_by(files):
     with TemporaryDirectory() as directory:
         path = Path(directory, "statements")
         command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.queries.regression.recorder"]
-        command += ["-m", "not slow and not undrawn and not hypothesis"]
+        command += ["-m", "not slow and not not_randomized and not hypothesis"]
         command += ["-p", "no:tests.support.sampling"]
         command += [f"--record_statements={path}", *files]
         tests = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)

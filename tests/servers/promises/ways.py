@@ -33,7 +33,7 @@ from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.parallel_parts import PartRun
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.traversal import cheapest
-from tests.queries.drawn.settings import always_counting
+from tests.queries.randomized.settings import always_counting
 from tests.servers.promises.server import WAIT_SECONDS, Server
 from tests.unit.graph.traversal.search_methods import forced
 

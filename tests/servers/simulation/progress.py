@@ -92,7 +92,7 @@ class _Watch:
         self._large_bytes = world.random.choice(LARGE_BYTES)
 
     def begin_fault(self, others: list[int]) -> Callable[[], None]:
-        """Begin a drawn fault, and return what ends it."""
+        """Begin a randomized fault, and return what ends it."""
         world, host = self._world, self._faulty
         if world.random.random() < 0.8:
             self._fault = fault = LinkFault.draw(world.random, host.id, others)

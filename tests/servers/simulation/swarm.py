@@ -343,7 +343,7 @@ class Swarm:
 
     @classmethod
     def with_damage(cls, seed: int) -> Swarm:
-        """As ``with_checkpoints``, with flipped bits in place of the drawn faults."""
+        """As ``with_checkpoints``, with flipped bits in place of the randomized faults."""
         return replace(cls.with_checkpoints(seed), faults=("bit flip",))
 
     @classmethod

@@ -145,7 +145,7 @@ EVENTS = ["end", "kill", "suspend", "kill the server", "stop the server"]
 @pytest.mark.parametrize(
     ("seed", "rounds"), [(0, 1), *(pytest.param(n, 4, marks=pytest.mark.slow) for n in (1, 2, 3))]
 )
-def test_programs_come_and_go_in_drawn_order(root, tmp_path, seed, rounds):
+def test_programs_come_and_go_in_randomized_order(root, tmp_path, seed, rounds):
     rng = random.Random(seed)
     names = itertools.count()
     running = {}

@@ -24,7 +24,7 @@ from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.values.references import NodeRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
-_BLOCK_ROWS = 4096  # drawn: 1..16
+_BLOCK_ROWS = 4096  # randomized: 1..16
 _PAIR_BYTES = 80
 
 

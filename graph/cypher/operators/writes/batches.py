@@ -33,7 +33,7 @@ SPACES = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
 # After each further conflict in a row, this many times as many rows go without an attempt.
 _BACKOFF = 4
 # So a job whose rows always conflict tries one batch in about this many.
-_BACKOFF_MAX = 64  # drawn: 1..4
+_BACKOFF_MAX = 64  # randomized: 1..4
 
 
 class BatchHistory:

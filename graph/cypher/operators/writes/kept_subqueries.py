@@ -30,11 +30,11 @@ from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # The cost of one run of a subquery's operators, in steps of generated code.
-OPERATOR_STEPS = 256  # drawn: 1..16
+OPERATOR_STEPS = 256  # randomized: 1..16
 # A result that fewer rows have taken was not worth keeping. The next one must cost so much more.
 _BACKOFF = 4
 # The limits for one subquery: its distinct arguments, and its share of the remaining memory.
-_KEYS_MAX = 4_096  # drawn: 1..4
+_KEYS_MAX = 4_096  # randomized: 1..4
 _MEMORY_SHARE = 16
 # The memory of a kept row, as Python objects.
 _ROW_BYTES = 100

@@ -10,7 +10,7 @@ from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
 from rayft.graph.storage.store import IdAllocator, Root
 
-pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [pytest.mark.randomized, pytest.mark.fixed_ids]
 
 pytest.importorskip("scipy")
 
@@ -185,7 +185,7 @@ CREATE (:V {v: v})
 """
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_similarity_of_vectors() -> None:
     database = _Database(VECTORS)
     pairs = database.run(

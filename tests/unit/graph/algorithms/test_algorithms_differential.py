@@ -19,7 +19,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Kind, Vector
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 networkx = pytest.importorskip("networkx")
 pytest.importorskip("scipy")

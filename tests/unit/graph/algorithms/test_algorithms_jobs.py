@@ -16,7 +16,7 @@ from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.values.references import objects
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 networkx = pytest.importorskip("networkx")
 
@@ -101,7 +101,7 @@ def of_kind(kind: str) -> Graph:
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize(
     ("kind", "resolution"),
     [(kind, resolution) for kind in KINDS for resolution in (1.0, 2.5)]
@@ -124,7 +124,7 @@ def test_leiden_is_within_a_percent_of_leidenalg(kind: str, resolution: float) -
 
 
 @pytest.mark.sampled(1)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("name", ["leiden", "louvain"])
 @pytest.mark.parametrize("kind", ["grid", "scale-free", "loops and parallels", "scattered"])
 def test_levels_are_nested_and_connected_and_have_their_modularity(name: str, kind: str) -> None:
@@ -284,7 +284,7 @@ def test_cores_and_triangles_of_long_and_uneven_graphs(peer) -> None:
     assert run("triangleCount", graph)["triangles"].tolist() == [triangles[node] for node in nodes]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("width", [1, 5])
 def test_the_cores_of_a_chain_or_band_take_few_rounds(width: int, monkeypatch) -> None:
     rounds = []
@@ -525,7 +525,7 @@ def test_knn_finds_the_nearest(metrics: str, count: int, monkeypatch: pytest.Mon
     assert found["summary"]["converged"]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_knn_of_many_nodes_compares_few_pairs_and_repeats_for_a_seed() -> None:
     vectors = np.random.default_rng(1).normal(size=(6_500, 4))
     vectors[:500] = vectors[0]

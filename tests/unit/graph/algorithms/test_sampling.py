@@ -16,7 +16,7 @@ from tests.unit.graph.engine_support import Graph
 
 pytestmark = [
     pytest.mark.extended(needs="generated cases"),
-    pytest.mark.drawn,
+    pytest.mark.randomized,
     pytest.mark.fixed_ids,
 ]
 
@@ -153,7 +153,7 @@ def test_wrong_arguments(graph, procedure, options, message):
 @pytest.mark.parametrize(
     ("procedure", "options"), [("sample", {"fanOuts": [-1] * 3}), ("walks", {"steps": 10_000})]
 )
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_the_memory_limit_holds(graph, procedure, options):
     limits = replace(graph.limits, memory_bytes_max=30_000)
     assert call(graph, procedure, limits)

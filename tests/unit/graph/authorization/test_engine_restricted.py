@@ -22,7 +22,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 FORBIDDEN = "Neo.ClientError.Security.Forbidden"
 ALL = privileges("ALL")
@@ -325,7 +325,7 @@ def large() -> Graph:
     ("given", "hidden"),
     [(NO_SECRETS, "n:Secret"), (privileges("MATCH", labels=["Tenant", "Boss"]), "NOT n:Tenant")],
 )
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_answers_on_a_graph_of_many_chunks(large, given, hidden, text, policy):
     copy = _COPIES.get(hidden) or _COPIES.setdefault(hidden, large.fork())
     copy.run(f"MATCH (n) WHERE {hidden} DETACH DELETE n")
@@ -335,7 +335,7 @@ def test_answers_on_a_graph_of_many_chunks(large, given, hidden, text, policy):
 _COPIES: dict[str, Graph] = {}
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_hidden_words_do_not_change_a_score(large):
     search = "CALL db.index.fulltext.queryNodes('words', 'w0') YIELD score RETURN max(score)"
     other = large.fork()
@@ -357,7 +357,7 @@ def test_a_search_of_all_properties_is_limited_if_some_are_hidden(graph, monkeyp
         run(graph, nameless, search)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_explain_shows_estimates_of_what_is_visible(large):
     prepared = large.engine.prepare("EXPLAIN MATCH (n:Item) RETURN n")
     estimates = [

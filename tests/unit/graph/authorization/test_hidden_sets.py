@@ -88,7 +88,7 @@ def _without_keys(*keys):
     return restrictions_of(privileges("ALL") | privileges("READ", keys=keys, denied=True))
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_estimates_are_exact_and_need_no_sample_once_the_hidden_nodes_are_known(monkeypatch):
     monkeypatch.setattr(hidden, "_READ_IDS", 100_000)
     monkeypatch.setattr(estimates._ViewEstimates, "_sample", None)
@@ -102,7 +102,7 @@ def test_estimates_are_exact_and_need_no_sample_once_the_hidden_nodes_are_known(
     assert (counts.index_size(index), counts.index_distinct(index)) == (300, 7)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize(
     ("restrictions", "size", "written"),
     [(NO_SECRET_DOCS, 200, 200), (_without_keys("city"), 0, 300), (_without_keys("i"), 300, 300)],
@@ -115,7 +115,7 @@ def test_estimates_count_no_hidden_entry_or_relationship(monkeypatch, restrictio
     assert counts.type_count("WROTE") == written
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_the_planners_samples_serve_only_users_with_the_same_restrictions(monkeypatch):
     monkeypatch.setattr(samples, "_KEPT_RELATIONSHIPS_MIN", 0)
     root = Graph(*_DATA).root.fork()
@@ -129,7 +129,7 @@ def test_the_planners_samples_serve_only_users_with_the_same_restrictions(monkey
     assert (degree(None), degree(NO_SECRET_DOCS)) == (1, 2 / 3)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_transaction_that_sees_its_own_hidden_nodes_shares_no_sample(monkeypatch):
     monkeypatch.setattr(samples, "_KEPT_RELATIONSHIPS_MIN", 0)
     graph = Graph(*_DATA)
@@ -142,7 +142,7 @@ def test_a_transaction_that_sees_its_own_hidden_nodes_shares_no_sample(monkeypat
     assert samples.Sample(reader).degree(*way) == 200 / 300
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_the_estimated_size_of_a_text_index_counts_no_value_of_a_hidden_label(monkeypatch):
     monkeypatch.setattr(hidden, "_READ_IDS", 100_000)
     root = Graph(
@@ -155,7 +155,7 @@ def test_the_estimated_size_of_a_text_index_counts_no_value_of_a_hidden_label(mo
     assert counts.index_size(root.find_index("User", ("mail",), TEXT)) == 10
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_many_restrictions_displace_only_each_others_samples(monkeypatch):
     monkeypatch.setattr(samples, "_KEPT_RELATIONSHIPS_MIN", 0)
     root = Graph(*_DATA).root.fork()

@@ -28,7 +28,7 @@ from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
 from tests.unit.graph.engine_support import all_ids
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 VALUES = (None, 1, 1.0, 2, True, float("nan"), "a", "b", [1], ["a"], [0.5] * 8)
 
@@ -122,7 +122,7 @@ def expected_merge(base: dict, parent: dict, branch: dict) -> tuple[dict, set[tu
     return {fact: value for fact, value in merged.items() if value is not None}, conflicts
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_random_histories_equal_the_model():
     outcomes: Counter[bool] = Counter()
     for seed in range(50):
@@ -161,7 +161,7 @@ def large() -> Root:
     return changed(Root.empty(), "create_nodes", ids, ("A",), {"x": names})
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_the_work_follows_the_change_of_the_branch(large):
     store = BlockStore()
     base = store.reopened(large)
@@ -174,7 +174,7 @@ def test_the_work_follows_the_change_of_the_branch(large):
     assert write_set.rows == 1 and len(pieces) < 8  # of 25 chunks
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_heaps_that_have_grown_apart_are_compared_from_their_first_difference(large):
     store = BlockStore()
     one, other = (
@@ -185,7 +185,7 @@ def test_heaps_that_have_grown_apart_are_compared_from_their_first_difference(la
     assert changed_cells(*columns, lambda: None, (NO_PACKS, NO_PACKS)).tolist() == [5]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_conflicts_beyond_a_limit_are_only_counted(large, monkeypatch):
     monkeypatch.setattr(merging, "CONFLICTS_MAX", 2)
     parent, branch = (
@@ -284,7 +284,7 @@ def test_a_winner_keeps_its_changes_whether_it_is_the_parent_or_the_branch():
 
 
 @pytest.mark.slow
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_merge_without_listed_conflicts_keeps_all_constraints():
     empty, reasons = Root.empty(), Counter()
     for key in "abc":

@@ -9,7 +9,7 @@ from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 ANSWERS: list[tuple[str, list[dict[str, Any]]]] = [
     (

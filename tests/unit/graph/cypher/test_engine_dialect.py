@@ -10,7 +10,7 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph, answer_to
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 NOW_MS = 1_715_949_000_000
 WRONG = "! Neo.ClientError.Statement.ArgumentError"

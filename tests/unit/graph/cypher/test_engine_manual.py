@@ -9,7 +9,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 
 @pytest.mark.parametrize("name", ["नाम", "ชื่อ", "cafe\u0301", "price€", "my$name", "a‿b", "limits$"])

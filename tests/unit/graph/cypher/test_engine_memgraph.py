@@ -7,7 +7,7 @@ import pytest
 from rayft.graph.errors import CypherSyntaxError
 from tests.unit.graph.engine_support import Graph, plain
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 QUERIES: list[tuple[str, Any]] = [
     ("USING INDEX :L(a) MATCH (n:L {a: 1}) RETURN n.a", [[1]]),

@@ -7,7 +7,7 @@ import pytest
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 AB = "CREATE (:A {a: 1, b: 2})"
 Answer = tuple[str, str, list[dict[str, Any]]]

@@ -7,7 +7,7 @@ import pytest
 from rayft.graph.values import Node
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 _SCRIPT = """
 CREATE (ann:Person {name: 'Ann', age: 30}), (bob:Person {name: 'Bob', age: 25}),

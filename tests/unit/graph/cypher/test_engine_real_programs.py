@@ -8,7 +8,7 @@ from rayft.graph.cypher.functions.registry import descriptions
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph, answer_to
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 BTREE, LUCENE = "native-btree-1.0", "lucene+native-3.0"
 

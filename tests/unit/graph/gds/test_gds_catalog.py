@@ -12,7 +12,7 @@ from rayft.graph.gds.adapters import GDS_ALGORITHMS
 from rayft.graph.gds.results import AlgorithmResult
 from rayft.graph.transactions.read_set import read_set_of
 
-pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [pytest.mark.randomized, pytest.mark.fixed_ids]
 
 LIBRARY = """
 CREATE (a:Person {name: 'a', age: 16, tags: [1, 2]}), (b:Person {name: 'b', age: 18, tags: [2]}),
@@ -360,7 +360,7 @@ def test_any_value_of_any_option_gives_a_result_or_an_error_for_the_client(algor
                 assert error.code.startswith(("Neo.ClientError", "Neo.TransientError")), error
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_unpacked_projections_count_against_the_budget():
     database = Database("UNWIND range(1, 20000) AS i CREATE (n)-[:R]->(n)")
     database.run("CALL gds.graph.project('g', '*', '*')")

@@ -14,7 +14,7 @@ from rayft.graph.gds.results import NodeResult, PairResult, PathResult
 
 pytestmark = [
     pytest.mark.extended(needs="generated cases"),
-    pytest.mark.drawn,
+    pytest.mark.randomized,
     pytest.mark.fixed_ids,
 ]
 

@@ -3,7 +3,7 @@
 import pytest
 from gds_support import Database
 
-pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [pytest.mark.randomized, pytest.mark.fixed_ids]
 
 # Source, target and weight.
 RELATIONSHIPS = [(0, 0, 1), (0, 1, 2), (0, 1, 2), (0, 2, 2), (1, 2, 1)]

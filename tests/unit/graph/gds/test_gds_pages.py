@@ -12,7 +12,7 @@ from rayft.graph.errors import LimitError
 from rayft.graph.gds import packed_projection
 from tests.unit.graph.gds.gds_support import Database
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 PROJECT = (
     "CALL gds.graph.project($name, ['A', 'B'], "
@@ -35,7 +35,7 @@ def use_pages_of(rows, monkeypatch):
         monkeypatch.setattr(module, "PAGE_ROWS", rows)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_limit_below_the_size_of_the_relationships_changes_no_result(monkeypatch, tmp_path):
     database = Database(
         "UNWIND range(1, 200) AS i CREATE (:A {i: i}), (:B {i: 2 * i})",

@@ -4,10 +4,10 @@ import pytest
 
 from tests.unit.graph.engine_support import Graph, answer_to
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_cognee() -> None:
     graph = Graph("CREATE CONSTRAINT FOR (n:`__Node__`) REQUIRE n.id IS UNIQUE")
     nodes = [

@@ -7,7 +7,7 @@ from rayft.graph.algorithms.neighbours import Neighbours
 from rayft.graph.algorithms.sampling import random_walks
 from rayft.graph.cypher.operators.expand import _by_runs
 from rayft.graph.storage.write_set import WriteSet
-from tests.queries.drawn.settings import FIRST_ID, applied
+from tests.queries.randomized.settings import FIRST_ID, applied
 from tests.unit.graph.algorithms.test_sampling import UNLIMITED
 from tests.unit.graph.engine_support import Graph
 

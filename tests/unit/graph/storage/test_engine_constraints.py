@@ -8,7 +8,7 @@ from rayft.graph.errors import ConstraintError, CypherError, RequiredPropertyErr
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 VALIDATION = "Neo.ClientError.Schema.ConstraintValidationFailed"
 CREATION = "Neo.DatabaseError.Schema.ConstraintCreationFailed"

@@ -33,7 +33,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.storage.writes.repacking import pack_chunks
 from rayft.graph.values.vector import Vector
-from tests.queries.drawn.thresholds import change, drawn
+from tests.queries.randomized.thresholds import change, random_values
 from tests.support.block_store import BlockStore
 from tests.unit.graph.storage.storage_model import Model, assert_same
 
@@ -93,7 +93,7 @@ class StorageMachine(RuleBasedStateMachine):
 
     @initialize(target=pairs, strict=st.booleans(), seed=st.integers(0, 999))
     def begin(self, strict: bool, seed: int) -> Pair:
-        change(self.patch, drawn(seed, "storage"))
+        change(self.patch, random_values(seed, "storage"))
         pair = Pair(Root.empty(), Model())
         write_set = WriteSet()
         write_set.create_constraint(ConstraintSpec("A", ("p",)))

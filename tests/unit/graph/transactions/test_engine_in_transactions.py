@@ -10,7 +10,7 @@ from rayft.graph.errors import CypherArgumentError, CypherError, GraphError, Lim
 from rayft.graph.transactions.in_transactions import BatchedStatement
 from tests.unit.graph.engine_support import NOW, Graph, plain
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 _BATCH = "UNWIND $values AS x CALL (x) { CREATE (n:N {v: 6 / x}) RETURN n } IN TRANSACTIONS"
 _STATUS = "RETURN x, n.v, s.started, s.committed, s.errorMessage IS NULL AS fine"

@@ -13,7 +13,7 @@ from tests.unit.graph.engine_support import all_ids
 
 pytestmark = [
     pytest.mark.extended(needs="generated cases"),
-    pytest.mark.drawn,
+    pytest.mark.randomized,
     pytest.mark.fixed_ids,
 ]
 

@@ -22,7 +22,7 @@ from rayft.graph.storage.store import IdAllocator
 from rayft.graph.values.temporal.values import epoch_nanos
 from tests.unit.graph.engine_support import NOW, Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 
 def test_a_transaction_sees_its_own_writes_and_others_do_not() -> None:
@@ -97,7 +97,7 @@ def test_a_failure_half_way_leaves_a_shared_root_as_it_is() -> None:
 
 
 @pytest.mark.usefixtures("operators_only")
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_open_cursors_keep_their_state() -> None:
     graph = Graph("UNWIND range(1, 5) AS i CREATE (:N {i: i})", chunk_rows=1)
     transaction = graph.transaction()
@@ -171,7 +171,7 @@ def test_texts_that_differ_in_literals_share_a_plan() -> None:
     assert engine.prepare("MATCH (n:B {x: 1}) RETURN n").shape != first.shape
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_caches_are_bounded() -> None:
     engine = Engine()
     for i in range(1_050):

@@ -30,7 +30,7 @@ from rayft.graph.traversal.limits import HeldMemory
 from tests.unit.graph.engine_support import Graph, plain
 from tests.unit.graph.traversal.search_methods import METHODS, forced
 
-pytestmark = [pytest.mark.extended(needs="large data"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="large data"), pytest.mark.randomized]
 
 ENDS = "MATCH (a:N {i: 0}), (b:N {i: $last}) "
 LINK = "UNWIND $links AS e MATCH (a:N {i: e[0]}), (b:N {i: e[1]}) CREATE (a)-[:R {w: e[2]}]->(b)"
@@ -100,7 +100,7 @@ def test_each_syntax_follows_a_chain(method, first_id):
 
 
 @pytest.mark.slow
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_method_changes_no_answer():
     texts = [
         *SEARCHES,
@@ -122,7 +122,7 @@ def test_a_method_changes_no_answer():
                 assert ask(graph, texts) == expected, name
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_apoc_searches_as_it_would_list(method):
     rng = Random(1)
     text = "CALL apoc.path.expandConfig($starts, $config) YIELD path RETURN path"
@@ -185,7 +185,7 @@ def test_a_cached_filter_belongs_to_its_parameters(method):
 
 
 @pytest.mark.sampled(4)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize(
     ("denial", "removal"),
     [
@@ -215,7 +215,7 @@ def test_a_new_label_hides_a_node_of_a_cached_subgraph():
 
 
 @pytest.mark.parametrize("of_nodes", [True, False])
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_cached_subgraph_follows_the_values_that_a_rule_tests(of_nodes):
     def user(name):
         denial = Privilege(GraphAction.TRAVERSE, of_nodes, denied=True)
@@ -257,7 +257,7 @@ def test_only_a_step_that_a_search_takes_can_make_it_fail(method, weight):
         "apoc.path.subgraphNodes(n, {maxLevel: 2, endNodes: [a, b]}) YIELD node AS found",
     ],
 )
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_apoc_lists_a_small_neighbourhood_without_a_search(call):
     texts = [f"MATCH (n:N) CALL {call} RETURN n.i, collect(found)"]
     with forced("python"):
@@ -271,7 +271,7 @@ def test_apoc_needs_no_cost_for_a_step_back():
     assert ask(chain(12), [text], before=["MATCH (n {i: 3}) CREATE (n)-[:R]->(a)"]) == [[[12]]]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("name", ["python", "arrays", "python in a subgraph"])
 def test_a_search_ends_at_its_deadline(name):
     for text in SEARCHES:
@@ -279,7 +279,7 @@ def test_a_search_ends_at_its_deadline(name):
             ask(chain(5_000), [text], 5_000, clock=count().__next__, deadline_s=40)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_search_keeps_to_its_budget_and_leaves_no_memory_to_the_collector():
     for text in SEARCHES:
         with pytest.raises(LimitError, match="memory budget"):
@@ -294,7 +294,7 @@ def test_a_search_keeps_to_its_budget_and_leaves_no_memory_to_the_collector():
         gc.enable()
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_local_search_does_not_read_a_large_graph():
     graph = graph_of(20_000, [[i, i + 1, 1] for i in range(19_999) if i != 5])
     with patch.object(stored, "read_subgraph", side_effect=AssertionError):
@@ -302,7 +302,7 @@ def test_a_local_search_does_not_read_a_large_graph():
             assert ask(graph, [text], 5, ["CREATE ()-[:R]->()"]) == [[[5]]]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_large_search_goes_to_scipy_unless_the_call_would_be_too_long(monkeypatch):
     for text in SEARCHES[0], SEARCHES[3], SEARCHES[7], *SEARCHES[10:13]:
         for size_max in 20_000, 5_000:
@@ -350,7 +350,7 @@ def test_rows_of_one_call_find_what_each_finds_alone(call, method):
         assert ask(tangle(1), [f"MATCH (n:N) CALL {call}"]) == expected
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_an_unbounded_search_of_a_large_graph_becomes_a_job():
     call = f"CALL algo.shortestPaths({{source: n, weight: 'w', direction: 'IN'}}) {ROUTES}"
     expected = ask_each_node(tangle(1), call)

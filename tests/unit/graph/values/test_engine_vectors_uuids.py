@@ -12,7 +12,7 @@ from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.number_vectors import COORDINATE_TYPES
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 TEXT = "550e8400-e29b-41d4-a716-446655440000"
 

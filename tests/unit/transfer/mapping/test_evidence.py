@@ -230,7 +230,7 @@ def test_a_refresh_keeps_a_doubtful_link_of_the_graph_up_to_date(
 
 
 @pytest.mark.slow
-def test_the_rates_in_drawn_schemas() -> None:
+def test_the_rates_in_randomized_schemas() -> None:
     databases = [Drawing(seed).database for seed in range(15)]
     found = [proposed(database) for database in databases]
     invented = sum(len(made - one.links) for made, one in zip(found, databases, strict=True))

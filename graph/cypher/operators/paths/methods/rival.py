@@ -24,9 +24,9 @@ Progress = Generator[tuple[int, list[Chunk]]]
 # ``traversal/limits.py``.
 _TRAIL_WORK, _READ_WORK = 160, 100
 # Any method may do this much work. It is about the fixed cost of a statement that lists paths.
-_FREE_WORK = 1_500_000  # drawn: 1e12..0
+_FREE_WORK = 1_500_000  # randomized: 1e12..0
 # The rows of the listing are kept while they take less than this, and a quarter of the free memory.
-_KEPT_BYTES_MAX = 64 << 20  # drawn: 0..2_000
+_KEPT_BYTES_MAX = 64 << 20  # randomized: 0..2_000
 
 
 class Rival:

@@ -175,7 +175,7 @@ def transaction(memory_part=0):
     params=[*range(9), *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(9, 150)]]
 )
 def rng(request, monkeypatch):
-    """Random numbers. By the seed, predictions are learned, drawn each time, or always the same."""
+    """Random numbers. By the seed, predictions are learned, random, or always the same."""
     rng = Random(request.param)
     if request.param % 3:
         levels = range(10) if request.param % 3 == 1 else [rng.randrange(10)]

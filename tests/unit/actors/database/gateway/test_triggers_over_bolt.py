@@ -21,7 +21,7 @@ from rayft.backup.standby.cluster import StandbyCluster
 from rayft.backup.standby.database import Standby
 from tests.servers.life.site import PASSWORD, Site
 
-pytestmark = [pytest.mark.extended(needs="whole servers"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="whole servers"), pytest.mark.randomized]
 
 AUDIT = "COMMIT EXECUTE UNWIND createdVertices AS v CREATE (:Audit {of: v.id})"
 BEFORE = f"CREATE TRIGGER before ON () CREATE BEFORE {AUDIT}"
@@ -144,7 +144,7 @@ def test_a_trigger_without_its_owner_refuses_only_what_would_fire_it(db: Tenant)
     db.run("DROP TRIGGER t")
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_trigger_cannot_use_a_right_that_is_revoked_just_before_it_runs(
     db: Tenant, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -169,7 +169,7 @@ def test_a_trigger_cannot_use_a_right_that_is_revoked_just_before_it_runs(
     assert db.run(AUDITED) == [1]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_runs_wait_while_their_owner_lacks_the_rights(db: Tenant) -> None:
     owner = db.user(MAY)
     db.run(AFTER, user=owner)

@@ -10,7 +10,7 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import CypherTypeError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 
 def test_in_whole_queries():

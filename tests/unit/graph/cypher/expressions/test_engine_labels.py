@@ -11,7 +11,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 # Nodes 1 to 5 in a chain, each relationship with the number of the node it leaves.
 _SCRIPT = (
@@ -212,7 +212,7 @@ def _operators(plan: Any) -> list[str]:
 
 
 @pytest.mark.parametrize(("text", "expected", "absent"), _PLANS)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_plans(text: str, expected: list[str], absent: list[str]) -> None:
     script = "UNWIND range(1, 9) AS i CREATE (:A {i: i}), (:B {i: i}), (:C {i: i}), (), ()"
     indexes = [f"CREATE INDEX FOR (n:{label}) ON (n.i)" for label in "AB"]
@@ -274,7 +274,7 @@ _KEYS = st.tuples(
 
 
 @pytest.mark.slow
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @settings(max_examples=60, deadline=None)
 @given(st.lists(_KEYS, max_size=7), st.booleans(), st.booleans())
 def test_merging_by_names(keys: list[Any], index: bool, undirected: bool) -> None:
@@ -363,7 +363,7 @@ def worlds() -> list[Graph]:
     return [Graph(*script), Graph(*indexes, *script, chunk_rows=3)]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @settings(max_examples=40, deadline=None)
 @given(term=_terms(), other=_terms(), i=st.integers(0, 7))
 def test_expressions_against_python(

@@ -10,7 +10,7 @@ from rayft.graph.cypher.operators.counting.room import CannotCountError
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import LimitError
-from tests.queries.drawn.settings import always_counting
+from tests.queries.randomized.settings import always_counting
 from tests.unit.graph.engine_support import Graph
 
 pytestmark = [

@@ -7,7 +7,7 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 _GRAPH = "CREATE (a:N {total: 0})-[:R {w: 6}]->(:N {total: 2})-[:R {w: 6}]->(a)"
 _PLAIN = "(6 / n.total)"

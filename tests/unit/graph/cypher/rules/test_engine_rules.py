@@ -16,8 +16,8 @@ from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.rules import ends, rewrite
 from rayft.graph.engine import Engine
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
-from tests.queries.drawn.settings import always_counting, always_memoizing
 from tests.queries.growth.steps import cost_of
+from tests.queries.randomized.settings import always_counting, always_memoizing
 from tests.unit.graph.engine_support import Graph, plain
 
 pytestmark = pytest.mark.extended(needs="generated cases")

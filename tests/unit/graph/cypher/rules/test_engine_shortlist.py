@@ -77,7 +77,7 @@ def outcome(graph, text, **parameters):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(24))
-def test_drawn_vectors_give_the_plain_result(seed, monkeypatch):
+def test_randomized_vectors_give_the_plain_result(seed, monkeypatch):
     random = Random(seed)
     numbers = np.random.default_rng(seed)
     centre = numbers.normal(size=WIDTH) * random.choice([1e-9, 1, 1, 1e6])

@@ -11,7 +11,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph, answer_to, lines, shown
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 
 def test_functions() -> None:
@@ -34,7 +34,7 @@ def test_procedures(table: str) -> None:
     assert digest(graph.replayed()) == graph.digest(), "the write sets say something else"
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_filters_and_levels_of_path_expansion() -> None:
     graph, wrong = Graph(), []
     for text, *wanted in lines(__file__, "apoc_paths.tsv"):
@@ -48,7 +48,7 @@ def test_filters_and_levels_of_path_expansion() -> None:
     assert not wrong, "\n".join(wrong)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize(
     ("expression", "message"),
     [
@@ -108,7 +108,7 @@ def test_a_statement_that_runs_itself_ends() -> None:
         Graph().run(text, again=text)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_timebox_gives_the_rows_that_came_in_time() -> None:
     graph = Graph()
     ticks = iter(range(10**9))

@@ -5,7 +5,7 @@ import pytest
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 
 def test_nodes_and_relationships() -> None:

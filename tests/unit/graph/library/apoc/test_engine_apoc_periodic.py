@@ -8,7 +8,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 MAKE = (
     "CALL apoc.periodic.iterate('UNWIND range(1, $k) AS i RETURN *', 'CREATE (:Z {i: i})',"

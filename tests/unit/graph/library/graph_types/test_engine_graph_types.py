@@ -15,7 +15,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
 from tests.unit.graph.engine_support import Graph, all_ids
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 ALTER, SHOW = "ALTER CURRENT GRAPH TYPE", "SHOW CURRENT GRAPH TYPE"
 TRACKER = f"""{ALTER} SET {{
@@ -132,7 +132,7 @@ def test_a_wrong_command_changes_nothing(closed, command, words):
     assert words in closed.error(f"{ALTER} {command}").message
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_every_truncated_command_is_a_syntax_error():
     graph = Graph()
     for end in range(1, len(TRACKER)):
@@ -266,7 +266,7 @@ def _random_step(rng, root, width):
 
 
 @pytest.mark.sampled(1)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("is_closed", [False, True])
 @pytest.mark.parametrize("width", [1, 20])
 def test_random_write_sets_are_judged_by_their_outcome(is_closed, width):

@@ -13,7 +13,7 @@ from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph, answer_to, lines
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 
 def test_statements() -> None:

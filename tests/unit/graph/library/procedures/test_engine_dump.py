@@ -13,7 +13,7 @@ from rayft.graph.errors import LimitError
 from rayft.graph.values.number_vectors import NumberVector
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 PROPERTIES = {
     "text": "quotes \" ' ` \\ and\n\x00\u2028 😀",
@@ -48,7 +48,7 @@ NODES = "MATCH (n) RETURN labels(n) AS l, properties(n) AS p ORDER BY n.key"
 ENDS = "MATCH (a)-[r]->(b) RETURN a.key AS a, type(r), properties(r), b.key AS b ORDER BY a, b"
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_the_same_graph_comes_back() -> None:
     graph = Graph(*SCHEMA)
     graph.run("CREATE (:P:`Q ``r` {key: 0})-[r:AT]->(:P {key: 1}) SET r = $p", p=PROPERTIES)

@@ -11,7 +11,7 @@ from rayft.graph.storage.search import fulltext
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from tests.unit.graph.engine_support import Graph, lines
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 INDEX = "CREATE FULLTEXT INDEX i FOR (n:F|G) ON EACH [n.t, n.u]"
 ASK = "CALL db.index.fulltext.queryNodes('i', $q, $o) YIELD node, score RETURN node.id, score"
@@ -251,7 +251,7 @@ def test_a_search_sees_what_its_transaction_sees() -> None:
     assert sorted(ids(restored, "fox")) == [7, 101, 103]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_limit_changes_nothing_about_the_best(monkeypatch: pytest.MonkeyPatch) -> None:
     """Texts that have common words alone are passed over, unless the caller wants more."""
     monkeypatch.setattr(fulltext, "_COMMON", 1)

@@ -18,7 +18,7 @@ from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import Chunk, Kind, Vector
 from tests.unit.graph.engine_support import NOW, Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 
 def _count(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:

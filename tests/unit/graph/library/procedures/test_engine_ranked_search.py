@@ -9,7 +9,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.search import fulltext, nearest
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="large data"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="large data"), pytest.mark.randomized]
 
 NEAR = "VECTOR INDEX places FOR [1, 0]"
 AMONG = f"SEARCH b AMONG MATCHES ({NEAR} LIMIT 3) SCORE AS s"
@@ -188,7 +188,7 @@ def test_what_is_hidden_takes_no_place_and_no_rank(graph: Graph, denied) -> None
     assert found == [(30, 2 / 61), (60, 1 / 61 + 1 / 64)]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_recall_and_work_for_any_share_of_the_index(monkeypatch) -> None:
     monkeypatch.setattr("rayft.graph.storage.index.vectors._EXACT_ROWS_MAX", 1_024)
     rng = np.random.default_rng(1)

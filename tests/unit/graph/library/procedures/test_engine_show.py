@@ -9,7 +9,7 @@ from rayft.graph.errors import ConstraintError, CypherError, LimitError, SchemaE
 from rayft.graph.library.procedures.built_in import BUILT_IN
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 SCHEMA = (
     "CREATE INDEX byName FOR (p:Person) ON (p.name, p.born)",

@@ -7,7 +7,7 @@ import pytest
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 UUID = "12345678-9abc-def0-1234-56789abcdef0"
 

@@ -15,7 +15,7 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.values.temporal.values import date_time_of_instant, fixed_zone
 from tests.unit.graph.engine_support import NOW, Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 SHOW = "SHOW TTL YIELD state, every, at, nextRun"
 MOMENT = 1_800_000_000

@@ -12,7 +12,7 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.values.number_vectors import NumberVector
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 NODES = "CALL db.index.vector.queryNodes($i, $k, $q) YIELD node, score RETURN node.id, score"
 FAILED = "Neo.ClientError.Procedure.ProcedureCallFailed"
@@ -289,7 +289,7 @@ def test_what_a_transaction_writes_is_entered_once() -> None:
         assert sum(part.size for part in graph.root.search_parts(index)) == size, text
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_many_vectors_are_found_by_their_codes(monkeypatch: Any) -> None:
     """Against exact search: new, changed, deleted and unlabelled ones.
 
@@ -322,7 +322,7 @@ def test_many_vectors_are_found_by_their_codes(monkeypatch: Any) -> None:
         assert right >= 0.95 * 10 * len(data[::130])
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_search_gives_as_many_hits_as_were_asked_for():
     graph = Graph(
         "UNWIND range(1, 100010) AS i CREATE (:Many {v: [1.0, i / 1000.0]})",

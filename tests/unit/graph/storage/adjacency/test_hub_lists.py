@@ -14,7 +14,7 @@ from rayft.graph.storage.store import IdAllocator
 from rayft.graph.storage.write_set import WriteSet
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.undrawn
+pytestmark = pytest.mark.not_randomized
 
 DEGREE = 400_000
 HUB = "MATCH (h:Hub) WITH h LIMIT 1"

@@ -35,7 +35,7 @@ from rayft.graph.values.temporal import values
 from rayft.graph.values.temporal.vector import TemporalVector, pack
 from rayft.graph.values.temporal.wide_dates import make_date
 from rayft.graph.values.vector import Vector
-from tests.queries.drawn.thresholds import change, drawn, extremes
+from tests.queries.randomized.thresholds import change, extremes, random_values
 from tests.support.block_store import BlockStore
 
 pytestmark = pytest.mark.extended(needs="generated cases")
@@ -187,7 +187,11 @@ class Server:
 def run_history(seed, patcher):
     """Returns after how many writes a server held pages."""
     rng = Random(seed)
-    some = {name: value for name, value in drawn(seed, *THRESHOLDS).items() if rng.random() < 0.5}
+    some = {
+        name: value
+        for name, value in random_values(seed, *THRESHOLDS).items()
+        if rng.random() < 0.5
+    }
     change(patcher, some | BUFFERED)
     plain = Root.empty()
     leader = Server()

@@ -24,8 +24,8 @@ from rayft.graph.storage.write_set import Counters, WriteSet
 from rayft.graph.storage.writes.compaction import adopt_pieces, compact
 from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values.vector import Vector
-from tests.queries.drawn.settings import sparse_cells
-from tests.queries.drawn.thresholds import change
+from tests.queries.randomized.settings import sparse_cells
+from tests.queries.randomized.thresholds import change
 from tests.support.block_store import BlockStore
 
 pytestmark = pytest.mark.extended(needs="large data")

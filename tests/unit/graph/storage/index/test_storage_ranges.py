@@ -27,7 +27,7 @@ from rayft.graph.values.semantics import compare, equals, order_key
 from rayft.graph.values.temporal.values import named_zone
 from rayft.graph.values.temporal.wide_dates import make_date
 from rayft.graph.values.vector import Vector
-from tests.queries.drawn.thresholds import change, drawn
+from tests.queries.randomized.thresholds import change, random_values
 
 pytestmark = [
     pytest.mark.extended(needs="generated cases"),
@@ -214,7 +214,9 @@ def _check_lookups(rng: random.Random, root: Root, model: Model, index: IndexInf
 @pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_random_histories_with_forks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    change(monkeypatch, drawn(seed, "storage.index", "storage.reading", "storage.base.layers"))
+    change(
+        monkeypatch, random_values(seed, "storage.index", "storage.reading", "storage.base.layers")
+    )
     rng, ids = random.Random(seed), count()
     pool = [STORED, INTEGERS + FLOATS, STRINGS, rng.sample(STORED, 4)][seed % 4]
     first = Root.empty()

@@ -19,8 +19,8 @@ from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored import chunks, heaps
 from rayft.graph.storage.stored.roots import open_root
 from rayft.graph.storage.write_set import WriteSet
-from tests.queries.drawn.settings import sparse_cells
-from tests.queries.drawn.thresholds import change
+from tests.queries.randomized.settings import sparse_cells
+from tests.queries.randomized.thresholds import change
 from tests.support.block_store import BlockStore, Held
 
 pytestmark = pytest.mark.extended(needs="generated cases")

@@ -21,7 +21,7 @@ from rayft.graph.storage.writes.growth import graph_bytes, growth_bytes
 from rayft.graph.values.semantics import order_key
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 _ENGINES = {"operators": Engine(), "generated": Engine()}
 _ENGINES["operators"].code_generation, _ENGINES["generated"].code_generation = NEVER, ALWAYS
@@ -110,7 +110,7 @@ def test_parts_are_set_and_removed(graph: Graph, change: str, expected: dict[str
     assert digest(graph.replayed()) == graph.digest()
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_small_change_of_a_part_is_generated() -> None:
     graph = Graph("CREATE (:N)-[:R]->()")
     graph.engine, graph.limits = _ENGINES["generated"], QueryLimits(nested_properties=True)
@@ -138,7 +138,7 @@ def test_mistakes_are_explained(graph: Graph, change: str, message: str) -> None
         graph.run(f"MATCH (n:N) {change}")
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_depth_and_size_have_limits(graph: Graph) -> None:
     graph.run("CREATE ({v: $v})", v=levels(NESTED_LEVELS_MAX))
     assert digest(graph.replayed()) == graph.digest()
@@ -263,7 +263,7 @@ def _parameters(rng: Random) -> dict[str, Any]:
 
 
 @pytest.mark.sampled(1)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("seed", range(2))
 def test_indexes_on_parts_give_what_scans_give(graph: Graph, seed: int) -> None:
     rng, scanned = Random(seed), Graph()

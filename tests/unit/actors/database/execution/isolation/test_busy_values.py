@@ -294,7 +294,7 @@ PROGRAMS = [
 
 
 @pytest.mark.parametrize("defers", [False, True], ids=["replaying", "deferring"])
-def test_drawn_clients_get_through_beside_busy_writers(monkeypatch, defers):
+def test_randomized_clients_get_through_beside_busy_writers(monkeypatch, defers):
     """No transaction that commits has seen two values, and no increment is lost."""
     if defers:
         monkeypatch.setattr(recording, "REPLAYS_FREE", -1_000)

@@ -39,7 +39,7 @@ class Rayft(Bench):
 
 
 @pytest.mark.parametrize("way", [policy.ALWAYS, policy.NEVER], ids=["generated", "operators"])
-def test_drawn_interleavings(way, monkeypatch):
+def test_randomized_interleavings(way, monkeypatch):
     # One way also defers all moves, and takes the clients' next transactions for retries.
     database = Rayft(way, has_connections=way is policy.NEVER)
     if database.has_connections:

@@ -16,7 +16,11 @@ from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import (
     started_site,
 )
 
-pytestmark = [pytest.mark.extended(needs="whole servers"), pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [
+    pytest.mark.extended(needs="whole servers"),
+    pytest.mark.randomized,
+    pytest.mark.fixed_ids,
+]
 
 UNIQUE = "CREATE CONSTRAINT one FOR (p:P) REQUIRE p.k IS UNIQUE"
 CONFLICT = "Database.MergeConflict"
@@ -147,7 +151,7 @@ RESOLUTIONS = {
 }
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("side", ["PARENT", "BRANCH"])
 @pytest.mark.parametrize("case", RESOLUTIONS)
 def test_either_side_can_win(site: Site, side: str, case: str) -> None:
@@ -255,7 +259,7 @@ def test_a_merge_at_a_state_takes_no_schema_that_its_user_cannot_see(site: Site)
     assert site.ask("ada", "SHOW CONSTRAINTS YIELD name", name) == [["one"]]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_conflicts_show_only_what_their_user_sees(site: Site) -> None:
     name = diverged(
         site,

@@ -166,7 +166,7 @@ def test_a_copier_who_cannot_list_the_denials_must_choose(site: Site) -> None:
     assert as_bob(site, SALARY, "other") == [[9]]
 
 
-# --- Drawn sequences ------------------------------------------------------------------------------
+# --- Randomized sequences -------------------------------------------------------------------------
 
 NAMES = ("staff", "people", "spare", "neo4j")
 OPERATIONS = (

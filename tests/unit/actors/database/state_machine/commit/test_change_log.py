@@ -21,7 +21,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.writes.packed_changes import decode_logged
 from tests.support.make_request import Autocommit
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 
 def ask(machines: Machines, **change: Any) -> Request:

@@ -21,7 +21,11 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from tests.support.checkers.integrity import check_integrity
 from tests.support.make_request import Autocommit, make_request
 
-pytestmark = [pytest.mark.extended(needs="whole servers"), pytest.mark.drawn, pytest.mark.fixed_ids]
+pytestmark = [
+    pytest.mark.extended(needs="whole servers"),
+    pytest.mark.randomized,
+    pytest.mark.fixed_ids,
+]
 
 PHASES = ("BEFORE", "AFTER")
 AUDIT = "UNWIND createdVertices AS v CREATE (:Audit {of: v.id})"
@@ -475,7 +479,7 @@ def test_a_transaction_does_not_overwrite_what_a_trigger_has_written() -> None:
 @pytest.mark.parametrize(
     ("phase", "statement", "holds"), [("BEFORE", COUNTING, True), ("AFTER", COUNTING, False)]
 )
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_the_triggers_of_a_long_write_run_beside_the_others(
     explicit: bool, phase: str, statement: str, holds: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -495,7 +499,7 @@ def test_the_triggers_of_a_long_write_run_beside_the_others(
     assert (bench.rows("MATCH (c:Counter) RETURN c.n"), bench.rows(STATE)) == ([51], [(0, 0)])
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_slow_triggers_of_serializable_commits_run_beside_the_writer(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -533,7 +537,7 @@ def test_slow_triggers_move_a_serializable_commit_only_if_it_was_overtaken(
     assert bench.done(first, second) == [Status.DONE, Status.FAILED]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_new_trigger_waits_for_a_long_write(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "LONG_WRITE_ROWS_MIN", 40)
     bench = Bench()
@@ -571,7 +575,7 @@ def test_an_entity_that_is_gone_when_its_trigger_runs_is_left_out() -> None:
     assert (bench.rows(AUDITED), bench.rows(STATE)) == ([2], [(0, 0)])
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("seed", range(2))
 def test_each_committed_change_has_one_record_whichever_leaders_die(seed: int) -> None:
     rng, cluster = Random(seed), LittleCluster(log_size_snapshot_threshold=25)

@@ -514,7 +514,7 @@ def test_only_a_past_puts_a_match_into_the_log(bench):
         assert (CONFIRMED_PREFIX in bench.log[-1].data) == (name == "one")
 
 
-# --------------------------------------------------------------------- drawn histories
+# ---------------------------------------------------------------- randomized histories
 
 
 class Merging(Model):
@@ -567,7 +567,7 @@ class Merging(Model):
         return super().concerned(step)
 
 
-class DrawnHistory:
+class RandomizedHistory:
     """A database, and the steps that should be in force in it."""
 
     def __init__(self, seed, monkeypatch):
@@ -664,6 +664,6 @@ class DrawnHistory:
 @pytest.mark.parametrize(
     "first", [0, 6, *(pytest.param(n, marks=pytest.mark.slow) for n in range(12, 120, 6))]
 )
-def test_each_drawn_revert_is_as_if_its_commit_had_never_been_or_conflicts(first, monkeypatch):
-    histories = (DrawnHistory(seed, monkeypatch) for seed in range(first, first + 6))
+def test_each_randomized_revert_is_as_if_its_commit_had_never_been_or_conflicts(first, monkeypatch):
+    histories = (RandomizedHistory(seed, monkeypatch) for seed in range(first, first + 6))
     assert {outcome for one in histories for outcome in one.run()} == {"", "MergeConflict"}

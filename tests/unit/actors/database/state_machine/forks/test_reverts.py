@@ -1,4 +1,4 @@
-"""Reverts on state machines, the authors of states, and drawn histories against a model."""
+"""Reverts on state machines, the authors of states, and randomized histories against a model."""
 
 from copy import deepcopy
 from random import Random
@@ -350,7 +350,7 @@ def test_a_deletion_and_its_revert_may_be_applied_together(bench, others, name):
     assert {digest(root)} == bench.digests()
 
 
-# --------------------------------------------------------------------- drawn histories
+# ---------------------------------------------------------------- randomized histories
 
 
 class Model:
@@ -431,7 +431,7 @@ def entities_of(model):
 
 
 def run_history(seed, monkeypatch):
-    """Revert a drawn range, check the result, and return the statement's error code."""
+    """Revert a randomized range, check the result, and return the statement's error code."""
     random = Random(seed)
     monkeypatch.setattr(past, "WORK_MAX", random.choice([0, 150, 2_000_000]))
     bench = Reverts()
@@ -480,6 +480,6 @@ def run_history(seed, monkeypatch):
 @pytest.mark.parametrize(
     "first", [0, 15, *(pytest.param(n, marks=pytest.mark.slow) for n in range(30, 300, 15))]
 )
-def test_a_drawn_range_is_as_if_it_had_never_been_or_nothing_changes(first, monkeypatch):
+def test_a_randomized_range_is_as_if_it_had_never_been_or_nothing_changes(first, monkeypatch):
     outcomes = [run_history(seed, monkeypatch) for seed in range(first, first + 15)]
     assert "" in outcomes and (first or "MergeConflict" in outcomes)

@@ -281,7 +281,7 @@ def test_the_parent_gains_exactly_what_the_last_review_showed(
 
 
 @pytest.mark.slow
-def test_many_drawn_reviews(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_randomized_reviews(monkeypatch: pytest.MonkeyPatch) -> None:
     outcomes = Counter[str]()
     for seed in range(2, 22):
         monkeypatch.setattr(branching, "_is_large", lambda *_, seed=seed: seed % 2)

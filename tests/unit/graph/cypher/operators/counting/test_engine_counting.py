@@ -27,7 +27,7 @@ from rayft.graph.errors import CypherTypeError, LimitError
 from rayft.graph.storage.adjacency import matrix_between, topology
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.distinct import numbered
-from tests.queries.drawn.settings import always_counting
+from tests.queries.randomized.settings import always_counting
 from tests.unit.graph.engine_support import Graph
 
 pytestmark = pytest.mark.extended(needs="generated cases")

@@ -12,7 +12,7 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from tests.unit.graph.engine_support import Graph, lay_flat
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 # a -> b -> c -> d -> a, and a -> c
 _SCRIPT = """
@@ -183,7 +183,7 @@ def test_refused(text: str, message: str) -> None:
     assert message in str(caught.value)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_hubs_stay_within_the_budget() -> None:
     graph = Graph(
         "CREATE (h:H) WITH h UNWIND range(1, 300) AS i CREATE (h)-[:R]->(:L {i: i})-[:R]->(h)"

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from rayft.graph.engine import QueryLimits
-from tests.queries.drawn.thresholds import change, drawn
+from tests.queries.randomized.thresholds import change, random_values
 from tests.unit.graph.engine_support import Graph
 
 pytestmark = pytest.mark.extended(needs="generated cases")
@@ -64,7 +64,9 @@ def test_ends_and_least_lengths_are_those_of_the_trails(
 ) -> None:
     random = Random(seed)
     if seed:  # small graphs take the ways of large ones
-        change(monkeypatch, drawn(seed, "cypher.operators.paths.reach", "traversal.frontiers"))
+        change(
+            monkeypatch, random_values(seed, "cypher.operators.paths.reach", "traversal.frontiers")
+        )
     nodes = random.randint(4, 8)
     edges = _random_edges(random, nodes, random.randint(nodes - 1, 8))
     graph = _graph(nodes, edges, random.choice((3, 2048)))

@@ -12,7 +12,7 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from tests.unit.graph.engine_support import Graph, lay_flat
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 # a - b - e is short, a - d - b - c - e is light; f is on its own, and loops.
 _SCRIPT = """
@@ -150,7 +150,7 @@ def test_refused(text: str, message: str) -> None:
     assert message in str(caught.value)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_hub_stays_within_the_budget() -> None:
     graph = Graph(
         "CREATE (h:H) WITH h UNWIND range(1, 300) AS i CREATE (h)-[:R]->(:L {i: i})-[:R]->(h)"
@@ -161,7 +161,7 @@ def test_a_hub_stays_within_the_budget() -> None:
         graph.run("MATCH p = (:L {i: 1})-[*]->(x) RETURN count(p)")
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_levels_of_a_search_are_counted() -> None:
     graph = Graph(
         "CREATE (a:A)-[:R]->(h:H)-[:R]->()-[:R]->(i:H)-[:R]->(b:B)",
@@ -240,7 +240,7 @@ _BOUND = [
 ]
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @given(
     _edges,
     st.sampled_from(["->", "<-", "-"]),

@@ -11,7 +11,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.write_set import Counters
 from tests.unit.graph.engine_support import Graph, plain
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 # No whole statement is generated, so that the operators run, and hand on pieces of their rows.
 _PIECES = Policy(runs_before=None, overrun=0, adaptive=False)
@@ -133,13 +133,13 @@ def test_a_batch_writes_what_its_rows_write_one_by_one(job):
 
 
 @pytest.mark.parametrize("job", _JOBS)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_rows_that_depend_on_each_other_are_logged_in_few_steps(job):
     graph, _, _ = _sent(job, _rows(3, 400), 200, in_pieces=True)
     assert len(graph.log[-1].steps) < 30
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_dependent_rows_do_not_each_scan_a_label_without_an_index():
     graph = Graph("UNWIND range(1, 5000) AS i CREATE (:N {id: i, version: -1})")
     graph.engine = _engine(True)
@@ -192,7 +192,7 @@ def _resent(changed):
     return graph, result.counters
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_unchanged_values_are_counted_and_conflict_but_are_not_logged():
     graph, counters = _resent([{}])
     assert counters.properties_set == 64 * len(_RECORD)

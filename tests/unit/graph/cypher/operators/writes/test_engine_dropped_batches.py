@@ -218,7 +218,7 @@ def test_many_rows_with_a_users_function_are_logged_in_few_steps():
     assert len(graph.log[-1].steps) < 9
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize(
     "write",
     [
@@ -240,7 +240,7 @@ def test_rows_that_read_only_their_own_entities_are_written_together(write):
 _DEPENDENT = "UNWIND range(1, 4) AS i CALL (i) { CREATE (n:N) SET n.v = COUNT { (:N) } RETURN n }"
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_job_that_always_conflicts_tries_few_batches():
     graph = _graph("operators")
     with patch.object(batches, "savepoint", wraps=batches.savepoint) as tried:

@@ -12,7 +12,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph, plain
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 _DUMP = "MATCH (n) RETURN labels(n), properties(n) ORDER BY id(n)"
 
@@ -161,7 +161,7 @@ _values = st.one_of(
 
 @pytest.mark.slow
 @given(st.lists(st.tuples(_values, st.integers(0, 2)), max_size=12), st.booleans())
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -> None:
     prepared = [{"x": x, "y": y} for x, y in rows]
     dumps = []
@@ -181,7 +181,7 @@ def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -
 
 
 @pytest.mark.sampled(1)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("chunk_rows", [7, 4_096])
 @pytest.mark.parametrize(
     "pattern",

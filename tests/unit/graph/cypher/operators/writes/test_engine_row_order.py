@@ -9,7 +9,7 @@ from rayft.graph.engine import Engine
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 _WAYS = pytest.mark.parametrize("way", [NEVER, ALWAYS], ids=["operators", "generated"])
 
@@ -182,7 +182,7 @@ def test_a_write_sees_what_it_wrote_for_earlier_rows(way, text, check, expected)
         "CALL (x) { CALL apoc.create.node(['M'], {v: [x][0]}) YIELD node FINISH }",
     ],
 )
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_functions_that_cannot_see_the_writes_leave_the_rows_together(write):
     graph = _graph(NEVER, _CHAIN)
     graph.run(f"UNWIND range(1, 50) AS x {write}")

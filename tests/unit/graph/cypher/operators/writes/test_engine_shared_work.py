@@ -17,7 +17,7 @@ from rayft.graph.storage.digest import digest
 from tests.queries.differential import neo4j_writes
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 _PIECES = Policy(runs_before=None, overrun=0, adaptive=False)
 _SAME = user_function(
@@ -104,7 +104,7 @@ def test_shared_work_leaves_the_graph_of_the_definition(write):
     assert digest(graph.replayed()) == graph.digest()
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("write", _INDEPENDENT)
 def test_the_work_of_a_row_does_not_grow_with_the_graph(write):
     rows = 400
@@ -115,7 +115,7 @@ def test_the_work_of_a_row_does_not_grow_with_the_graph(write):
     assert len(graph.log[-1].steps) < rows / 4  # the operators would log each row
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_the_operators_keep_the_result_of_an_independent_subquery():
     graph = _graph(40, NEVER)
     with patch.object(RollUpOperator, "run", autospec=True, side_effect=RollUpOperator.run) as run:
@@ -124,7 +124,7 @@ def test_the_operators_keep_the_result_of_an_independent_subquery():
     assert run.call_count < 5
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize(
     "pattern",
     [

@@ -5,7 +5,7 @@ import pytest
 from rayft.graph.errors import ConstraintError
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 _UNIQUE = "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE"
 _CHAIN = "CREATE (:N {id: 1})-[:R]->(:N {id: 2})-[:R]->(:N {id: 3})"

@@ -8,7 +8,7 @@ from rayft.graph.errors import ConstraintError, CypherArgumentError, CypherTypeE
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = pytest.mark.drawn
+pytestmark = pytest.mark.randomized
 
 _ALL = "MATCH (n) RETURN labels(n), properties(n) ORDER BY id(n)"
 _TIES = "MATCH (a)-[r]->(b) RETURN id(a), type(r), properties(r), id(b) ORDER BY id(r)"

@@ -9,7 +9,7 @@ from rayft.graph.cypher.operators import memoize
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.engine import Engine
 from rayft.graph.errors import CypherTypeError, GraphError
-from tests.queries.drawn.settings import always_counting, always_memoizing
+from tests.queries.randomized.settings import always_counting, always_memoizing
 from tests.support.block_store import BlockStore
 from tests.unit.graph.engine_support import Graph
 

@@ -10,10 +10,10 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from tests.queries.differential.divided import ShuffledWorkers
-from tests.queries.drawn.settings import always_memoizing
+from tests.queries.randomized.settings import always_memoizing
 from tests.unit.graph.engine_support import Graph
 
-pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.drawn]
+pytestmark = [pytest.mark.extended(needs="generated cases"), pytest.mark.randomized]
 
 ERRORS = (CypherArgumentError, CypherTypeError)
 SIZE = 40
@@ -52,7 +52,7 @@ def assert_only_a_match_fails(graph, text):
     "result",
     [
         "count(*)",
-        pytest.param("count(DISTINCT c)", marks=pytest.mark.undrawn),
+        pytest.param("count(DISTINCT c)", marks=pytest.mark.not_randomized),
     ],
 )
 @pytest.mark.parametrize(
@@ -170,7 +170,7 @@ def test_a_missing_weight_fails_if_its_step_could_make_a_lighter_path():
         graph.run(text)
 
 
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_worker_hands_back_a_part_with_a_failed_step(chains):
     graph, workers = chains.fork(), ShuffledWorkers(chains.root, fates=("sent",))
     text = "MATCH (:A)-[r WHERE r.ok]->{1,2}(c) WHERE c.good RETURN count(*)"
@@ -183,7 +183,7 @@ def test_a_worker_hands_back_a_part_with_a_failed_step(chains):
 @pytest.mark.parametrize(
     "steps", ["-[r WHERE r.ok]->+", "-[r WHERE r.ok]-*", " (()-[:S]->()-[r:R WHERE r.ok]->())+ "]
 )
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_failed_step_is_judged_without_listing_all_paths(steps, monkeypatch):
     monkeypatch.setattr(remainders, "_TRIAL_WORK_MAX", 100)
     graph = Graph(
@@ -214,7 +214,7 @@ def rows_made(operator):
         "(b:B {number: 1 / zero})-->({ok: 3})",
     ],
 )
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 def test_a_failed_row_that_cannot_match_gets_no_candidates(chains, match):
     text = f"PROFILE MATCH (a:A) WITH a, a.id * 0 AS zero SKIP 0 MATCH {match} RETURN a, b"
     result = chains.transaction().run(chains.engine.prepare(text), {})
@@ -223,7 +223,7 @@ def test_a_failed_row_that_cannot_match_gets_no_candidates(chains, match):
 
 
 @pytest.mark.sampled(1)
-@pytest.mark.undrawn
+@pytest.mark.not_randomized
 @pytest.mark.parametrize("seed", range(6))
 def test_a_search_fails_exactly_if_a_listed_match_has_a_failed_step(seed, monkeypatch):
     rng = Random(seed)

@@ -21,7 +21,7 @@ from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored.roots import adopt, open_root
 from rayft.graph.storage.writes.compaction import compact
 from rayft.graph.storage.writes.repacking import Repacker
-from tests.queries.drawn.thresholds import change, declared, extremes
+from tests.queries.randomized.thresholds import change, declared, extremes
 from tests.support.block_store import BlockStore, Files
 
 # Each with its probability, and its values.

@@ -2,7 +2,7 @@
 
 A threshold only chooses a method, so no answer may depend on it. A comment declares its range::
 
-    _FEW_ROWS = 1 << 10  # drawn: 0..16
+    _FEW_ROWS = 1 << 10  # randomized: 0..16
 
 The first number is the *extreme*: it lets a small graph take the method of a large one. It may be
 the greater of the two. A change also reaches the modules that import the threshold by name, and the
@@ -24,7 +24,7 @@ from rayft.graph.storage.cells import chunked
 # It is a part of the stored format, so no graph may outlive a change of it.
 CHUNK_BITS = "storage.cells.chunk_index.CHUNK_BITS"
 
-_DECLARATION = re.compile(r"( *)(\w+)(?:: \w+)? = .*  # drawn: (\S+)\.\.(\S+)")
+_DECLARATION = re.compile(r"( *)(\w+)(?:: \w+)? = .*  # randomized: (\S+)\.\.(\S+)")
 _IMPORT = re.compile(r"\nfrom (rayft\.graph\S*) import (\([^)]*\)|.*)")
 _ASSIGNMENT = re.compile(r"\n([A-Z_]+)(?:: \w+)? = (.*(?:\n[ )\]}].*)*)")
 _CONSTANT = re.compile(r"\b[A-Z_]{3,}\b")
@@ -60,7 +60,7 @@ def declared():
     """All thresholds, by names such as ``storage.schema._FEW_RULES``."""
     found = {}
     for module, text in sources().items():
-        for line in [line for line in text.splitlines() if "# drawn" in line]:
+        for line in [line for line in text.splitlines() if "# randomized" in line]:
             match = _DECLARATION.fullmatch(line)
             assert match, f"not a declaration: {line}"
             indent, name, *ends = match.groups()
@@ -111,7 +111,7 @@ def extremes(*prefixes):
     return found
 
 
-def drawn(seed, *prefixes):
+def random_values(seed, *prefixes):
     """Random values for the same thresholds, except for the size of a chunk."""
     names = [name for name in extremes(*prefixes) if name != CHUNK_BITS]
     return {name: declared()[name].draw(Random(f"{name} {seed}")) for name in names}

@@ -1,4 +1,4 @@
-"""Run the engine under drawn settings. A failure prints the fewest settings that cause it."""
+"""Run the engine under randomized settings. A failure prints the fewest settings that cause it."""
 
 import argparse
 import gc
@@ -9,9 +9,9 @@ import traceback
 from collections import Counter
 
 from tests.queries.differential.compare import Difference
-from tests.queries.drawn.settings import draw, shrunk
-from tests.queries.drawn.thresholds import declared
-from tests.queries.drawn.workloads import WORKLOADS
+from tests.queries.randomized.settings import draw, shrunk
+from tests.queries.randomized.thresholds import declared
+from tests.queries.randomized.workloads import WORKLOADS
 
 # A seed usually takes under a second. After this much processor time, it fails.
 _HUNG_SECONDS = 60

@@ -1,4 +1,4 @@
-"""One seed of each quick workload, and the means of drawing. ``make drawn`` runs many seeds."""
+"""Runs one seed of each quick workload. ``make randomized`` runs many seeds."""
 
 import ast
 import subprocess
@@ -9,18 +9,18 @@ import pytest
 from rayft.graph.storage import digest
 from rayft.graph.storage.base import names
 from rayft.graph.traversal.network import SubgraphNetwork
-from tests.queries.drawn.settings import applied, draw, shrunk
-from tests.queries.drawn.thresholds import declared, sources
+from tests.queries.randomized.settings import applied, draw, shrunk
+from tests.queries.randomized.thresholds import declared, sources
 
 pytestmark = pytest.mark.extended(needs="subprocesses")
 
 
 @pytest.mark.slow
-def test_drawn_settings_change_no_answer(pytestconfig):
+def test_randomized_settings_change_no_answer(pytestconfig):
     """They run in their own process, because other tests keep chunks of the usual size."""
     # ``test_differential.py`` has recursive scripts, and the referee has a deadline.
     workloads = "queries pipelines counted columns batches restricted"
-    command = [sys.executable, "-m", "tests.queries.drawn", "--seeds=1", *workloads.split()]
+    command = [sys.executable, "-m", "tests.queries.randomized", "--seeds=1", *workloads.split()]
     subprocess.run(command, cwd=pytestconfig.rootpath, check=True)
 
 

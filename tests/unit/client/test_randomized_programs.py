@@ -1,4 +1,4 @@
-"""Drawn programs of threads, tasks and transactions on one handle.
+"""Randomized programs of threads, tasks and transactions on one handle.
 
 An acknowledged write of the handle lasts. One of a transaction lasts if that is committed.
 """

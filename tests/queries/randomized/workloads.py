@@ -1,4 +1,4 @@
-"""What runs under drawn settings.
+"""What runs under randomized settings.
 
 A workload takes a seed, settings, and optionally the one case to run. It returns counts of what it
 has checked, or raises ``Difference``.
@@ -19,7 +19,7 @@ from rayft.graph.engine import Engine
 from tests.queries.differential import restricted, scripts
 from tests.queries.differential.compare import Difference, compare
 from tests.queries.differential.recursive import recursive
-from tests.queries.drawn.settings import applied
+from tests.queries.randomized.settings import applied
 from tests.queries.referee.__main__ import corpora_of
 from tests.queries.referee.databases import Embedded
 from tests.queries.referee.queries import ORDERED
@@ -94,11 +94,11 @@ def _tck(seed, settings, case=None):
 
 
 def _cases(seed, settings, case=None):
-    """Run a file of tests that is marked ``drawn``. Its own process builds its shared graphs."""
+    """Run a test file that is marked ``randomized``. Its own process builds its shared graphs."""
     paths = sorted(_TESTS.rglob("test_*.py"), key=lambda path: path.name)
-    marked = [path for path in paths if "pytest.mark.drawn" in path.read_text("utf-8")]
+    marked = [path for path in paths if "pytest.mark.randomized" in path.read_text("utf-8")]
     command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", f"--hypothesis-seed={seed}"]
-    command += ["--hypothesis-profile=drawn", "-m", "not (undrawn or slow)"]
+    command += ["--hypothesis-profile=randomized", "-m", "not (not_randomized or slow)"]
     command += ["-p", "no:tests.support.sampling"]
     path = Random(seed).choice(marked)
     left_out = ["statistics", "spilling"]

@@ -1,4 +1,4 @@
-"""Drawn days of three sources, with merges and reverts, give the graph of a plain model."""
+"""Randomized days of three sources, with merges and reverts, give the graph of a plain model."""
 
 from collections import Counter
 from collections.abc import Iterator
