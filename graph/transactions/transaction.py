@@ -29,7 +29,7 @@ from rayft.graph.cypher.reports.explain import describe
 from rayft.graph.cypher.reports.plan_text import plan_text
 from rayft.graph.cypher.reports.remark_notifications import is_empty, notifications_of
 from rayft.graph.cypher.reports.vector_lengths import length_warnings
-from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_bytes
+from rayft.graph.cypher.runtime.budget import Budget, MemoryReservation, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
 from rayft.graph.cypher.statements.division import one_part
 from rayft.graph.cypher.statements.measurements import RunValues
@@ -89,9 +89,9 @@ class Transaction:
         "_engine",
         "_explicit",
         "_has_schema",
-        "_loans",
         "_overlay",
         "_pending",
+        "_reservations",
         "_shared",
         "base",
         "began",
@@ -156,7 +156,7 @@ class Transaction:
         self.limits = limits
         # The memory reserved by each writing statement, paired with the number of steps that
         # ``write_set`` had when that statement ended.
-        self._loans: tuple[tuple[int, Loan], ...] = ()
+        self._reservations: tuple[tuple[int, MemoryReservation], ...] = ()
         self.began = now
         self._clock = clock
         self.random = random
@@ -169,7 +169,7 @@ class Transaction:
         """
         whole = other.write_set
         self.write_set = WriteSet(whole.steps[:steps], whole.merged[:merges])
-        self._loans = tuple(pair for pair in other._loans if pair[0] <= steps)
+        self._reservations = tuple(pair for pair in other._reservations if pair[0] <= steps)
 
     @property
     def root(self) -> Root:
@@ -499,8 +499,8 @@ class Transaction:
         if not self._explicit:
             writer.root.check(writer.write_set)
         self._add(writer.write_set)
-        if execution.budget.loan is not None:
-            self._loans += ((len(self.write_set.steps), execution.budget.loan),)
+        if execution.budget.reservation is not None:
+            self._reservations += ((len(self.write_set.steps), execution.budget.reservation),)
         if warnings := length_warnings(self.root, self.root.schema, writer.write_set.steps):
             execution.context.notify(warnings)
         if prepared.held:

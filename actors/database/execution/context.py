@@ -104,7 +104,7 @@ class OpenTransaction(Struct, eq=False):
     # The most memory that a statement has held since the query log last read this.
     peak_bytes: int = 0
     memory_part: float = 0.0  # the last such peak, as a part of the memory for queries
-    parameters_loan: object = None  # the memory reserved for the last large request
+    parameters_reservation: object = None  # the memory reserved for the last large request
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
     mutex: RLock = field(default_factory=RLock)  # held during each phase of a statement
 

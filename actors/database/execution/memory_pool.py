@@ -10,9 +10,10 @@ are these fractions of the limit::
     88%   QUERIES_PART        above, idle readers are stopped, then the largest transaction
     95%   LAST_PART           above, any statement that requests more memory is stopped
 
-A statement opens a *loan* (``PoolLoan``) once it holds a MiB, or has processed several chunks, and
-reports its memory use to that loan from then on (``graph/cypher/runtime/budget.py``). So small
-statements are neither tracked nor stopped. A loan ends when its statement's objects are freed.
+A statement opens a *memory reservation* (``PoolReservation``) once it holds a MiB, or has processed
+several chunks, and reports its memory use to that reservation from then on
+(``graph/cypher/runtime/budget.py``). So small statements are neither tracked nor stopped. A
+reservation ends when its statement's objects are freed.
 
 *Data* is what stays when no statement runs: the graph, its indexes, the log and the program. It is
 measured twice a second, by a *sweep*.
@@ -51,7 +52,7 @@ _MIB = 2**20
 # processes and a gateway. A database in a user's program has neither.
 _MACHINE_PART = 0.9
 _OTHER_PROCESSES_BYTES = 384 * _MIB
-# Memory is measured again after this time, or once the loans have grown by this many bytes.
+# Memory is measured again after this time, or once the reservations have grown by this many bytes.
 _MEASURE_SECONDS, _UNMEASURED_BYTES_MAX = 0.002, 1 << 18
 # After returning memory or collecting garbage, that task pauses for this multiple of the time it
 # took. The second factor applies while memory is short.
@@ -108,7 +109,7 @@ class MemoryMeasurement(Struct, frozen=True):
     index: int
 
 
-class PoolLoan:
+class PoolReservation:
     """Accounts for the memory that one statement, or one request's parameters, holds."""
 
     __slots__ = (
@@ -127,7 +128,9 @@ class PoolLoan:
         self.size_bytes = 0
         # A temporary reservation: its size, and the server's resident bytes when it was made.
         self.reserved = 0, 0
-        self.resident_before = 0  # the server's resident bytes when this loan first met a shortage
+        self.resident_before = (
+            0  # the server's resident bytes when this reservation first met a shortage
+        )
         # The memory that the transaction held when it was stopped.
         self.stopped_bytes: int | None = None
 
@@ -136,7 +139,7 @@ class PoolLoan:
         return self.size_bytes + self.reserved[0]
 
     def resize(self, size_bytes: int, /) -> None:
-        """Set the size of the loan. Raises ``GraphError`` if the statement must stop."""
+        """Set the size of the reservation. Raises ``GraphError`` if the statement must stop."""
         more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
         if self.transaction is not None and size_bytes > self.transaction.peak_bytes:
             self.transaction.peak_bytes = size_bytes
@@ -204,13 +207,13 @@ class MemoryPool:
         self.refusing = False  # set by ``RoomWatch`` while even small writes must call ``admit``
         self.admit = admit  # raises if the given number of additional bytes does not fit
         self._mutex = threading.Lock()
-        self._loans: WeakSet[PoolLoan] = WeakSet()
+        self._reservations: WeakSet[PoolReservation] = WeakSet()
         self._trim = _Chore(self._return_pages, clock)
         self._collect = _Chore(process.collect, clock)
         self._measured_at = self._stopped_at = -inf
         self._unmeasured_bytes = 0
-        # The loans of aborted transactions, at the last sweep.
-        self._ending: WeakSet[PoolLoan] = WeakSet()
+        # The reservations of aborted transactions, at the last sweep.
+        self._ending: WeakSet[PoolReservation] = WeakSet()
         # The resident bytes and ``log_bytes``, when no statement held memory.
         self._quiet = process.resident_bytes(), 0
         # The time, ``log_bytes`` and ``stopped`` at the last garbage collection during a shortage.
@@ -231,7 +234,7 @@ class MemoryPool:
 
     def lent_bytes(self) -> int:
         """The total memory reported by running statements, open results and transactions."""
-        return sum(loan.total_bytes for loan in self._all_loans())
+        return sum(reservation.total_bytes for reservation in self._all_reservations())
 
     def queries_bytes(self) -> float:
         """The memory that the data leaves to all statements together."""
@@ -255,32 +258,35 @@ class MemoryPool:
         room = (LAST_PART - SMALL_WRITES_PART) * self.limit_bytes
         return self.measured.data_bytes - self._process.empty_bytes <= room
 
-    def _all_loans(self) -> list[PoolLoan]:
+    def _all_reservations(self) -> list[PoolReservation]:
         with self._mutex:
-            return list(self._loans)
+            return list(self._reservations)
 
     # ----------------------------------------------------------------- statements
 
-    def borrow(self, transaction: Any, /) -> PoolLoan:
-        """Open an empty loan of memory for a statement of ``transaction``, or for other work."""
-        loan = PoolLoan(self, transaction)
+    def open_reservation(self, transaction: Any, /) -> PoolReservation:
+        """Open an empty memory reservation for a statement of ``transaction``, or for other work."""
+        reservation = PoolReservation(self, transaction)
         with self._mutex:
-            self._loans.add(loan)
-        return loan
+            self._reservations.add(reservation)
+        return reservation
 
     def decode[T](self, context: RequestContext, decode: Callable[[RequestContext], T]) -> T:
         """Decode a large request if there is room, and charge its memory to its transaction."""
         bytes_max = _DECODED_PER_BYTE * context.request.size
-        loan, before = self.borrow(context.transaction), self.resident_bytes()
-        loan.resize(bytes_max)
+        reservation, before = self.open_reservation(context.transaction), self.resident_bytes()
+        reservation.resize(bytes_max)
         decoded = decode(context)
-        loan.size_bytes = min(max(self.resident_bytes() - before, context.request.size), bytes_max)
+        reservation.size_bytes = min(
+            max(self.resident_bytes() - before, context.request.size), bytes_max
+        )
         if context.transaction is not None:
-            context.transaction.parameters_loan = loan
+            context.transaction.parameters_reservation = reservation
         return decoded
 
-    def make_room(self, asking: PoolLoan, more_bytes: int) -> None:
-        """Make room for the loan ``asking`` to grow, stopping larger transactions if necessary.
+    def make_room(self, asking: PoolReservation, more_bytes: int) -> None:
+        """Make room for the reservation ``asking`` to grow, stopping larger transactions if
+        necessary.
 
         Raises ``GraphError`` if the asking statement itself must stop.
         """
@@ -310,7 +316,7 @@ class MemoryPool:
         """Whether a stopped statement is still releasing its memory."""
         return self._clock() - self._stopped_at < _FREEING_SECONDS or bool(self._ending_bytes())
 
-    def _stop_larger(self, asking: PoolLoan, excess: float) -> None:
+    def _stop_larger(self, asking: PoolReservation, excess: float) -> None:
         """Free ``excess`` bytes by stopping transactions larger than ``asking``, largest first.
 
         None is stopped if all of them together hold less than ``excess``.
@@ -329,28 +335,36 @@ class MemoryPool:
 
     def _ending_bytes(self) -> int:
         """The bytes that aborted transactions hold, which will be freed in a moment."""
-        return sum(loan.total_bytes for loan in self._all_loans() if _is_ending(loan))
+        return sum(
+            reservation.total_bytes
+            for reservation in self._all_reservations()
+            if _is_ending(reservation)
+        )
 
-    def _is_to_blame(self, loan: PoolLoan) -> bool:
-        """Whether a loan's statement should be stopped in a memory shortage.
+    def _is_to_blame(self, reservation: PoolReservation) -> bool:
+        """Whether a reservation's statement should be stopped in a memory shortage.
 
-        It should if the loan is large, or if memory use has grown since the loan first met a
-        shortage.
+        It should if the reservation is large, or if memory use has grown since the reservation
+        first met a shortage.
         """
         resident = self.resident_bytes()
-        loan.resident_before = loan.resident_before or resident
-        grown = resident - loan.resident_before
-        return loan.total_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
+        reservation.resident_before = reservation.resident_before or resident
+        grown = resident - reservation.resident_before
+        return reservation.total_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
 
     def _excess(self, more_bytes: int) -> float:
         """By how many bytes ``more_bytes`` would push memory use over the limit for queries.
 
-        Memory use is the larger of the resident memory and the estimate from the loans. The result
-        is negative if there is room.
+        Memory use is the larger of the resident memory and the estimate from the reservations. The
+        result is negative if there is room.
         """
-        loans = self._all_loans()
-        promised = self.measured.data_bytes + sum(loan.total_bytes for loan in loans)
-        if steps := [loan.reserved for loan in loans if loan.reserved[0]]:
+        reservations = self._all_reservations()
+        promised = self.measured.data_bytes + sum(
+            reservation.total_bytes for reservation in reservations
+        )
+        if steps := [
+            reservation.reserved for reservation in reservations if reservation.reserved[0]
+        ]:
             sizes, residents = zip(*steps, strict=True)
             promised = max(promised, min(residents) + sum(sizes))
         return max(self.resident_bytes() + more_bytes, promised) - self._queries_bytes_max()
@@ -364,17 +378,17 @@ class MemoryPool:
         sizes = {
             transaction: _pending_bytes(transaction) for transaction in self._transactions.all()
         }
-        for loan in self._all_loans():
-            if loan.transaction in sizes:
-                sizes[loan.transaction] += loan.total_bytes
+        for reservation in self._all_reservations():
+            if reservation.transaction in sizes:
+                sizes[reservation.transaction] += reservation.total_bytes
         found = [(t, size) for t, size in sizes.items() if Event.ABORT in MOVES[t.stage]]
         return sorted(found, key=lambda item: (-item[1], item[0].began_at))
 
     def _stop(self, transaction: OpenTransaction, size_bytes: int) -> None:
         self._note_stop(size_bytes)
-        for loan in self._all_loans():
-            if loan.transaction is transaction:
-                loan.stopped_bytes = size_bytes
+        for reservation in self._all_reservations():
+            if reservation.transaction is transaction:
+                reservation.stopped_bytes = size_bytes
         self._transactions.evict(transaction, partial(self._error, size_bytes))
 
     def _note_stop(self, size_bytes: int) -> None:
@@ -438,7 +452,7 @@ class MemoryPool:
             self._trim.due = is_short or self._has_pages_to_return(resident, written_bytes)
             rest_times = min(rest_times, _REST_TIMES_IN_PROGRAM)
         else:
-            is_idle = not written_bytes and not self._loans
+            is_idle = not written_bytes and not self._reservations
             self._trim.due = is_idle or resident > _AMPLE_PART * self.limit_bytes
         self._trim.run(rest_times)
         resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
@@ -453,7 +467,9 @@ class MemoryPool:
     def _has_pages_to_return(self, resident: int, written_bytes: int) -> bool:
         """Whether an embedded database should return its freed pages to the operating system."""
         self._least_bytes = min(self._least_bytes, resident)
-        is_queried = bool(self._loans) or self._clock() - self._measured_at < _QUERIED_SECONDS
+        is_queried = (
+            bool(self._reservations) or self._clock() - self._measured_at < _QUERIED_SECONDS
+        )
         grown_bytes = resident - self._least_bytes
         is_ample = resident < _AMPLE_PART * self.limit_bytes
         if is_ample and grown_bytes < _BUFFERS_PER_LOG_BYTE * written_bytes:
@@ -467,9 +483,9 @@ class MemoryPool:
         # tuples then keeps pages all over the heap in use, and a collection is cheap.
         has_halved = 2 * resident < self._peak_bytes
         self._peak_bytes = resident if has_halved else max(self._peak_bytes, resident)
-        # A loan that outlives its transaction is being kept alive by a reference cycle.
+        # A reservation that outlives its transaction is being kept alive by a reference cycle.
         has_outlasted = bool(self._ending)
-        self._ending = WeakSet(filter(_is_ending, self._all_loans()))
+        self._ending = WeakSet(filter(_is_ending, self._all_reservations()))
         # A cycle may also keep an old state of the graph alive, after a statement was stopped or a
         # write replaced that state.
         when, log_bytes, stopped = self._collected
@@ -481,7 +497,7 @@ class MemoryPool:
 
     def _data_bytes(self, resident: int, log_bytes: int) -> int:
         """Estimate the data's size without query memory. The applied log bounds its growth."""
-        if not self._loans or resident < self._quiet[0]:
+        if not self._reservations or resident < self._quiet[0]:
             self._quiet = resident, log_bytes
         before, log_before = self._quiet
         explained = before + _DATA_PER_LOG_BYTE * (log_bytes - log_before)
@@ -499,8 +515,8 @@ class MemoryPool:
                 excess -= max(size, _LARGE_BYTES)
 
 
-def _is_ending(loan: PoolLoan) -> bool:
-    return loan.transaction is not None and loan.transaction.stage in ENDED
+def _is_ending(reservation: PoolReservation) -> bool:
+    return reservation.transaction is not None and reservation.transaction.stage in ENDED
 
 
 def _pending_bytes(transaction: OpenTransaction) -> int:

@@ -197,7 +197,7 @@ class OpenTransactions:
         # Break the reference cycle through these objects' limits, which would keep the
         # transaction's snapshot in memory for longer.
         transaction.work = transaction.recording = transaction.context = None
-        transaction.parameters_loan = None
+        transaction.parameters_reservation = None
         transaction.database.locks.release(transaction)
 
     def close_clients(self, gateway: int, connection: int | None = None) -> None:

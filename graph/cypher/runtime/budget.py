@@ -40,7 +40,7 @@ TERMINATED = "Neo.ClientError.Transaction.Terminated"
 # for long strings, so budgets need some headroom.
 _OBJECT_BYTES = 64
 # A statement reports to the shared memory when its usage has changed by ``_REPORT_BYTES``, and at
-# every check once it has a loan or has made ``_REPORT_CHECKS`` checks.
+# every check once it has a reservation or has made ``_REPORT_CHECKS`` checks.
 _REPORT_BYTES = 1 << 20
 _REPORT_CHECKS = 8
 # Rows are not spilled while they are below both 1 / ``_SPILLED_PARTS`` of the memory limit and
@@ -53,11 +53,11 @@ _RELATIONSHIP_BYTES = 4
 _MEMORY_ADVICE = "Return or collect less, split it into batches, or raise --query_memory_limit."
 
 
-class Loan(Protocol):
+class MemoryReservation(Protocol):
     """A statement's reservation of server memory, released when the object is freed."""
 
     def resize(self, size_bytes: int, /) -> None:
-        """Set the size of the loan. Raises ``GraphError`` if the statement must stop."""
+        """Set the size of the reservation. Raises ``GraphError`` if the statement must stop."""
 
     def reserve(self, size_bytes: int, /) -> None:
         """Reserve ``size_bytes`` more temporarily, or release that reservation by passing 0.
@@ -72,7 +72,7 @@ class SharedMemory(Protocol):
     refusing: bool  # whether memory or disk is full, so even small writes must call ``admit``
     admit: Callable[[int], None]  # raises ``GraphError`` if the graph may not grow by these bytes
 
-    def borrow(self, owner: object, /) -> Loan: ...
+    def open_reservation(self, owner: object, /) -> MemoryReservation: ...
 
     def spare_bytes(self) -> int:
         """The bytes that statements can still allocate before one of them is stopped."""
@@ -198,10 +198,10 @@ class Budget:
         "findings",
         "holdings",
         "lent_bytes",
-        "loan",
         "may_spill",
         "nested_properties",
         "progress",
+        "reservation",
         "used_bytes",
         "write_bytes_max",
         "write_parts",
@@ -228,7 +228,7 @@ class Budget:
         self._disk, self._disk_bytes_max = limits.temporary_files, limits.disk_bytes_max
         self._files: StatementFiles | None = None
         self.may_spill = self._disk is not None and self._disk_bytes_max > 0
-        self.loan: Loan | None = None
+        self.reservation: MemoryReservation | None = None
         self.used_bytes = self._reported = self._written = 0
         self.checks = 0  # the calls of ``check``: a rough measure of work that needs no clock
         # The remedy to show if a limit is exceeded. An operator sets it while it knows the likely
@@ -322,7 +322,7 @@ class Budget:
                 code=TIMED_OUT,
             )
         self.checks += 1
-        if self.checks >= _REPORT_CHECKS or self.loan is not None:
+        if self.checks >= _REPORT_CHECKS or self.reservation is not None:
             self._report()
         if self._cancelled is not None and self._cancelled():
             raise LimitError("The transaction was terminated.", code=TERMINATED)
@@ -347,9 +347,9 @@ class Budget:
     def _report(self) -> None:
         self._reported = self.used_bytes
         if self._memory is not None:
-            self.loan = self.loan or self._memory.borrow(self._owner)
+            self.reservation = self.reservation or self._memory.open_reservation(self._owner)
             try:
-                self.loan.resize(self.used_bytes + self._written)
+                self.reservation.resize(self.used_bytes + self._written)
             except GraphError as error:
                 if self.advice in error.message:
                     raise
@@ -366,14 +366,14 @@ class Budget:
         """
         if size_bytes > _REPORT_BYTES:
             self._report()
-        if self.loan is None or size_bytes <= _REPORT_BYTES:
+        if self.reservation is None or size_bytes <= _REPORT_BYTES:
             yield
             return
         try:
-            self.loan.reserve(size_bytes)
+            self.reservation.reserve(size_bytes)
             yield
         finally:
-            self.loan.reserve(0)
+            self.reservation.reserve(0)
 
     @contextmanager
     def nested(self) -> Iterator[QueryLimits]:
@@ -534,7 +534,7 @@ class Budget:
 class _NestedMemory:
     """Charges a nested read's memory to the outer statement's budget.
 
-    It implements both the ``SharedMemory`` and the ``Loan`` protocol.
+    It implements both the ``SharedMemory`` and the ``MemoryReservation`` protocol.
     """
 
     def __init__(self, outer: Budget) -> None:
@@ -544,7 +544,7 @@ class _NestedMemory:
         self.held_bytes = 0
         self._reserved = ExitStack()
 
-    def borrow(self, owner: object, /) -> Loan:
+    def open_reservation(self, owner: object, /) -> MemoryReservation:
         return self
 
     def spare_bytes(self) -> int:

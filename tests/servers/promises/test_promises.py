@@ -213,7 +213,7 @@ def spills_what_does_not_fit(check):
 
 
 def draws_on_the_memory_of_its_server(check):
-    class Loan:
+    class MemoryReservation:
         def resize(self, size_bytes):
             if size_bytes > 2**20:
                 raise no_room("The server is full.")
@@ -221,7 +221,7 @@ def draws_on_the_memory_of_its_server(check):
         reserve = resize
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(MemoryPool, "borrow", lambda *_: Loan())
+        patch.setattr(MemoryPool, "open_reservation", lambda *_: MemoryReservation())
         check.fails(_holding(3), "server is full")
 
 

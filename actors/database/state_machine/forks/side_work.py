@@ -53,7 +53,7 @@ class SideWork:
         """
         pool = self._memory
         calls = count()
-        loan = pool.borrow(context.transaction)
+        reservation = pool.open_reservation(context.transaction)
         before = pool.resident_bytes()
 
         def check() -> None:
@@ -64,6 +64,6 @@ class SideWork:
                 context.transaction.check_not_aborted()
             if self._runtime.clock() > context.deadline:
                 raise timed_out()
-            loan.resize(max(pool.resident_bytes() - before, 0))
+            reservation.resize(max(pool.resident_bytes() - before, 0))
 
         return check

@@ -326,11 +326,11 @@ def test_a_program_keeps_its_freed_pages_until_it_grows(freed_mib: int, kept_mib
     memory = cluster.leader().memory
     memory.has_program = True
     cluster.pass_time(2.0)
-    loan = cluster.leader().machine.executor.memory.borrow(None)
+    reservation = cluster.leader().machine.executor.memory.open_reservation(None)
     memory.freed_mib = freed_mib
     cluster.pass_time(2.0)
     assert memory.freed_mib == freed_mib
-    del loan
+    del reservation
     cluster.pass_time(2.0)
     assert memory.freed_mib == kept_mib
 
@@ -358,11 +358,11 @@ def test_a_program_keeps_the_buffers_of_a_load_while_memory_is_ample(
 def test_freed_pages_stay_during_work_while_memory_is_ample(freed_mib: int, kept_mib: int) -> None:
     cluster = limited_cluster()
     leader = cluster.leader()
-    loan = leader.machine.executor.memory.borrow(None)
+    reservation = leader.machine.executor.memory.open_reservation(None)
     leader.memory.freed_mib = freed_mib
     cluster.pass_time(1.0)
     assert leader.memory.freed_mib == kept_mib
-    del loan
+    del reservation
     cluster.pass_time(2.0)
     assert leader.memory.freed_mib == 0
 
@@ -376,9 +376,9 @@ def test_the_memory_of_queries_is_not_taken_for_data() -> None:
     assert not is_refused(cluster.write(LARGE))
 
 
-def test_loans_that_are_not_yet_resident_count() -> None:
+def test_reservations_that_are_not_yet_resident_count() -> None:
     pool = limited_cluster().leader().machine.executor.memory
-    first, second = pool.borrow(None), pool.borrow(None)
+    first, second = pool.open_reservation(None), pool.open_reservation(None)
     first.resize(50 * MIB)
     with pytest.raises(GraphError, match="all running queries share"):
         second.resize(50 * MIB)
@@ -437,8 +437,8 @@ def test_growth_beside_a_running_statement_causes_a_checkpoint_if_much_was_writt
     leader = cluster.leader()
     thread = leader.assembly.machine_thread
     cluster.pass_time(1.0)
-    loan = leader.machine.executor.memory.borrow(None)
-    loan.resize(40 * MIB)
+    reservation = leader.machine.executor.memory.open_reservation(None)
+    reservation.resize(40 * MIB)
     leader.memory.used_mib += 40
     cluster.write(f"MATCH (n:N {{i: 1}}) SET n.text = apoc.text.repeat('x', {written})")
     cluster.pass_time(1.0)
