@@ -36,7 +36,7 @@ from rayft.actors.database.execution.isolation.missed_writes import MissedWrites
 from rayft.actors.database.execution.state_parts import DatabaseState, pending_bytes
 from rayft.actors.database.moves.protocol import MoveStage
 from rayft.actors.database.past.past import database_of
-from rayft.actors.database.past.shelf import FIRST_NUMBER
+from rayft.actors.database.past.version_store import FIRST_NUMBER
 from rayft.actors.database.rpc.redirects import elsewhere, moving
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import StoredRoot, opened

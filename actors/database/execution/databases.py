@@ -100,7 +100,7 @@ class Databases:
     @property
     def dropped_count(self) -> int:
         """A counter that rises whenever a database or a part of its history is discarded."""
-        return self._dropped_count + self.pasts.shelf.removed_count + self.restored_count
+        return self._dropped_count + self.pasts.version_store.removed_count + self.restored_count
 
     @property
     def users_cluster_id(self) -> str:
@@ -394,14 +394,14 @@ class Databases:
     def roots(self) -> ChangedRoots:
         """The committed graphs, keyed by number. A database that was never written has none."""
         changes = {n: None if one is None else one.to_save() for n, one in self.unsaved.items()}
-        return ChangedRoots(self.stored, {**changes, **self.pasts.shelf.changes})
+        return ChangedRoots(self.stored, {**changes, **self.pasts.version_store.changes})
 
     def set_saved(self, roots: ChangedRoots, stored: StoredRoots) -> None:
         """Record that a checkpoint of ``roots`` was written, and has the graphs ``stored``."""
         if roots.stored is not self.stored:
             return  # a snapshot from the leader has been restored meanwhile
         self.stored = stored
-        self.pasts.shelf.set_saved(roots.changes, stored)
+        self.pasts.version_store.set_saved(roots.changes, stored)
         for number, root in roots.changes.items():
             database = self.unsaved.get(number)
             if database is None and root is None:
@@ -428,7 +428,7 @@ class Databases:
                 self._by_number[number].moved_to = moved.group
             self._by_number[number].drop()  # must happen before ``stored`` is replaced
         self.stored, own = (roots, {}) if isinstance(roots, StoredRoots) else ({}, roots)
-        self.pasts.shelf.restore(self.stored, own)
+        self.pasts.version_store.restore(self.stored, own)
         for record in held.values():  # a parent comes before its branches
             database = self._by_number.get(record.number) or self._add(record)
             database.reset(record, own.get(record.number))

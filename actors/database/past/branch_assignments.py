@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from rayft._lazy_modules import LazyModule
 from rayft.actors.database.past.journal import as_root, in_memory, journal_in
 from rayft.actors.database.past.past import assignments_number
-from rayft.actors.database.past.shelf import Shelf
+from rayft.actors.database.past.version_store import VersionStore
 from rayft.actors.database.storage.roots import Roots, StoredRoot
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
@@ -30,15 +30,15 @@ else:
 class BranchAssignments:
     """The records of a server's branches, by number. They belong to the state machine's thread."""
 
-    def __init__(self, shelf: Shelf) -> None:
-        self._shelf = shelf
+    def __init__(self, version_store: VersionStore) -> None:
+        self._version_store = version_store
         self._unsaved: dict[int, Assignments] = {}
 
     def __contains__(self, branch: int) -> bool:
         return branch in self._unsaved or self._journal(branch) is not None
 
     def _journal(self, branch: int) -> Root | StoredRoot | None:
-        return self._shelf.get(assignments_number(branch))
+        return self._version_store.get(assignments_number(branch))
 
     def begin(self, branch: int, *, unknown_until: str = "") -> None:
         """Give a branch an empty record. ``Assignments`` explains ``unknown_until``."""
@@ -50,7 +50,7 @@ class BranchAssignments:
         """Set the whole record of a branch. None says that it is unknown, or no longer needed."""
         self._unsaved.pop(branch, None)
         if self._journal(branch) is not None:
-            self._shelf.remove(assignments_number(branch))
+            self._version_store.remove(assignments_number(branch))
         if record is not None:
             self._unsaved[branch] = record
 
@@ -77,15 +77,15 @@ class BranchAssignments:
         self._unsaved.clear()
 
     def save(self) -> None:
-        """Append what is only in memory to the journals in the ``Shelf``, for a checkpoint."""
+        """Append what is only in memory to the journals in the ``VersionStore``, for a checkpoint."""
         for branch, new in self._unsaved.items():
             number = assignments_number(branch)
             try:
                 journal = in_memory(journal_in(self._journal(branch)))
             except CorruptionError:
-                self._shelf.remove(number)
+                self._version_store.remove(number)
             else:
-                self._shelf.put(number, as_root(journal.appended(new.encode())))
+                self._version_store.put(number, as_root(journal.appended(new.encode())))
         self._unsaved.clear()
 
     def saved_roots(self, branch: int) -> Roots:

@@ -40,8 +40,8 @@ from rayft.actors.database.past.journal import (
     with_assignments,
     with_authors,
 )
-from rayft.actors.database.past.shelf import FIRST_NUMBER, Shelf
 from rayft.actors.database.past.stopwatch import Stopwatch
+from rayft.actors.database.past.version_store import FIRST_NUMBER, VersionStore
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.roots import StoredRoot
 from rayft.graph.storage import ttl
@@ -161,7 +161,7 @@ class Past:
     and ``readings``.
     """
 
-    def __init__(self, number: int, shelf: Shelf) -> None:
+    def __init__(self, number: int, version_store: VersionStore) -> None:
         self.number = number
         self.oldest = Mark(0, 0)
         self.periods: tuple[Period, ...] = ()
@@ -180,7 +180,7 @@ class Past:
         self.stopwatch = Stopwatch()  # this server's measure of the time since ``aged_ms``
         self.sizes: dict[int, int] = {}  # each period's bytes, keyed by its serial (``space.py``)
         self.measured = b""  # the ``stored_name`` at which ``sizes`` was measured
-        self._shelf = shelf
+        self._version_store = version_store
         self._open = 0, ChangeLog()  # the serial and the journal of the last period
 
     @property
@@ -302,7 +302,7 @@ class Past:
     def _begin_period(self, start: Mark, root: Root, with_triggers: bool) -> None:
         serial, fork = self._open[0] + 1, retained(root, with_triggers=with_triggers)
         self._save_journal()
-        self._shelf.put(self._numbers(serial)[0], fork)
+        self._version_store.put(self._numbers(serial)[0], fork)
         self._open = serial, ChangeLog()
         period = Period(serial, start, start, data_bytes(fork), has_triggers=with_triggers)
         self.periods = (*self.periods, period)
@@ -342,12 +342,12 @@ class Past:
     def drop(self) -> None:
         """Remove all stored snapshots and journals. This object must not be used afterwards."""
         self._release(self.periods)
-        self._shelf.remove(self._numbers(0)[0])
+        self._version_store.remove(self._numbers(0)[0])
 
     def _release(self, periods: Sequence[Period]) -> None:
         for period in periods:
             for number in self._numbers(period.serial):
-                self._shelf.remove(number)
+                self._version_store.remove(number)
 
     # ----------------------------------------------------------------- reading
 
@@ -409,7 +409,7 @@ class Past:
 
     def roots_of(self, period: Period) -> list[Root | StoredRoot | None]:
         """Look up a period's snapshot and its stored journal, which may lack the newest records."""
-        return [self._shelf.get(number) for number in self._numbers(period.serial)]
+        return [self._version_store.get(number) for number in self._numbers(period.serial)]
 
     def journal_of(self, period: Period) -> Root | StoredRoot | None:
         """The root that wraps a period's journal, with its newest records."""
@@ -451,10 +451,10 @@ class Past:
     def _save_journal(self) -> None:
         serial, journal = self._open
         if journal != ChangeLog():
-            self._shelf.put(self._numbers(serial)[1], as_root(journal))
+            self._version_store.put(self._numbers(serial)[1], as_root(journal))
 
     def save(self) -> None:
-        """Store the list of periods and the open journal in the ``Shelf``, for a checkpoint."""
+        """Store the list of periods and the open journal in the ``VersionStore``, for a checkpoint."""
         self._save_journal()
         stored = _StoredPast(
             self.oldest,
@@ -468,39 +468,41 @@ class Past:
             self.unrecorded_until,
         )
         listed = msgpack.encode(stored)
-        self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
+        self._version_store.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
 
     def saved_roots(self) -> dict[int, Root | StoredRoot]:
         """Save this history, and return all roots that ``load`` needs, keyed by graph number."""
         self.save()
         numbers = (n for s in (0, *(p.serial for p in self.periods)) for n in self._numbers(s))
-        return {n: root for n in numbers if (root := self._shelf.get(n)) is not None}
+        return {n: root for n in numbers if (root := self._version_store.get(n)) is not None}
 
-    def move_to(self, shelf: Shelf) -> None:
-        """Copy this history's snapshots and journals to ``shelf``, and use that from now on."""
+    def move_to(self, version_store: VersionStore) -> None:
+        """Copy this history's snapshots and journals to ``version_store``, and use that from now
+        on.
+        """
         for number in (n for period in self.periods for n in self._numbers(period.serial)):
-            if (root := self._shelf.get(number)) is not None:
-                shelf.put(number, root)
-        self._shelf = shelf
+            if (root := self._version_store.get(number)) is not None:
+                version_store.put(number, root)
+        self._version_store = version_store
 
     def exchange_root(self, period: Period, equal: Root | StoredRoot) -> None:
         """Replace a period's retained root by one with the same contents."""
-        self._shelf.put(self._numbers(period.serial)[0], equal)
+        self._version_store.put(self._numbers(period.serial)[0], equal)
 
     @property
     def stored_name(self) -> bytes:
         """A hash of this history as the newest checkpoint stores it; empty if it is not stored."""
-        listed = self._shelf.stored.get(self._numbers(0)[0])
+        listed = self._version_store.stored.get(self._numbers(0)[0])
         return listed.top if isinstance(listed, StoredGraph) else b""
 
     def stored_roots(self) -> dict[int, list[Root | StoredRoot | None]]:
         """Each period's snapshot and journal in the newest checkpoint, keyed by its serial."""
-        stored = self._shelf.stored
+        stored = self._version_store.stored
         return {p.serial: list(map(stored.get, self._numbers(p.serial))) for p in self.periods}
 
     def load(self) -> bool:
         """Load the history that ``save`` has stored; return whether there was one."""
-        for _, listed in journal_in(self._shelf.get(self._numbers(0)[0])).transactions(0):
+        for _, listed in journal_in(self._version_store.get(self._numbers(0)[0])).transactions(0):
             stored = msgpack.decode(listed, type=_StoredPast)
             self.oldest, self.periods = stored.oldest, stored.periods
             self.stays, self.arrived = stored.stays, stored.arrived

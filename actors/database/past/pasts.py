@@ -13,8 +13,8 @@ from rayft.actors.database.past.branch_assignments import BranchAssignments
 from rayft.actors.database.past.journal import Mark
 from rayft.actors.database.past.old_data import OldData
 from rayft.actors.database.past.past import Past, database_of, retained
-from rayft.actors.database.past.shelf import FIRST_NUMBER, Shelf
 from rayft.actors.database.past.states import END_OF_TIME, PastState, Recipe
+from rayft.actors.database.past.version_store import FIRST_NUMBER, VersionStore
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import Roots
 from rayft.graph.errors import CorruptionError, GraphError
@@ -33,8 +33,8 @@ class Pasts:
 
     def __init__(self, old_data: OldData) -> None:
         self._old_data = old_data
-        self.shelf = Shelf()
-        self.branches = BranchAssignments(self.shelf)
+        self.version_store = VersionStore()
+        self.branches = BranchAssignments(self.version_store)
         self.damaged: set[int] = set()  # the databases whose histories could not be loaded
         self.lost: set[int] = set()  # the databases whose damaged histories were given up
         self._by_number: dict[int, Past] = {}
@@ -74,7 +74,7 @@ class Pasts:
         authors: bytes = b"",
     ) -> None:
         """Start a database's history at ``root``. Any earlier history must have been erased."""
-        past = Past(number, self.shelf)
+        past = Past(number, self.version_store)
         past.restart(index, time_ms, root, with_triggers=with_triggers, authors=authors)
         self._by_number[number], self._unsaved[past] = past, None
 
@@ -84,9 +84,9 @@ class Pasts:
         if number in self.damaged:
             self.branches.replace(number, None)
             self.damaged.remove(number)
-            for root in self.shelf.stored:
+            for root in self.version_store.stored:
                 if root <= FIRST_NUMBER and database_of(root) == number:
-                    self.shelf.remove(root)
+                    self.version_store.remove(root)
         if (past := self._by_number.pop(number, None)) is not None:
             past.drop()
             self._unsaved.pop(past, None)
@@ -123,11 +123,11 @@ class Pasts:
 
     def load(self, number: int, roots: Roots) -> Past | None:
         """Load a database's history from ``roots``, if it is there. Raises ``CorruptionError``."""
-        shelf = Shelf()
-        shelf.restore(roots, {})
-        if not (past := Past(number, shelf)).load():
+        version_store = VersionStore()
+        version_store.restore(roots, {})
+        if not (past := Past(number, version_store)).load():
             return None
-        past.move_to(self.shelf)
+        past.move_to(self.version_store)
         self._by_number[number], self._unsaved[past] = past, None
         return past
 
@@ -137,7 +137,7 @@ class Pasts:
         self.lost |= others.lost & {number}
         self.branches.replace(number, others.branches.read(number))
         if (past := others._by_number.pop(number, None)) is not None:
-            past.move_to(self.shelf)
+            past.move_to(self.version_store)
             self._by_number[number], self._unsaved[past] = past, None
 
     # ----------------------------------------------------------------- states
@@ -238,15 +238,17 @@ class Pasts:
     # ----------------------------------------------------------------- checkpoints
 
     def save(self) -> None:
-        """Store all changed histories in the ``Shelf``, for the next checkpoint."""
+        """Store all changed histories in the ``VersionStore``, for the next checkpoint."""
         for past in self._unsaved:
             past.save()
         self._unsaved.clear()
 
     def restore(self, records: Iterable[DatabaseRecord], lost: Iterable[int] = ()) -> None:
-        """Load these databases' histories, once the ``Shelf`` is restored from a checkpoint."""
+        """Load these databases' histories, once the ``VersionStore`` is restored from a checkpoint."""
         found, self.damaged, self.lost = {}, set(), set(lost)
-        for past in (Past(record.number, self.shelf) for record in records if record.past_seconds):
+        for past in (
+            Past(record.number, self.version_store) for record in records if record.past_seconds
+        ):
             try:
                 if past.load():
                     found[past.number] = past

@@ -54,7 +54,7 @@ class Space:
             return False
         has_news = self._thread.saved_count != self._freed_at
         if self._machine.has_graph:
-            has_news |= bool(replica.databases.unsaved or replica.pasts.shelf.changes)
+            has_news |= bool(replica.databases.unsaved or replica.pasts.version_store.changes)
         else:
             # A witness does not decode writes, so any new entry may have been a deletion.
             has_news |= replica.applied_index > self._thread.snapshot_index

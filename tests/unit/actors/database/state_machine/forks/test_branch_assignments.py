@@ -6,7 +6,7 @@ from msgspec import msgpack
 
 from rayft.actors.database.past.branch_assignments import BranchAssignments
 from rayft.actors.database.past.past import assignments_number
-from rayft.actors.database.past.shelf import Shelf
+from rayft.actors.database.past.version_store import VersionStore
 from rayft.graph.branches.assignments import Assignments, Column
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.confirmations import replaced_properties
@@ -46,7 +46,7 @@ def test_an_ordinary_record_has_only_the_fields_that_the_last_release_reads():
 
 
 def test_a_record_has_what_was_saved_and_what_came_since():
-    branches = BranchAssignments(Shelf())
+    branches = BranchAssignments(VersionStore())
     branches.begin(BRANCH, unknown_until="rayft:v1:5")
     for name in "ab":
         branches.save()
@@ -58,9 +58,9 @@ def test_a_record_has_what_was_saved_and_what_came_since():
 
 @pytest.mark.parametrize("is_saved", [False, True])
 def test_a_damaged_record_is_unknown_and_not_partial(is_saved):
-    shelf = Shelf()
-    shelf.put(assignments_number(BRANCH), DamagedRoot())
-    branches = BranchAssignments(shelf)
+    version_store = VersionStore()
+    version_store.put(assignments_number(BRANCH), DamagedRoot())
+    branches = BranchAssignments(version_store)
     branches.add(entry("a"), [BRANCH])
     if is_saved:
         branches.save()
