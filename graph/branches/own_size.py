@@ -6,7 +6,7 @@ historical states and of refused writes.
 
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.growth import counted_bytes
-from rayft.graph.storage.writes.index_upkeep import refresh_searches
+from rayft.graph.storage.writes.index_maintenance import refresh_searches
 
 
 def shared_bytes(root: Root) -> int:

@@ -16,7 +16,7 @@ from rayft.graph.storage.index.segments import Segment
 from rayft.graph.storage.schema import NODE, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.part_directories import Unopened
-from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX
+from rayft.graph.storage.writes.index_maintenance import FILL_ROWS_MAX
 
 # The overhead in bytes of the Python objects for a chunk or group, an edit, and a dictionary slot.
 _PIECE_BYTES = 400

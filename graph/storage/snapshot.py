@@ -81,7 +81,7 @@ from rayft.graph.storage.schema import (
 )
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import ByteReader, write_options, write_vector
-from rayft.graph.storage.writes.index_upkeep import build_index
+from rayft.graph.storage.writes.index_maintenance import build_index
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 VERSION = 8

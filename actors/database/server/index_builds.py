@@ -17,7 +17,7 @@ from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX
+from rayft.graph.storage.writes.index_maintenance import FILL_ROWS_MAX
 
 # The most time that the search for missing indexes adds to a start. Others are built at first use.
 SEARCH_SECONDS_MAX = 5.0

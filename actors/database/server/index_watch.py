@@ -22,7 +22,7 @@ from rayft.graph.storage.index.range_building import FINDINGS
 from rayft.graph.storage.index.sorted_entries import Lineage
 from rayft.graph.storage.schema import NODE
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.writes.index_upkeep import build_index
+from rayft.graph.storage.writes.index_maintenance import build_index
 
 if TYPE_CHECKING:
     from rayft.graph.storage import index_check

@@ -51,7 +51,7 @@ from rayft.actors.raft.ready import (
 )
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.stored.searches import has_unstored_searches
-from rayft.graph.storage.writes.index_upkeep import BUILDING
+from rayft.graph.storage.writes.index_maintenance import BUILDING
 
 # A follower applies entries that nobody waits for in batches (*runs*) of this size. If elected, it
 # must first apply its pending run, which takes about 50 ms.

@@ -16,7 +16,7 @@ from rayft.graph.storage.index.search_entries import Filling, Parts, joined_ids
 from rayft.graph.storage.index.words import Field, FulltextReader, Postings
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EVERY, NODE
-from rayft.graph.storage.writes.index_upkeep import members_of
+from rayft.graph.storage.writes.index_maintenance import members_of
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # The sample size, in documents, for estimating the number and mean length of visible documents. The

@@ -4,8 +4,8 @@ An ``Index`` object computes index keys, and is shared between roots. The entrie
 root: see ``ranges.py`` for range indexes and ``search_entries.py`` for search indexes.
 
 *Filling.* An index over many texts or vectors is populated by a background thread
-(``index_upkeep.py``), since that takes seconds and must not block writes. A search waits until the
-index is complete (``wait``).
+(``index_maintenance.py``), since that takes seconds and must not block writes. A search waits until
+the index is complete (``wait``).
 """
 
 import threading

@@ -42,7 +42,7 @@ from rayft.graph.storage.stored.groups import adopt_groups, open_groups, reserve
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
 from rayft.graph.storage.stored.packs import adopt_packs, open_packs, write_packs
 from rayft.graph.storage.stored.searches import StoredSearches, adopt_searches, write_searches
-from rayft.graph.storage.writes.index_upkeep import build_index
+from rayft.graph.storage.writes.index_maintenance import build_index
 
 # Supplies an existing index to a root that is being opened, to save building it; or returns None.
 Lender = Callable[[Root, IndexInfo], Index | None]

@@ -44,7 +44,7 @@ from rayft.graph.storage.index.vector_segments import VectorSegment
 from rayft.graph.storage.schema import VECTOR, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.index_runs import open_marks, packed_marks
-from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX, new_index
+from rayft.graph.storage.writes.index_maintenance import FILL_ROWS_MAX, new_index
 
 # An index that is being filled requests a checkpoint when segments in memory exceed this size.
 _HELD_BYTES_MAX = 32 * 2**20
@@ -206,7 +206,7 @@ def _next_page(directory: DirectoryReader) -> SegmentPage:
     return SegmentPage(None, block)
 
 
-# upkeep
+# maintenance
 
 
 def adopt_searches(root: Root, source: BlockSource) -> None:

@@ -43,7 +43,7 @@ from rayft.graph.storage.write_set import (
     names_in,
 )
 from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_on
-from rayft.graph.storage.writes.index_upkeep import (
+from rayft.graph.storage.writes.index_maintenance import (
     entries_before,
     index_created,
     update_entries,

@@ -25,7 +25,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.write_set import Counters
-from rayft.graph.storage.writes.index_upkeep import (
+from rayft.graph.storage.writes.index_maintenance import (
     enter_new,
     entries_before,
     remove_entries,

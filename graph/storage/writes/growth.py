@@ -50,7 +50,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
     names_in,
 )
-from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX
+from rayft.graph.storage.writes.index_maintenance import FILL_ROWS_MAX
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -80,7 +80,7 @@ def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     size = sum([_step_bytes(root, step) for step in write_set.steps])
     for step in write_set.steps if root.searches else ():
         indexes = _indexes(root, step)
-        size += sum([_upkeep_bytes(root, one, step) for one in indexes if one.segmented])
+        size += sum([_maintenance_bytes(root, one, step) for one in indexes if one.segmented])
     if size:
         size += _names_bytes(root, write_set.steps)
     for change in write_set.projections:
@@ -228,7 +228,7 @@ def _names_bytes(root: RootState, steps: list[Step]) -> int:
     return size
 
 
-def _upkeep_bytes(root: IndexReads, index: Index, step: Step) -> int:
+def _maintenance_bytes(root: IndexReads, index: Index, step: Step) -> int:
     """Estimate the bytes that a step adds to a search index.
 
     A write of an indexed property counts whether or not the entity has an indexed label or type.

@@ -71,7 +71,7 @@ from rayft.graph.storage.write_set import (
 )
 from rayft.graph.storage.writes.constraints import check_values
 from rayft.graph.storage.writes.element_types import check_compatible, check_stored_data
-from rayft.graph.storage.writes.index_upkeep import build_index
+from rayft.graph.storage.writes.index_maintenance import build_index
 
 _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 # Kind -> the least and the greatest number of properties.

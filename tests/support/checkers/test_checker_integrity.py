@@ -11,7 +11,7 @@ from neo4j.time import DateTime
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.storage.cells.chunked import pieces
 from rayft.graph.storage.store import IdAllocator, Root
-from rayft.graph.storage.writes.index_upkeep import enter_new
+from rayft.graph.storage.writes.index_maintenance import enter_new
 from tests.support.checkers.integrity import check_integrity
 from tests.support.checkers.integrity_queries import Run, check_integrity_by_queries
 

@@ -300,7 +300,7 @@ def test_a_reader_searches_all_kinds_of_indexes(checkpointed: bool) -> None:
 
 
 def test_a_search_stays_on_the_server_until_a_checkpoint_has_its_index(monkeypatch) -> None:
-    monkeypatch.setattr("rayft.graph.storage.writes.index_upkeep.FILL_ROWS_MAX", 5)
+    monkeypatch.setattr("rayft.graph.storage.writes.index_maintenance.FILL_ROWS_MAX", 5)
     cluster, server = filled()
     cluster.write("MATCH (n:N) SET n.vector = [1, id(n)]")
     with monkeypatch.context() as patched:

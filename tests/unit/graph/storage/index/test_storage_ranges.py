@@ -20,7 +20,7 @@ from rayft.graph.storage.index.sorted_entries import NO_ENTRIES
 from rayft.graph.storage.schema import ConstraintSpec, IndexInfo, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.writes import index_upkeep as upkeep
+from rayft.graph.storage.writes import index_maintenance as maintenance
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.references import NodeRef
 from rayft.graph.values.semantics import compare, equals, order_key
@@ -292,7 +292,7 @@ def test_one_long_string_does_not_widen_the_others() -> None:
 def test_uniqueness_concerns_only_values_that_equal_themselves(
     twice: Any, rows: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(upkeep, "SLICE_KEYS", 400)
+    monkeypatch.setattr(maintenance, "SLICE_KEYS", 400)
     second = Vector.from_values([twice, *range(2, rows), twice])
     properties = {"a": Vector.from_values([0] * rows), "b": second}
     steps = [

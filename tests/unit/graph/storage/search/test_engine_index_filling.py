@@ -11,7 +11,7 @@ import pytest
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
-from rayft.graph.storage.writes import index_upkeep as upkeep
+from rayft.graph.storage.writes import index_maintenance as maintenance
 from tests.unit.graph.engine_support import Graph
 
 INDEXES = {
@@ -29,14 +29,14 @@ STATE = "SHOW INDEXES YIELD name, state, populationPercent AS p WHERE name = 'i'
 @pytest.fixture
 def gate(monkeypatch: Any) -> Iterator[threading.Event]:
     """Filling goes on when it is set."""
-    found, members_of = threading.Event(), upkeep.members_of
+    found, members_of = threading.Event(), maintenance.members_of
 
     def held(root: Any, info: Any) -> Iterator[Any]:
         assert found.wait(10)
         yield from members_of(root, info)
 
-    monkeypatch.setattr(upkeep, "members_of", held)
-    monkeypatch.setattr(upkeep, "FILL_ROWS_MAX", 5)
+    monkeypatch.setattr(maintenance, "members_of", held)
+    monkeypatch.setattr(maintenance, "FILL_ROWS_MAX", 5)
     yield found
     found.set()
 
@@ -71,9 +71,9 @@ def test_writes_go_on_and_searches_wait(gate: threading.Event, create: str) -> N
 @pytest.mark.parametrize("create", INDEXES)
 def test_filling_pauses_while_there_is_no_memory(monkeypatch: Any, create: str) -> None:
     graph = Graph("UNWIND range(0, 9) AS id CREATE (:A {id: id, text: 'word', vector: [1.0, id]})")
-    monkeypatch.setattr(upkeep, "FILL_ROWS_MAX", 5)
-    monkeypatch.setattr(upkeep.SearchIndex, "batch_rows", 4)
-    monkeypatch.setattr(upkeep.VectorIndex, "batch_rows", 4)
+    monkeypatch.setattr(maintenance, "FILL_ROWS_MAX", 5)
+    monkeypatch.setattr(maintenance.SearchIndex, "batch_rows", 4)
+    monkeypatch.setattr(maintenance.VectorIndex, "batch_rows", 4)
     with monkeypatch.context() as patched:
         room = [True]
         patched.setattr(SPARE_MEMORY, "may_fill_index", lambda: bool(room and room.pop()))
@@ -93,8 +93,8 @@ def test_a_search_says_that_an_index_could_not_be_filled(monkeypatch: Any) -> No
 
     (create, search), *_ = INDEXES.items()
     with monkeypatch.context() as patched:
-        patched.setattr(upkeep, "FILL_ROWS_MAX", 5)
-        patched.setattr(upkeep, "members_of", broken)
+        patched.setattr(maintenance, "FILL_ROWS_MAX", 5)
+        patched.setattr(maintenance, "members_of", broken)
         graph.run(create)
         with pytest.raises(GraphError, match=r"'i' could not be filled .*no room"):
             graph.run(search)

@@ -17,7 +17,7 @@ from rayft.graph.storage.search import fulltext
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.purging import purge_root
 from rayft.graph.storage.stored.roots import VERSION, adopt, open_root, searches_of, version_of
-from rayft.graph.storage.writes import index_upkeep
+from rayft.graph.storage.writes import index_maintenance
 from tests.support.block_store import BlockStore, Held
 from tests.unit.graph.engine_support import Graph
 
@@ -224,7 +224,7 @@ def test_a_root_that_is_stored_amid_a_filling_misses_nothing(monkeypatch: Any) -
 
     monkeypatch.setattr(search_entries.Filling, "finish", held)
     monkeypatch.setattr(search_entries, "_WAITING_BYTES_MAX", 900)
-    monkeypatch.setattr(index_upkeep, "FILL_ROWS_MAX", 5)
+    monkeypatch.setattr(index_maintenance, "FILL_ROWS_MAX", 5)
     graph.run("DROP INDEX words")
     graph.run(INDEXES["words"])
     assert has_begun.wait(60)

@@ -34,7 +34,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import heaps, index_runs
 from rayft.graph.storage.stored.roots import VERSION, adopt, open_root, write_root
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.writes import index_upkeep as upkeep
+from rayft.graph.storage.writes import index_maintenance as maintenance
 from rayft.graph.storage.writes.compaction import compact
 from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore, Held
@@ -308,10 +308,10 @@ def test_a_fork_with_a_few_changes_reads_the_flat_copy_of_its_parent() -> None:
 def test_a_search_waits_for_the_text_index_that_is_filled_after_opening(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    root, write_set, may_fill, fill = people(), WriteSet(), threading.Event(), upkeep._fill
+    root, write_set, may_fill, fill = people(), WriteSet(), threading.Event(), maintenance._fill
     write_set.create_index(IndexSpec("P", ("name",), "text", name="texts"))
     root.apply(write_set)
-    monkeypatch.setattr(upkeep, "_fill", lambda *given: may_fill.wait(60) and fill(*given))
+    monkeypatch.setattr(maintenance, "_fill", lambda *given: may_fill.wait(60) and fill(*given))
     root, write_set = BlockStore(VERSION).reopened(root), WriteSet()
     index = root.schema.indexes["texts"]
     write_set.set_node_property([1, 12_345], "name", Vector.from_values(["x12345", "y"]))

@@ -33,7 +33,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored import searches
 from rayft.graph.storage.stored.roots import searches_of
-from rayft.graph.storage.writes import index_upkeep
+from rayft.graph.storage.writes import index_maintenance
 from tests.servers.life.disks import damaged_places, flip, places_of, scrub
 from tests.support.checkers.integrity import check_integrity
 from tests.unit.actors.database.state_machine.test_many_databases import values
@@ -428,11 +428,13 @@ def test_a_damaged_search_index_without_any_copy_is_built_again(block: int, is_u
 
 
 def test_an_index_that_a_thread_has_filled_is_stored_without_a_write(monkeypatch) -> None:
-    cluster, may_fill, fill = Cluster(1), threading.Event(), index_upkeep._fill
+    cluster, may_fill, fill = Cluster(1), threading.Event(), index_maintenance._fill
     (server,) = cluster.all
-    for module in (index_upkeep, searches):
+    for module in (index_maintenance, searches):
         monkeypatch.setattr(module, "FILL_ROWS_MAX", 5)
-    monkeypatch.setattr(index_upkeep, "_fill", lambda *given: may_fill.wait(60) and fill(*given))
+    monkeypatch.setattr(
+        index_maintenance, "_fill", lambda *given: may_fill.wait(60) and fill(*given)
+    )
     cluster.write(WORDS, database="one")
     cluster.checkpoint(server)
     may_fill.set()
@@ -440,7 +442,7 @@ def test_an_index_that_a_thread_has_filled_is_stored_without_a_write(monkeypatch
         if thread.name == "index":
             thread.join(60)
     cluster.pass_time(1)
-    monkeypatch.delattr(index_upkeep, "_fill")
+    monkeypatch.delattr(index_maintenance, "_fill")
     server.start()
     assert values(cluster.write(NEEDLES, database="one")) == [50]
 
@@ -448,7 +450,7 @@ def test_an_index_that_a_thread_has_filled_is_stored_without_a_write(monkeypatch
 def test_status_names_an_index_that_waits_for_memory(monkeypatch) -> None:
     cluster = Cluster(1)
     machine = cluster.leader().machine
-    monkeypatch.setattr(index_upkeep, "FILL_ROWS_MAX", 5)
+    monkeypatch.setattr(index_maintenance, "FILL_ROWS_MAX", 5)
     with monkeypatch.context() as patched:
         patched.setattr(SPARE_MEMORY, "may_fill_index", lambda: False)
         cluster.write(WORDS, database="one")
