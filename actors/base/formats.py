@@ -82,7 +82,7 @@ ZONE_OFFSETS = 11
 # From this format on, a checkpoint has no roots of release 0.3.0, or says so (``upgrade/``).
 CURRENT_ROOTS = 13
 # From this format on, a log entry names what its commits have found to be right (``past/``).
-FINDINGS = 14
+READ_DEPENDENCIES = 14
 # From this format on, so does an entry for a branch, and checkpoints keep that until its merge.
 BRANCH_ASSIGNMENTS = 15
 

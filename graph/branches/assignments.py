@@ -18,12 +18,12 @@ from rayft.graph.branches.diff import Rule, values
 from rayft.graph.storage import entity_changes as one
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.base.distinct import among, distinct
-from rayft.graph.storage.confirmations import (
+from rayft.graph.storage.read_dependencies import (
     OTHER_NAMES,
     Confirmation,
-    Finding,
     Identity,
     Match,
+    ReadDependency,
     all_rules,
     element_type_rules,
     rule_target,
@@ -120,9 +120,9 @@ class Assignments:
             elif isinstance(step, w.DropIndex | w.DropConstraint):
                 self.rules.add(step.name)
 
-    def add_findings(self, findings: Iterable[Finding]) -> None:
+    def add_read_dependencies(self, read_dependencies: Iterable[ReadDependency]) -> None:
         matched = defaultdict[tuple[Any, ...], array[int]](lambda: array("q"))
-        for each in findings:
+        for each in read_dependencies:
             if isinstance(each, Match):
                 _append(matched[each[:-1]], each.ids)
             elif isinstance(each, Identity):

@@ -165,7 +165,7 @@ def merge(
     confirmed = work.shared
     if assigned is not None:  # the revert of this revert will need the same identities
         confirmed = Assignments()
-        confirmed.add_findings(assigned.identities if planned.write_sets else ())
+        confirmed.add_read_dependencies(assigned.identities if planned.write_sets else ())
     planned.confirmed = None if confirmed.is_empty else confirmed
     return planned
 

@@ -21,7 +21,7 @@ from rayft.graph.branches.cells import Check
 from rayft.graph.branches.diff import EntityDiff, pages
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.keys import key_of
-from rayft.graph.storage.confirmations import Identity
+from rayft.graph.storage.read_dependencies import Identity
 from rayft.graph.storage.store import Root
 from rayft.graph.values import Node
 from rayft.graph.values.vector import IntArray

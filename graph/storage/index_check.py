@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.range_building import FINDINGS, note_duplicate, without_missing
+from rayft.graph.storage.index.range_building import INDEX_FAULTS, note_duplicate, without_missing
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.runs import entry_of
 from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
@@ -67,7 +67,7 @@ class IndexCheck:
         sample = ids[:: len(ids) // _SAMPLED_ENTITIES + 1].tolist() if index.has_keys else []
         if not (agrees and all(_has_terms(root, index, parts, owner) for owner in sample)):
             index.is_wrong = True
-            FINDINGS.count += 1
+            INDEX_FAULTS.count += 1
         self._next_id = stop
         self.is_done = index.is_wrong or stop == _NO_ID
 

@@ -552,7 +552,7 @@ class Transaction:
             )
         elif command.target == GRAPH_TYPE:
             step = graph_types.graph_type_write_set(
-                command, root.schema, nested, self.limits.findings
+                command, root.schema, nested, self.limits.read_dependencies
             )
         else:
             step = schema_commands.schema_write_set(
@@ -561,7 +561,7 @@ class Transaction:
                 parameters,
                 given,
                 allows_nested=nested,
-                findings=self.limits.findings,
+                read_dependencies=self.limits.read_dependencies,
             )
         execution.budget.admit(memory_growth_bytes(root, step))
         counters = self.root.apply(step) if not step.empty else Counters()

@@ -11,7 +11,7 @@ from rayft.client.errors import QueryError
 from rayft.client.job_handle import JobHandle
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
 from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule, within
-from rayft.graph.storage.confirmations import Confirmation
+from rayft.graph.storage.read_dependencies import Confirmation
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import BoolArray, IntArray

@@ -31,7 +31,7 @@ from rayft.graph.errors import GraphError, LimitError, message_of
 from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
 from rayft.graph.library.procedures.key_checks import OUTDATED
 from rayft.graph.storage.base.distinct import distinct, without
-from rayft.graph.storage.confirmations import Confirmation, bounds_of
+from rayft.graph.storage.read_dependencies import Confirmation, bounds_of
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.arrow_texts import ArrowTexts

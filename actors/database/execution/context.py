@@ -38,7 +38,7 @@ from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import ErrorText, GraphError
-from rayft.graph.storage.confirmations import Findings
+from rayft.graph.storage.read_dependencies import ReadDependencies
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys
 
@@ -85,7 +85,7 @@ class OpenTransaction(Struct, eq=False):
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # set if the transaction may write
     # What it has found to be right, if a past is kept.
-    findings: Findings = field(default_factory=lambda: Findings(RLock()))
+    read_dependencies: ReadDependencies = field(default_factory=lambda: ReadDependencies(RLock()))
     statements: int = 0  # the number of statements answered so far
     # The transaction has read a file, or called a user's function.
     has_outside_effects: bool = False
@@ -133,7 +133,9 @@ class OpenTransaction(Struct, eq=False):
         if not self.may_write:
             return self.autocommit
         work = self.work
-        has_written = work is None or not work.write_set.empty or self.findings.size_bytes > 0
+        has_written = (
+            work is None or not work.write_set.empty or self.read_dependencies.size_bytes > 0
+        )
         return has_written or is_own_key(self.idempotency_key)
 
     def on(self, event: Event, reason: Reason | None = None) -> Stage | None:

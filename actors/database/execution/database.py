@@ -203,8 +203,8 @@ class ServerDatabase:
         return self.parent is not None and self.parent.record.past_seconds > 0
 
     @property
-    def keeps_findings(self) -> bool:
-        """Whether a revert must know what commits find here (``storage/confirmations.py``)."""
+    def keeps_read_dependencies(self) -> bool:
+        """Whether a revert must know what commits find here (``storage/read_dependencies.py``)."""
         return self.record.past_seconds > 0 or self.parent_keeps_past
 
     @cached_property

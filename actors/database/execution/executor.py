@@ -585,7 +585,9 @@ class Executor:
             authorize=partial(self._authorize, transaction),
             memory=self.memory,
             owner=transaction,
-            findings=transaction.findings if transaction.database.keeps_findings else None,
+            read_dependencies=transaction.read_dependencies
+            if transaction.database.keeps_read_dependencies
+            else None,
             caller=self._caller,
             workers=self.runtime.workers,
         )

@@ -173,7 +173,8 @@ class Past:
         # ``zone_rules`` (``old_data.py``).
         self.old_until: int | None = None
         self.zone_rules: dict[str, bytes] = {}
-        # Up to this log index, releases before 0.13 made commits without recording their findings.
+        # Up to this log index, releases before 0.13 made commits without recording their read
+        # dependencies.
         self.unrecorded_until: int | None = None
         # The checks of the indexes in old states, by the log index at which their period starts.
         self.doubts: dict[int, dict[str, Doubt]] = {}
@@ -192,7 +193,7 @@ class Past:
         """Whether the state at a log index may have date-times without offsets."""
         return self.old_until is not None and index <= self.old_until
 
-    def may_lack_findings_after(self, index: int) -> bool:
+    def may_lack_read_dependencies_after(self, index: int) -> bool:
         """Whether commits of an old release may have followed the state at a log index."""
         return self.unrecorded_until is not None and index <= self.unrecorded_until
 

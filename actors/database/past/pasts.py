@@ -100,8 +100,8 @@ class Pasts:
             past.doubts = {}
             self._evict(past)
 
-    def note_unrecorded_findings(self) -> None:
-        """Record in all histories that no commit so far has named its findings."""
+    def mark_read_dependencies_unrecorded(self) -> None:
+        """Record in all histories that no commit so far has named its read dependencies."""
         for past in self._by_number.values():
             past.unrecorded_until = past.latest.log_index
             self._unsaved[past] = None

@@ -18,7 +18,7 @@ from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.runtime import Task
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.index.range_building import FINDINGS
+from rayft.graph.storage.index.range_building import INDEX_FAULTS
 from rayft.graph.storage.index.sorted_entries import Lineage
 from rayft.graph.storage.schema import NODE
 from rayft.graph.storage.store import Root
@@ -62,7 +62,7 @@ class IndexWatch:
         self._checked_at: dict[int, float] = {}
         self._waiting: dict[int, list[index_check.IndexCheck]] = {}
         self._is_checking = False
-        self._findings = 0  # ``FINDINGS.count`` at the last repair
+        self._fault_count = 0  # ``INDEX_FAULTS.count`` at the last repair
         self._rebuilt_at: dict[tuple[str, str], float] = {}  # by the names of database and index
         self._duplicates: dict[ServerDatabase, list[str]] = {}
 
@@ -70,8 +70,8 @@ class IndexWatch:
     def sweep(self) -> list[str]:
         """Repair what has proved wrong, go on checking, and return the notes for ``status``."""
         now = self._clock()
-        if self._findings != FINDINGS.count:
-            self._findings = FINDINGS.count
+        if self._fault_count != INDEX_FAULTS.count:
+            self._fault_count = INDEX_FAULTS.count
             rebuilt: list[Lineage] = []
             for database in list(self._databases.open):
                 with suppress(CorruptionError):  # the store has already reported the damage

@@ -291,7 +291,7 @@ class Replica:
         if not speculation.ids:  # the entry may hold a command other than transactions
             command = log_commands.decode(speculation.payload, self.newest_format)
             self._apply_command(command, entry.index, ours=True)
-        elif any(one.keeps_findings for one in speculation.views):
+        elif any(one.keeps_read_dependencies for one in speculation.views):
             command = self._decode(speculation.payload)
             assert isinstance(command, Transactions), "only a batch has ids"
             self.record_past(command.write_sets, command.databases or repeat(0), ours=True)
@@ -507,8 +507,8 @@ class Replica:
             raise Outdated(formats.outdated_text(self.newest_format, format))
         if self.format < formats.DATABASES <= format and self.database.view().node_count:
             self.databases.change(DirectoryChange(inherited=True))
-        if self.format < formats.FINDINGS <= format:
-            self.pasts.note_unrecorded_findings()
+        if self.format < formats.READ_DEPENDENCIES <= format:
+            self.pasts.mark_read_dependencies_unrecorded()
         if self.format < formats.BRANCH_ASSIGNMENTS <= format:
             self._begin_missing_assignments()
         self.format = max(self.format, format)

@@ -18,7 +18,7 @@ from msgspec import Struct
 from rayft.graph.cypher.expressions.basic import property_of
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context, large_bytes
-from rayft.graph.storage.confirmations import Finding, Findings
+from rayft.graph.storage.read_dependencies import ReadDependencies, ReadDependency
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Path
 from rayft.graph.values.lazy_driver import driver
@@ -108,14 +108,17 @@ class FunctionRun(Struct, eq=False):
             self._steps_max = self._limits.memory_bytes_max // _STEP_BYTES
 
     @property
-    def findings(self) -> Findings | None:
-        return self._limits.findings
+    def read_dependencies(self) -> ReadDependencies | None:
+        return self._limits.read_dependencies
 
-    def note_finding(self, finding: Finding) -> None:
-        """Keep a finding. If the transaction's do not fit, the operators raise the error."""
-        findings = cast(Findings, self._limits.findings)
-        findings.add(finding)
-        if findings.size_bytes > self._limits.memory_bytes_max:
+    def add_read_dependency(self, dependency: ReadDependency) -> None:
+        """Keep a read dependency.
+
+        If the transaction's do not fit, the operators raise the error.
+        """
+        read_dependencies = cast(ReadDependencies, self._limits.read_dependencies)
+        read_dependencies.add(dependency)
+        if read_dependencies.size_bytes > self._limits.memory_bytes_max:
             raise FallbackError
 
     @property

@@ -19,8 +19,8 @@ from rayft.graph.cypher.operators.writes.create import one_type
 from rayft.graph.cypher.operators.writes.statement_writer import map_of
 from rayft.graph.cypher.syntax import Expression, MapLiteral
 from rayft.graph.storage.base.nested_values import has_null_inside
-from rayft.graph.storage.confirmations import Identity, Match, replaced_properties
 from rayft.graph.storage.overlay import Overlay
+from rayft.graph.storage.read_dependencies import Identity, Match, replaced_properties
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.vector import Kind
@@ -137,8 +137,8 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
         merged = {name: Value(g.local(), new[name].kind, nullable=False) for name in names}
         assert all(match[name].kind is value.kind for name, value in merged.items())
         with g.plain_loop(tuple_of(value.code for value in merged.values()), found):
-            with g.where(f"{g.hoisted('run.findings')} is not None"):
-                _note_findings(g, plan, {**row, **merged}, maps, matched)
+            with g.where(f"{g.hoisted('run.read_dependencies')} is not None"):
+                _add_read_dependencies(g, plan, {**row, **merged}, maps, matched)
             with g.where(matched):
                 _update_row(g, plan.on_match, {**row, **merged})
             after.append({**row, **merged})
@@ -146,10 +146,10 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
         yield row
 
 
-def _note_findings(
+def _add_read_dependencies(
     g: Generator, plan: p.Merge, row: Row, maps: dict[str, str], matched: str
 ) -> None:
-    """Generate code that does for one row what ``MergeOperator._findings`` does."""
+    """Generate code that does for one row what ``MergeOperator._read_dependencies`` does."""
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     for each in entities:
         keys = g.call(tuple, maps[each.variable])
@@ -160,10 +160,10 @@ def _note_findings(
             pattern = "False", "()", keys
             identity = g.constant(Identity(False, (each.type,))) if plan.undirected else None
         with g.where(matched):
-            g.line(f"run.note_finding({g.call(Match, *pattern, row[each.variable].code)})")
+            g.line(f"run.add_read_dependency({g.call(Match, *pattern, row[each.variable].code)})")
         if identity is not None:
             with g.where(f"not {matched}"):
-                g.line(f"run.note_finding({identity})")
+                g.line(f"run.add_read_dependency({identity})")
 
 
 def _refuse_unequal(properties: Mapping[str, Any]) -> None:
@@ -203,8 +203,10 @@ def _update_row(g: Generator, items: tuple[p.UpdateItem, ...], row: Row) -> None
             maps = [_new_values(g, item, row) for item in group]
             of_node, owner = _owner(g, subject)
             if group[0].action == "replace":
-                with g.where(f"{g.hoisted('run.findings')} is not None"):
-                    g.line(f"run.note_finding({g.call(replaced_properties, of_node, owner)})")
+                with g.where(f"{g.hoisted('run.read_dependencies')} is not None"):
+                    g.line(
+                        f"run.add_read_dependency({g.call(replaced_properties, of_node, owner)})"
+                    )
                 maps = [g.call(_replacing, "graph", of_node, owner, maps[0])]
             elif _keys_differ(group):
                 maps = [f"{{{', '.join([values[1:-1] for values in maps])}}}"]

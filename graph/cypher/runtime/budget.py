@@ -30,7 +30,7 @@ from rayft.graph.authorization.rights import Authorize, Right
 from rayft.graph.cypher.runtime.temporary_files import StatementFiles, TemporaryFile, TemporaryFiles
 from rayft.graph.cypher.runtime.workers import Workers
 from rayft.graph.errors import ErrorText, GraphError, LimitError
-from rayft.graph.storage.confirmations import Finding, Findings
+from rayft.graph.storage.read_dependencies import ReadDependencies, ReadDependency
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
@@ -154,7 +154,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
     nested_properties: bool = False
     # If the past is kept: what the transaction has found to be right, for later reverts. Its write
     # sets must then also name the values that are stored already.
-    findings: Findings | None = None
+    read_dependencies: ReadDependencies | None = None
     # The workers for a parallel read (``division.py``). With None, reads run serially.
     workers: Workers | None = None
     # The files and the disk limit for spilling. If either is missing, rows must fit in memory.
@@ -195,12 +195,12 @@ class Budget:
         "_written",
         "advice",
         "checks",
-        "findings",
         "holdings",
         "lent_bytes",
         "may_spill",
         "nested_properties",
         "progress",
+        "read_dependencies",
         "reservation",
         "used_bytes",
         "write_bytes_max",
@@ -221,7 +221,7 @@ class Budget:
         self._memory = limits.memory
         self._owner = limits.owner
         self.nested_properties = limits.nested_properties
-        self.findings = limits.findings
+        self.read_dependencies = limits.read_dependencies
         self.write_bytes_max = limits.write_bytes_max
         # The writes that are left to the caller; None if it takes none.
         self.write_parts: list[WritePart] | None = [] if limits.may_split else None
@@ -243,12 +243,12 @@ class Budget:
         """The user and the database that the statement runs for."""
         return StatementCaller() if self._caller is None else self._caller(self._owner)
 
-    def note_finding(self, finding: Finding) -> None:
-        """Keep a finding until the commit. Raises ``LimitError`` if there are too many."""
-        if self.findings is None:
+    def add_read_dependency(self, dependency: ReadDependency) -> None:
+        """Keep a read dependency until the commit. Raises ``LimitError`` if there are too many."""
+        if self.read_dependencies is None:
             return
-        self.keep(self.findings.add(finding))
-        if self.findings.size_bytes > self._max:
+        self.keep(self.read_dependencies.add(dependency))
+        if self.read_dependencies.size_bytes > self._max:
             raise LimitError(
                 ErrorText.of_it(
                     "The record of what this transaction has matched, which a database keeps for "
@@ -392,7 +392,7 @@ class Budget:
                 memory=memory,
                 caller=lambda _: self.caller,
                 nested_properties=self.nested_properties,
-                findings=self.findings,
+                read_dependencies=self.read_dependencies,
                 temporary_files=self._disk,
                 disk_bytes_max=self._files.left_bytes if self._files else self._disk_bytes_max,
             )

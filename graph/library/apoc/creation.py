@@ -11,7 +11,7 @@ from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.selection import nodes_of, relationships_of
 from rayft.graph.library.apoc.support.values import labels_from, properties_from
-from rayft.graph.storage.confirmations import OTHER_NAMES, Match
+from rayft.graph.storage.read_dependencies import OTHER_NAMES, Match
 from rayft.graph.values import UUID, Node, Relationship
 
 CREATION = Namespace()
@@ -92,7 +92,7 @@ def set_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
         held = call.changes.root_of(each).labels_of(each.id)
         call.changes.add_labels(each, wanted)
         call.changes.remove_labels(each, [label for label in held if label not in wanted])
-        call.budget.note_finding(Match(True, OTHER_NAMES, (), each.id))
+        call.budget.add_read_dependency(Match(True, OTHER_NAMES, (), each.id))
         yield (each,)
 
 

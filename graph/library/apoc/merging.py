@@ -20,7 +20,7 @@ from rayft.graph.errors import CypherArgumentError
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.texts import camel_case
 from rayft.graph.storage.base.nested_values import has_null_inside
-from rayft.graph.storage.confirmations import Identity, Match
+from rayft.graph.storage.read_dependencies import Identity, Match
 from rayft.graph.storage.reading.interface import GraphReads, scan_pages
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import NodeRef, RelationshipRef
@@ -126,14 +126,14 @@ def _merge_node(
     if not found:
         properties = {**identity, **(created or {})}
         node = call.changes.create_node(names, properties, merged=True)
-        call.budget.note_finding(Identity(True, *place))
+        call.budget.add_read_dependency(Identity(True, *place))
         for first in ((), *zip(names, strict=True)):
             for kind in kinds.get(first, {}).values():
                 kind.add(names, properties, node.id)
         yield node
         return
     for id in found:
-        call.budget.note_finding(Match(True, *place, id))
+        call.budget.add_read_dependency(Match(True, *place, id))
         if matched:
             call.changes.set_properties(NodeRef(id), matched)
             if not keys.isdisjoint(matched):
@@ -167,7 +167,7 @@ def _merge_relationship(
         properties = {**held, **(created or {})}
         yield call.changes.create_relationship(source, type, target, properties, merged=True)
     for id in found:
-        call.budget.note_finding(Match(False, (), tuple(held), id))
+        call.budget.add_read_dependency(Match(False, (), tuple(held), id))
         if matched:
             call.changes.set_properties(RelationshipRef(id), matched)
         yield RelationshipRef(id)

@@ -14,7 +14,7 @@ from rayft.graph.errors import SchemaError
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.procedures.schema_commands import schema_write_set
 from rayft.graph.storage.base.nested_values import dotted
-from rayft.graph.storage.confirmations import all_rules, rule_target
+from rayft.graph.storage.read_dependencies import all_rules, rule_target
 from rayft.graph.storage.reading.interface import scan_pages
 from rayft.graph.storage.schema import (
     KEY,
@@ -141,7 +141,7 @@ def assert_schema(call: Call, indexes: Wanted, constraints: Wanted, drop: bool) 
             wanted = info.entity == NODE and info.kind in (RANGE, UNIQUE, KEY) and place in given
             if wanted:
                 del given[place]
-                call.budget.note_finding(rule_target(*place))
+                call.budget.add_read_dependency(rule_target(*place))
             elif drop:
                 (step.drop_constraint if unique else step.drop_index)(info.name)
             action = "KEPT" if wanted or not drop else "DROPPED"
@@ -152,7 +152,7 @@ def assert_schema(call: Call, indexes: Wanted, constraints: Wanted, drop: bool) 
             target = "constraint" if unique else "index"
             missing.append(SchemaCommand("create", target, kind, None, label, keys))
     for target in ("index", "constraint") if drop else ():
-        call.budget.note_finding(all_rules(target))
+        call.budget.add_read_dependency(all_rules(target))
     call.changes.apply(step)
     for command in missing:
         call.changes.apply(schema_write_set(command, call.changes.root))

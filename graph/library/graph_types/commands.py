@@ -21,7 +21,7 @@ from rayft.graph.library.procedures.schema_commands import (
     stored_types,
 )
 from rayft.graph.storage.base.names import similar_names
-from rayft.graph.storage.confirmations import Findings, all_rules, element_type_rules
+from rayft.graph.storage.read_dependencies import ReadDependencies, all_rules, element_type_rules
 from rayft.graph.storage.schema import (
     CLOSED_SCHEMA,
     DECLARED,
@@ -45,7 +45,10 @@ _DROP_FAILED: Final = "Neo.DatabaseError.Schema.ConstraintDropFailed"
 
 
 def graph_type_write_set(
-    command: SchemaCommand, schema: Schema, allows_nested: bool, findings: Findings | None = None
+    command: SchemaCommand,
+    schema: Schema,
+    allows_nested: bool,
+    read_dependencies: ReadDependencies | None = None,
 ) -> WriteSet:
     """Translate a graph type command to a write set, which is empty if nothing changes.
 
@@ -65,11 +68,11 @@ def graph_type_write_set(
         wanted = [rule.spec for element in body.elements for rule in _constraints_of(element)]
         wanted += map(constraint_of, body.constraints)
         _write_difference(_replaced(action, body, schema), wanted, schema, write_set)
-        if findings is not None:  # the write set leaves out what is there already
+        if read_dependencies is not None:  # the write set leaves out what is there already
             if action == "set":
-                findings.add(all_rules("constraint"))
+                read_dependencies.add(all_rules("constraint"))
             for element in body.elements:
-                findings.add(element_type_rules(element.label))
+                read_dependencies.add(element_type_rules(element.label))
     return write_set
 
 

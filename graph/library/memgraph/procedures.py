@@ -371,7 +371,9 @@ def drop_schema(call: Call) -> None:
         call.changes.apply(WriteSet([DropConstraint(CLOSED_SCHEMA.name, True)]))
     for target in ("constraint", "index"):
         command = SchemaCommand("drop", target, EVERY, None, None, ())
-        step = schema_write_set(command, call.changes.root, findings=call.budget.findings)
+        step = schema_write_set(
+            command, call.changes.root, read_dependencies=call.budget.read_dependencies
+        )
         call.changes.apply(step)
 
 

@@ -12,7 +12,7 @@ from rayft.graph.library.procedures.graph_schema import SchemaGroup, survey
 from rayft.graph.library.procedures.schema_commands import schema_write_set
 from rayft.graph.library.procedures.schema_procedures import joined_labels
 from rayft.graph.storage.base.nested_values import dotted
-from rayft.graph.storage.confirmations import all_rules
+from rayft.graph.storage.read_dependencies import all_rules
 from rayft.graph.storage.schema import EXISTS, LABEL, NODE, RANGE, UNIQUE
 
 # The kinds of indexes and constraints that ``schema.assert`` creates and drops.
@@ -143,10 +143,12 @@ def assert_schema(
             yield rule.row("Dropped")
     for target, kinds in _ASSERTED_KINDS.items() if drop else ():
         for kind in kinds:
-            call.budget.note_finding(all_rules(target, kind))
+            call.budget.add_read_dependency(all_rules(target, kind))
     for rule in wanted:
         command = rule.command("create")
-        step = schema_write_set(command, call.changes.root, findings=call.budget.findings)
+        step = schema_write_set(
+            command, call.changes.root, read_dependencies=call.budget.read_dependencies
+        )
         call.changes.apply(step)
         yield rule.row("Kept" if step.empty else "Created")
 

@@ -18,8 +18,8 @@ import numpy as np
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.library.procedures.key_checks import KeyCheck, index_ranks, outdated
-from rayft.graph.storage.confirmations import Confirmation, Finding, Match, rule_target
 from rayft.graph.storage.entity_changes import NewNode, NewRelationship
+from rayft.graph.storage.read_dependencies import Confirmation, Match, ReadDependency, rule_target
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
@@ -64,9 +64,9 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         check = KeyCheck.parse(arguments[1])
         _check_lookups(call, check, given)
         for each in check.confirmations:
-            call.budget.note_finding(_finding(each, given))
+            call.budget.add_read_dependency(_read_dependency(each, given))
         for label, keys in check.constrained:
-            call.budget.note_finding(rule_target(label, keys))
+            call.budget.add_read_dependency(rule_target(label, keys))
     first = _add_nodes(call, given, step)
     first_relationship = _add_relationships(call, given, step)
     for op in _updates(given):
@@ -86,7 +86,7 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     yield _applied(call, step, first if first_relationship is None else first_relationship)
 
 
-def _finding(confirmation: Confirmation, given: WriteSet) -> Finding:
+def _read_dependency(confirmation: Confirmation, given: WriteSet) -> ReadDependency:
     if confirmation.bounds or confirmation.is_whole:
         return confirmation
     of_nodes = confirmation.of_nodes

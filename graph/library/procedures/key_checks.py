@@ -23,8 +23,8 @@ from rayft.graph.errors import CypherArgumentError, ErrorText, GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.base.names import PART, ROWS
-from rayft.graph.storage.confirmations import Confirmation
 from rayft.graph.storage.index.ranges import RangeShape
+from rayft.graph.storage.read_dependencies import Confirmation
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
 from rayft.graph.values.semantics import rank_of

@@ -21,7 +21,7 @@ from rayft.graph.cypher.syntax import EVERY, Parameter, SchemaCommand, ValueType
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
 from rayft.graph.library.procedures.index_options import index_options
 from rayft.graph.storage.base.property_types import joined_types
-from rayft.graph.storage.confirmations import Findings, all_rules, rule_target
+from rayft.graph.storage.read_dependencies import ReadDependencies, all_rules, rule_target
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import (
     KEY,
@@ -58,7 +58,7 @@ def schema_write_set(
     options: Any = None,
     *,
     allows_nested: bool = False,
-    findings: Findings | None = None,
+    read_dependencies: ReadDependencies | None = None,
 ) -> WriteSet:
     """Translate a schema command to a write set; empty if IF [NOT] EXISTS makes it a no-op."""
     write_set = WriteSet(allows_nested=allows_nested)
@@ -69,8 +69,8 @@ def schema_write_set(
     if command.action == "create":
         _create(command, root, write_set, options)
     elif command.kind == EVERY:
-        if findings is not None:
-            findings.add(all_rules(command.target))
+        if read_dependencies is not None:
+            read_dependencies.add(all_rules(command.target))
         constraints = root.constraints() if command.target == "constraint" else []
         for constraint in sorted(constraints, key=lambda rule: not rule.is_dependent):
             write_set.drop_constraint(constraint.name, True)
@@ -86,10 +86,10 @@ def schema_write_set(
         if name and not (command.if_exists and name not in root.schema.constraints):
             check_droppable(name, root.schema)
             write_set.drop_constraint(name, command.if_exists)
-    if write_set.empty and findings is not None:
+    if write_set.empty and read_dependencies is not None:
         target = command.label and rule_target(command.label, command.properties)
-        for finding in filter(None, (_name(command), target)):
-            findings.add(finding)
+        for dependency in filter(None, (_name(command), target)):
+            read_dependencies.add(dependency)
     return write_set
 
 

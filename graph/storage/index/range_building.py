@@ -31,7 +31,7 @@ _DUPLICATES_MAX = 100
 _rebuilding = threading.Lock()
 
 
-class Findings(Struct):
+class IndexFaults(Struct):
     """A process-wide counter that rises with each wrong index, rebuild and duplicate key.
 
     While it stays the same, nobody needs to look through the indexes for such things.
@@ -40,7 +40,7 @@ class Findings(Struct):
     count: int = 0
 
 
-FINDINGS = Findings()
+INDEX_FAULTS = IndexFaults()
 
 
 class IndexedGraph(Protocol):
@@ -102,7 +102,7 @@ def doubt_steps(root: IndexedGraph, index: Index, entries: SortedEntries) -> Ite
         doubt.is_cleared = True
     elif not doubt.is_cleared:
         lineage.is_wrong = True
-        FINDINGS.count += 1
+        INDEX_FAULTS.count += 1
     lineage.doubt = None
 
 
@@ -136,4 +136,4 @@ def note_duplicate(entries: SortedEntries, key: bytes) -> None:
     lineage = entries.lineage
     if len(lineage.duplicates) < _DUPLICATES_MAX and key not in lineage.duplicates:
         lineage.duplicates = (*lineage.duplicates, key)
-        FINDINGS.count += 1
+        INDEX_FAULTS.count += 1

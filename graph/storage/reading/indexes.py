@@ -19,7 +19,7 @@ from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box, find_points
-from rayft.graph.storage.index.range_building import FINDINGS, doubt_steps, rebuilt_entries
+from rayft.graph.storage.index.range_building import INDEX_FAULTS, doubt_steps, rebuilt_entries
 from rayft.graph.storage.index.ranges import RangeIndex, RangeShape
 from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
 from rayft.graph.storage.index.segments import DamagedSegmentError
@@ -129,7 +129,7 @@ class IndexReads(Reads):
             entries = rebuilt_entries(frozen, index, entries.lineage, pieces)
             # Other threads may be reading or forking the old dictionary.
             self.ranges = {**self.ranges, name: entries}
-            FINDINGS.count += 1
+            INDEX_FAULTS.count += 1
         return entries
 
     def distrust_index(self, name: str) -> None:
@@ -137,7 +137,7 @@ class IndexReads(Reads):
         if self.ranges[name] is NO_ENTRIES:  # which unrelated indexes share
             self.ranges = {**self.ranges, name: SortedEntries((), [], 0, 0)}
         self.ranges[name].lineage.is_wrong = True
-        FINDINGS.count += 1
+        INDEX_FAULTS.count += 1
 
     def rebuild_wrong_indexes(self) -> None:
         """Build again all range indexes that have proved wrong."""

@@ -26,7 +26,7 @@ from rayft.graph.storage.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.range_building import FINDINGS
+from rayft.graph.storage.index.range_building import INDEX_FAULTS
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.write_set import (
@@ -65,11 +65,11 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     steps = _valid_steps(root, write_set, partial)
     if not names_are_known(root, steps):
         root.add_names(*names_in(unjoined(steps)))
-    findings = FINDINGS.count
+    fault_count = INDEX_FAULTS.count
     try:
         for step in steps:
             _APPLIERS[type(step)](root, step, counters)
-        if FINDINGS.count != findings:
+        if INDEX_FAULTS.count != fault_count:
             root.rebuild_wrong_indexes()
         if partial and not _CREATIONS.issuperset(map(type, steps)):
             root.dangling = dangling(root, write_set)

@@ -2,7 +2,7 @@
 
 Pipelines send whole records again and again, of which few fields differ. Every server would log,
 store and index each of those values once more. A database that keeps its past does so all the same,
-because a revert must know them (``QueryLimits.findings``).
+because a revert must know them (``QueryLimits.read_dependencies``).
 
 Each entity keeps at least one of its values in the write set. So the write conflicts with the same
 transactions as before, and ``SET n.x = n.x`` still locks a node.

@@ -11,7 +11,7 @@ import numpy as np
 from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.confirmations import Confirmation, bounds_of
+from rayft.graph.storage.read_dependencies import Confirmation, bounds_of
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows, FollowedTable, changed_rows

@@ -10,7 +10,7 @@ import numpy as np
 from rayft.graph.library.procedures.key_checks import KeyRule
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.names import PART, ROWS
-from rayft.graph.storage.confirmations import Confirmation
+from rayft.graph.storage.read_dependencies import Confirmation
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.constraints import Constraint
 from rayft.transfer.entities import FileProblem, Skipped

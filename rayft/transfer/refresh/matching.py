@@ -16,7 +16,7 @@ import numpy as np
 from rayft.client.job_handle import JobHandle
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import among, distinct
-from rayft.graph.storage.confirmations import Confirmation, bounds_of
+from rayft.graph.storage.read_dependencies import Confirmation, bounds_of
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 from rayft.transfer.checked_writes import id_ranges

@@ -310,10 +310,13 @@ def replay_deferred(context: RequestContext, recording: Recording) -> None:
 
 
 def has_missed_revert(transaction: OpenTransaction) -> bool:
-    """Whether a revert since the snapshot could not know a transaction's findings."""
+    """Whether a revert since the snapshot could not know a transaction's read dependencies."""
     assert transaction.view is not None, "it has begun"
     since = max(transaction.view.version, transaction.checked_version)
-    return transaction.findings.size_bytes > 0 and transaction.database.reverted_version > since
+    return (
+        transaction.read_dependencies.size_bytes > 0
+        and transaction.database.reverted_version > since
+    )
 
 
 def is_crossed(
@@ -322,7 +325,7 @@ def is_crossed(
     """Whether a COMMIT must be checked, because a write since the snapshot crosses its own.
 
     One that has waited for a guard counts as crossed, since the wait has hidden it from a reader.
-    So does one that has missed a revert, since findings have no keys.
+    So does one that has missed a revert, since read dependencies have no keys.
     """
     assert transaction.view is not None, "it has begun"
     since = max(transaction.view.version, transaction.checked_version)

@@ -232,7 +232,7 @@ class Intake:
             self._succeed(context, result)
 
     def _succeed(self, context: RequestContext, result: Result) -> None:
-        self.pipeline.take_findings(context)
+        self.pipeline.take_read_dependencies(context)
         self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
 
     def _write_parts(self, context: RequestContext, result: Result) -> None:
@@ -329,7 +329,7 @@ class Intake:
         except Exception as error:
             self._fail(context, error)
         else:
-            self.pipeline.take_findings(context)
+            self.pipeline.take_read_dependencies(context)
             self.entry.succeed(done(context))
             # Its keys are in the conflict log now, where the next holder of a lock finds them.
             self.entry.afterwards.append(partial(context.database.locks.release, transaction))

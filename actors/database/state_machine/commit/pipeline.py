@@ -40,8 +40,8 @@ from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
 from rayft.graph.storage.capture.change_capture import changes_ends, shows_ends
 from rayft.graph.storage.cdc.change_log import OFF
-from rayft.graph.storage.confirmations import Finding, Match
 from rayft.graph.storage.progress_notes import NOTE_KEYS
+from rayft.graph.storage.read_dependencies import Match, ReadDependency
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -102,7 +102,7 @@ class CommitPipeline:
         self._room = room
         self.long_writes = long_writes
         self._would_stage = would_stage
-        self._findings: list[Finding] = []  # of the transactions that commit
+        self._read_dependencies: list[ReadDependency] = []  # of the transactions that commit
         self._branch_writes: list[WriteSet] = []  # those whose cells the parent's past will need
 
     def newest(self) -> Root:
@@ -150,19 +150,22 @@ class CommitPipeline:
                 entered.append(encoded)
         self.base = base
 
-    def take_findings(self, context: RequestContext) -> None:
+    def take_read_dependencies(self, context: RequestContext) -> None:
         """Add to the log entry what a committing transaction has found to be right."""
-        if context.transaction is None or not (taken := context.transaction.findings.take()):
+        if context.transaction is None or not (
+            taken := context.transaction.read_dependencies.take()
+        ):
             return
         # Progress notes appear nowhere in the past.
         taken = [one for one in taken if not (type(one) is Match and one.labels in NOTE_KEYS)]
-        if self.database.keeps_findings and taken:
-            self._findings += taken
+        if self.database.keeps_read_dependencies and taken:
+            self._read_dependencies += taken
             if context not in (authors := self.entry.authors.setdefault(self.database, [])):
                 authors.append(context)
 
     def finish(self, confirmed: assignments.Assignments | None = None) -> None:
-        """Make the graph with all accepted writes the database's head, and enter the findings.
+        """Make the graph with all accepted writes the database's head, and enter the read
+        dependencies.
 
         ``confirmed`` has those of a merge. The past gets a state for it, even if it is empty.
         """
@@ -170,9 +173,9 @@ class CommitPipeline:
         database.head = self.newest()
         if not database.record.past_seconds:
             confirmed = None
-        if self._findings or self._branch_writes:
+        if self._read_dependencies or self._branch_writes:
             own = assignments.Assignments(self._branch_writes)
-            own.add_findings(self._findings)
+            own.add_read_dependencies(self._read_dependencies)
             if confirmed is not None:
                 confirmed.extend(own)
             elif not own.is_empty:
@@ -214,7 +217,7 @@ class CommitPipeline:
                 database.blind_version = database.version + 1
             if long_writes.writes:
                 long_writes.note(database, part.write_set, len(part.encoded))
-        if database.keeps_findings:
+        if database.keeps_read_dependencies:
             self._note_for_past(write)
         if root is not None or database.missed is not None:
             self._note_missed(write)

@@ -411,7 +411,9 @@ class Firer:
             before_rows=supervision.before_rows,
             memory=self._memory,
             owner=transaction,
-            findings=transaction.findings if transaction.database.keeps_findings else None,
+            read_dependencies=transaction.read_dependencies
+            if transaction.database.keeps_read_dependencies
+            else None,
             caller=caller,
         )
 

@@ -63,7 +63,9 @@ class LaterCommits:
             self._settle_gaps(self._assigned, window)
             self.ranges_in_force = tuple(not_undone(window, reverted, check))
             if self._first < self._since:
-                self._assigned.is_incomplete |= window.past.may_lack_findings_after(self._since)
+                self._assigned.is_incomplete |= window.past.may_lack_read_dependencies_after(
+                    self._since
+                )
                 # A standby's states precede all others. Even its last one may have been followed by
                 # commits of the source that have made no state here.
                 _, authors = next(window.past.history(self._since), (None, b""))

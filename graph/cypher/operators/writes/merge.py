@@ -44,7 +44,7 @@ from rayft.graph.cypher.plan.walk import steps_of
 from rayft.graph.cypher.syntax.variables import written_name
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.nested_values import has_null_inside
-from rayft.graph.storage.confirmations import Finding, Identity, Match
+from rayft.graph.storage.read_dependencies import Identity, Match, ReadDependency
 from rayft.graph.storage.reading.accesses import LABEL, Access, Action, OutOfOrderError
 from rayft.graph.storage.reading.recorded import searches_for
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
@@ -80,9 +80,9 @@ class MergeOperator(WriteOperator, kw_only=True):
         mark = self._mark(values)
         with _searching(execution, (each._replace(merge=mark) for each in self._searches(values))):
             joined, created = self._joined(unrecorded(execution), rows, values, mark)
-        if execution.budget.findings is not None:
-            for finding in self._findings(execution, joined, created, values):
-                execution.budget.note_finding(finding)
+        if execution.budget.read_dependencies is not None:
+            for dependency in self._read_dependencies(execution, joined, created, values):
+                execution.budget.add_read_dependency(dependency)
         if self.plan.path is not None:
             joined = joined.with_columns({self.plan.path[0]: _paths(joined, *self.plan.path[1:])})
         for action, mask in zip(self.actions, (created, ~created), strict=True):
@@ -90,9 +90,9 @@ class MergeOperator(WriteOperator, kw_only=True):
                 action.write(execution, joined.take(places, len(places)))
         return [joined]
 
-    def _findings(
+    def _read_dependencies(
         self, execution: Execution, joined: Chunk, created: BoolArray, values: _Values
-    ) -> Iterator[Finding]:
+    ) -> Iterator[ReadDependency]:
         """Say what the rows have matched, and how they would have known what they have created."""
         nodes = self.blueprint.nodes
         relationships = self.blueprint.relationships

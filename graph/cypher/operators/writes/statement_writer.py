@@ -127,7 +127,11 @@ class StatementWriter:
         self._record(step, entities)
         left_out = 0
         # A restricted user needs the privilege for every value, and must learn no hidden one.
-        if step.entity_changes is None and self._budget.findings is None and not self.is_restricted:
+        if (
+            step.entity_changes is None
+            and self._budget.read_dependencies is None
+            and not self.is_restricted
+        ):
             step, left_out = without_unchanged(self.root, step, self._new_ids)
         self._apply(step, None)
         self.counters.properties_set += left_out

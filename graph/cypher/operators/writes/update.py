@@ -25,7 +25,7 @@ from rayft.graph.cypher.operators.writes.statement_writer import (
 from rayft.graph.cypher.operators.writes.waves import named_values_in_waves, values_in_waves
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherTypeError
-from rayft.graph.storage.confirmations import replaced_properties
+from rayft.graph.storage.read_dependencies import replaced_properties
 from rayft.graph.storage.reading.accesses import Access, Action
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.nested.structs import MapVector
@@ -210,7 +210,7 @@ def _remove_others(
     execution: Execution,
 ) -> None:
     """For ``SET n = map``, remove each entity's properties that are missing from its map."""
-    execution.budget.note_finding(replaced_properties(kind is Kind.NODE, ids))
+    execution.budget.add_read_dependency(replaced_properties(kind is Kind.NODE, ids))
     for key, rows in writer_of(execution).root.keys_held(ids, of_nodes=kind is Kind.NODE):
         removed = [row for row in rows.tolist() if key not in maps[row]]
         if removed:

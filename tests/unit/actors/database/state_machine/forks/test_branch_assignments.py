@@ -9,7 +9,7 @@ from rayft.actors.database.past.past import assignments_number
 from rayft.actors.database.past.version_store import VersionStore
 from rayft.graph.branches.assignments import Assignments, Column
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.confirmations import replaced_properties
+from rayft.graph.storage.read_dependencies import replaced_properties
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -17,10 +17,10 @@ from rayft.graph.storage.write_set_codec import encode
 BRANCH = 7
 
 
-def entry(*findings):
-    """The write sets of a log entry with these findings."""
+def entry(*read_dependencies):
+    """The write sets of a log entry with these read dependencies."""
     assigned = Assignments()
-    assigned.add_findings(findings)
+    assigned.add_read_dependencies(read_dependencies)
     return [encode(WriteSet(confirmed=assigned.encode()))]
 
 
@@ -36,7 +36,7 @@ def test_a_replacement_does_not_claim_a_hidden_value_that_it_has_left():
     root = Root.empty()
     root.apply(nodes)
     assigned = Assignments()
-    assigned.add_findings([replaced_properties(True, np.array([0, 1]))])
+    assigned.add_read_dependencies([replaced_properties(True, np.array([0, 1]))])
     found = assigned.in_column(root, np.arange(3), Column(True, "property", "secret"))
     assert found.tolist() == [True, False, False]
 

@@ -497,7 +497,7 @@ def test_a_branch_of_the_last_release_hides_only_what_it_can_have_seen(bench, ha
 
 def test_a_commit_of_a_release_that_recorded_no_matches_may_have_used_anything(bench):
     earlier = bench.span("CREATE (:Tag)")
-    set_format(bench, formats.FINDINGS - 1)
+    set_format(bench, formats.READ_DEPENDENCIES - 1)
     raise_format(bench)
     later = bench.span(SET_X % 2)
     for _ in range(2):

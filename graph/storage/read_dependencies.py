@@ -1,7 +1,7 @@
 """What statements and loads have asked for, and found to be right already.
 
-Such a *finding* changes nothing in the graph. A database that keeps its past records those of each
-commit, and a revert takes them for later writes (``branches/assignments.py``).
+Such a *read dependency* changes nothing in the graph. A database that keeps its past records those
+of each commit, and a revert takes them for later writes (``branches/assignments.py``).
 """
 
 from array import array
@@ -19,8 +19,8 @@ RANGES_MAX: Final = 50_000
 # Stands for all keys, or all labels, that an entity lacks. No real name is empty.
 OTHER_NAMES: Final = ("",)
 
-# The estimated memory of a distinct finding, and of one of its bounds.
-_FINDING_BYTES: Final = 256
+# The estimated memory of a distinct read dependency, and of one of its bounds.
+_READ_DEPENDENCY_BYTES: Final = 256
 _BOUND_BYTES: Final = 40
 
 _Id = Annotated[int, Meta(ge=0, le=2**62)]
@@ -64,34 +64,37 @@ class Identity(NamedTuple):
 
 # A string names indexes or constraints that were to exist, or not. It is the name of one, or the
 # result of ``rule_target``, ``all_rules`` or ``element_type_rules``.
-type Finding = Confirmation | Match | Identity | str
+type ReadDependency = Confirmation | Match | Identity | str
 
 
-class Findings(Struct, eq=False):
-    """The findings of a transaction. Any thread may add some, and its commits take them."""
+class ReadDependencies(Struct, eq=False):
+    """The read dependencies of a transaction.
+
+    Any thread may add some, and its commits take them.
+    """
 
     _lock: AbstractContextManager[object]
     size_bytes: int = 0
-    _ids: dict[Finding, array[int]] = {}  # only matches have ids, which their keys leave out
+    _ids: dict[ReadDependency, array[int]] = {}  # only matches have ids, which their keys leave out
 
-    def add(self, finding: Finding) -> int:
-        """Add a finding, and return the bytes that it takes."""
+    def add(self, dependency: ReadDependency) -> int:
+        """Add a read dependency, and return the bytes that it takes."""
         ids = b""
-        if isinstance(finding, Match):
-            ids = np.asarray(finding.ids, np.int64).tobytes()
-            finding = Match(*finding[:3], 0)
+        if isinstance(dependency, Match):
+            ids = np.asarray(dependency.ids, np.int64).tobytes()
+            dependency = Match(*dependency[:3], 0)
         size_bytes = len(ids)
         with self._lock:
-            if (gathered := self._ids.get(finding)) is None:
-                gathered = self._ids[finding] = array("q")
-                bounds = finding.bounds if isinstance(finding, Confirmation) else ()
-                size_bytes += _FINDING_BYTES + _BOUND_BYTES * len(bounds)
+            if (gathered := self._ids.get(dependency)) is None:
+                gathered = self._ids[dependency] = array("q")
+                bounds = dependency.bounds if isinstance(dependency, Confirmation) else ()
+                size_bytes += _READ_DEPENDENCY_BYTES + _BOUND_BYTES * len(bounds)
             gathered.frombytes(ids)
             self.size_bytes += size_bytes
         return size_bytes
 
-    def take(self) -> list[Finding]:
-        """Remove and return all findings."""
+    def take(self) -> list[ReadDependency]:
+        """Remove and return all read dependencies."""
         if not self.size_bytes:
             return []
         with self._lock:
@@ -105,7 +108,9 @@ class Findings(Struct, eq=False):
 
 
 def replaced_properties(of_nodes: bool, ids: IntArray | int) -> Match:
-    """The finding that some entities are to have no properties but those that were just set."""
+    """The read dependency that some entities are to have no properties but those that were just
+    set.
+    """
     return Match(of_nodes, (), OTHER_NAMES, ids)
 
 
