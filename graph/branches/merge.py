@@ -24,12 +24,13 @@ revert has more conflicts, and so has the merge of a branch that holds one:
 * what the parent has *assigned* counts as changed, even if its value is the same. If the
   assignments are incomplete, so does all that the merge would write;
 * an entity does not come back if the parent has deleted it again, or has ruled it out;
-* nor does it come back, or get back a key or label, beside a rival (``rivals.py``).
+* nor does it come back, or get back a key or label, beside a conflicting duplicate
+  (``duplicate_relationships.py``).
 
 If the past wins, rows that leave a merged node take their later values away (``listings.py``).
 
-Conversely, a relationship that any branch has created conflicts with a rival that the parent has
-restored since.
+Conversely, a relationship that any branch has created conflicts with a conflicting duplicate that
+the parent has restored since.
 """
 
 from collections.abc import Callable, Iterable
@@ -56,8 +57,8 @@ from rayft.graph.branches.diff import (
     same_property,
     values,
 )
-from rayft.graph.branches.rival_nodes import RevertedNodes
-from rayft.graph.branches.rivals import Restoration
+from rayft.graph.branches.duplicate_nodes import RevertedNodes
+from rayft.graph.branches.duplicate_relationships import Restoration
 from rayft.graph.branches.visible_changes import VisibleChanges
 from rayft.graph.errors import GraphError
 from rayft.graph.library.listings import unmerge
@@ -98,8 +99,9 @@ class BranchMerge(Struct):
     conflicts: list[Conflict] = field(default_factory=list)
     conflict_count: int = 0
     is_revert: bool = False
-    restoration: Restoration | None = None  # set if rivals win
-    # For each winning rival, a restored node that ``check_constraints`` must make one with it.
+    restoration: Restoration | None = None  # set if conflicting duplicates win
+    # For each winning conflicting duplicate, a restored node that ``check_constraints`` must make
+    # one with it.
     twins: dict[int, int] = field(default_factory=dict)
     # What the parent's past is to record, such as the changes that both sides have made.
     confirmed: Assignments | None = None
@@ -225,14 +227,16 @@ class _Merger:
                 self.shared.rules.add(name)
             if theirs in (old, ours):
                 continue
-            rivals = [rule for rule in added if rule.name == name or _excludes(rule, theirs)]
-            rivals += [rule for rule in (ours, theirs) if rule and self._assigned.names_rule(rule)]
-            if not planned.visible.admits_rules(old, theirs, *rivals):
+            clashing = [rule for rule in added if rule.name == name or _excludes(rule, theirs)]
+            clashing += [
+                rule for rule in (ours, theirs) if rule and self._assigned.names_rule(rule)
+            ]
+            if not planned.visible.admits_rules(old, theirs, *clashing):
                 continue
-            if rivals and planned.winner is None:
-                planned.add_conflicts([Conflict(Reason.SCHEMA, name=name, rule=rivals[0])], 1)
-            if self._branch_wins or not rivals:
-                for rule in filter(None, (ours, *rivals)):
+            if clashing and planned.winner is None:
+                planned.add_conflicts([Conflict(Reason.SCHEMA, name=name, rule=clashing[0])], 1)
+            if self._branch_wins or not clashing:
+                for rule in filter(None, (ours, *clashing)):
                     if kept.pop(rule.name, None):
                         drop_rule(planned.dropped, rule)
                 defined += [theirs] if theirs else []
@@ -263,7 +267,7 @@ class _Merger:
         unwanted = self._unwanted(new_nodes, True)
         wanted = structs.replace(nodes, created=_without(new_nodes, unwanted))
         reverted = RevertedNodes(branch, self._base, wanted, self._assigned.identities)
-        rivalled = self._nodes_with_rivals(reverted)
+        duplicated = self._nodes_with_duplicates(reverted)
         new_nodes = wanted.created
         for ids in pages(new_nodes):
             copies.create_nodes(self._data, branch, ids)
@@ -279,16 +283,16 @@ class _Merger:
         else:
             left_out = new[np.isin(ends, _union(gone_nodes, unwanted)).any(axis=0)]
         if self._is_revert:
-            taken = self._with_rivals(_without(new, left_out), relationships, reverted)
+            taken = self._with_duplicates(_without(new, left_out), relationships, reverted)
             left_out = _union(left_out, taken)
             left_out = _union(left_out, self._unwanted(_without(new, left_out), False))
             self._data.restores_relationships |= len(left_out) < len(new)
         else:
-            left_out = _union(left_out, self._with_restored_rivals(_without(new, left_out)))
+            left_out = _union(left_out, self._with_restored_duplicates(_without(new, left_out)))
         for ids in pages(_without(new, left_out), _RELATIONSHIPS_PER_STEP):
             self._check()
             copies.create_relationships(self._data, branch, ids, ids, branch.relationship_ends(ids))
-        return _union(unwanted, rivalled), left_out
+        return _union(unwanted, duplicated), left_out
 
     def _unwanted(self, ids: IntArray, of_nodes: bool) -> IntArray:
         """Return the entities that a revert must not restore, and record them as conflicts."""
@@ -316,30 +320,35 @@ class _Merger:
                     found[rows[places[holders != nodes[rows[places]]]]] = True
         return found
 
-    def _nodes_with_rivals(self, reverted: RevertedNodes) -> IntArray:
-        """Record the rivals that are no duplicates. Return the stored nodes that have one."""
+    def _nodes_with_duplicates(self, reverted: RevertedNodes) -> IntArray:
+        """Record the conflicting duplicates that are no duplicates.
+
+        Return the stored nodes that have one.
+        """
         if self._branch_wins or not self._is_revert:
             return _union()
         visible = self._planned.visible.views.parent
         new = diff(self._base, self._parent, self._check, keys=()).nodes.created
         new = new[visible.nodes_alive(new)]
-        rivals = reverted.rivals_among(visible, new, self._check)
-        ids = np.array(list(rivals), dtype=np.int64)
+        duplicates = reverted.duplicates_among(visible, new, self._check)
+        ids = np.array(list(duplicates), dtype=np.int64)
         ids = ids[self._parent.nodes_alive(ids) | np.isin(ids, reverted.changed.created)]
         ids = ids[~self._have_taken_keys(ids)]
-        self._rivalled({id: rivals[id] for id in ids.tolist()}, True)
+        self._record_duplicates({id: duplicates[id] for id in ids.tolist()}, True)
         is_stored = self._parent.nodes_alive(ids)
         if self._planned.winner is not None:
-            self._planned.twins = {rivals[id]: id for id in ids[~is_stored].tolist()}
+            self._planned.twins = {duplicates[id]: id for id in ids[~is_stored].tolist()}
         return ids[is_stored]
 
-    def _rivalled(self, rivals: dict[int, int], of_nodes: bool) -> IntArray:
+    def _record_duplicates(self, duplicates: dict[int, int], of_nodes: bool) -> IntArray:
         if self._planned.winner is None:
-            found = (Conflict(Reason.RECREATED, of_nodes, id, other=rivals[id]) for id in rivals)
-            self._planned.add_conflicts(found, len(rivals))
-        return np.array(list(rivals), dtype=np.int64)
+            found = (
+                Conflict(Reason.RECREATED, of_nodes, id, other=duplicates[id]) for id in duplicates
+            )
+            self._planned.add_conflicts(found, len(duplicates))
+        return np.array(list(duplicates), dtype=np.int64)
 
-    def _with_rivals(
+    def _with_duplicates(
         self, restored: IntArray, changed: EntityDiff, nodes: RevertedNodes
     ) -> IntArray:
         """Return the relationships whose place is taken, and record them as conflicts."""
@@ -348,21 +357,23 @@ class _Merger:
         planned = self._planned
         replaced = self._gone(False, changed.deleted)
         restoration = Restoration(self._branch, self._base, restored, replaced, nodes)
-        rivals = restoration.rivals_in(planned.visible.views.parent, self._check)
-        left_out = self._rivalled(rivals, False)
+        duplicates = restoration.duplicates_in(planned.visible.views.parent, self._check)
+        left_out = self._record_duplicates(duplicates, False)
         planned.restoration = restoration._replace(restored=_without(restored, left_out))
         return left_out
 
-    def _with_restored_rivals(self, new: IntArray) -> IntArray:
+    def _with_restored_duplicates(self, new: IntArray) -> IntArray:
         """Return the new relationships whose place a restored one has, and record the conflicts."""
         if self._branch_wins or self._has_undone is None or not len(new):
             return _union()
         planned = self._planned
         id_limit = self._base.next_relationship_id
         created = Restoration(self._branch, self._base, new, _union(), None, id_limit)
-        rivals = created.rivals_in(planned.visible.views.parent, self._check)
+        duplicates = created.duplicates_in(planned.visible.views.parent, self._check)
         # The merge of another branch can also bring ids that are older than the base.
-        left_out = self._rivalled(rivals if rivals and self._has_undone() else {}, False)
+        left_out = self._record_duplicates(
+            duplicates if duplicates and self._has_undone() else {}, False
+        )
         planned.restoration = created._replace(restored=_without(new, left_out))
         return left_out
 

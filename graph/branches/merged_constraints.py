@@ -13,8 +13,9 @@ it is a new node            the two nodes become one, with all their labels, pro
                             relationships; where both have a property, with the winner's value
 ==========================  ========================================================================
 
-A restored node and its winning rival (``rival_nodes.py``) become one in the same way.
-No other violation is resolved, since that would take deleting data or dropping the constraint.
+A restored node and its winning conflicting duplicate (``duplicate_nodes.py``) become one in the
+same way. No other violation is resolved, since that would take deleting data or dropping the
+constraint.
 """
 
 from collections.abc import Iterator
@@ -192,8 +193,8 @@ class _Resolution:
 
     def of(self, conflicts: list[Conflict], is_first: bool) -> WriteSet:
         if is_first and self._planned.twins:
-            for rival, restored in self._planned.twins.items():
-                self._fold(restored, rival, overwrites=False)
+            for duplicate, restored in self._planned.twins.items():
+                self._fold(restored, duplicate, overwrites=False)
             return self._write_set()
         duplicates = [each for each in conflicts if each.reason is Reason.DUPLICATE]
         # Resolve duplicate relationships first, since combining two nodes gives the moved
@@ -235,7 +236,7 @@ class _Resolution:
         for label in going.labels:
             self._labels.setdefault((True, label), []).append(target)
 
-    def _rivals(self, nodes: IntArray) -> set[tuple[int, ...]]:
+    def _duplicates(self, nodes: IntArray) -> set[tuple[int, ...]]:
         """The shapes of the later relationships at some nodes, if they win against a revert."""
         if not self._planned.is_revert or self._winner.side is Side.BRANCH:
             return set()
@@ -255,7 +256,7 @@ class _Resolution:
             data.delete_relationships(np.array(sorted(self._deleted)))
         if self._folded:
             sources, targets = map(np.array, zip(*sorted(self._folded.items()), strict=True))
-            taken = self._rivals(targets)
+            taken = self._duplicates(targets)
             allocator = self._winner.ids
             for ids in pages(distinct(merged.expand(sources, "both")[1])):
                 starts, ends = (each.copy() for each in merged.relationship_ends(ids))

@@ -1,9 +1,9 @@
 """A merge that was planned on an earlier state of the parent, which has been written since.
 
 The merge's write sets are still valid if the parent has changed neither their entities nor its
-schema, and has created no rival of an entity that comes back. In the log, they come after the
-parent's new writes. Applying a large merge to the newer parent would repeat the work. So the
-parent's few changes are applied to the merged root instead, as for any long write
+schema, and has created no conflicting duplicate of an entity that comes back. In the log, they come
+after the parent's new writes. Applying a large merge to the newer parent would repeat the work. So
+the parent's few changes are applied to the merged root instead, as for any long write
 (``storage/write_fork.py``).
 """
 
@@ -11,8 +11,8 @@ import numpy as np
 from msgspec import Struct
 
 from rayft.graph.branches.assignments import Assignments
+from rayft.graph.branches.duplicate_relationships import Restoration
 from rayft.graph.branches.merge import merge
-from rayft.graph.branches.rivals import Restoration
 from rayft.graph.errors import LimitError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.entity_changes import NewNode, NewRelationship
@@ -56,7 +56,9 @@ class PreparedMerge(Struct):
         nodes, relationships = _created(self.write_sets)
         if parent.nodes_alive(nodes).any() or parent.relationships_alive(relationships).any():
             return False  # another revert has restored them
-        if self.restoration is not None and self.restoration.has_rivals(parent, *_created(missed)):
+        if self.restoration is not None and self.restoration.has_duplicates(
+            parent, *_created(missed)
+        ):
             return False
         if self.merged is not None:
             fork = WriteFork(self.merged, WriteSet())

@@ -1,9 +1,10 @@
 """Checks in the transaction of an import's batch that the keys of its new rows are still free.
 
 An import looks its rows up before it writes them, so another client may commit the same entity in
-between. Ids cannot tell such a *rival* from an older entity, because transactions and branches take
-their ids long before they commit. So the import names the entities that it *knows*: its own, and
-those that its lookup has seen. Any other entity with the identity of a new row is a rival.
+between. Ids cannot tell such a *conflicting duplicate* from an older entity, because transactions
+and branches take their ids long before they commit. So the import names the entities that it
+*knows*: its own, and those that its lookup has seen. Any other entity with the identity of a new
+row is a conflicting duplicate.
 
 The check finds the new rows' keys in an index, or their ends in the adjacency lists. It reads all
 unknown entities only if that is less work. So an import into an empty label pays little.
@@ -44,7 +45,10 @@ _Id = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 
 
 class KeyRule(msgspec.Struct, frozen=True):
-    """What identifies the entities of a label or type. Without ends and keys, all are rivals."""
+    """What identifies the entities of a label or type.
+
+    Without ends and keys, all are conflicting duplicates.
+    """
 
     name: str
     unseen_id: _Id = 0  # all entities with lower ids are known
@@ -77,7 +81,7 @@ class KeyCheck(msgspec.Struct, frozen=True):
         return check
 
     def enforce(self, call: Call, batch: WriteSet) -> None:
-        """Raise the error ``OUTDATED`` if a rival has the identity of a new row."""
+        """Raise the error ``OUTDATED`` if a conflicting duplicate has the identity of a new row."""
         root = call.root
         is_there = root.has_node if self.of_nodes else root.relationship_entry
         read = root.node_properties if self.of_nodes else root.relationship_properties
@@ -97,7 +101,7 @@ class KeyCheck(msgspec.Struct, frozen=True):
 
 
 class _Search:
-    """The search for rivals of the new entities of one label or type."""
+    """The search for conflicting duplicates of the new entities of one label or type."""
 
     def __init__(
         self, call: Call, rule: KeyRule, of_nodes: bool, bounds: IntArray, steps: Sequence[Any]
@@ -139,7 +143,7 @@ class _Search:
         return wanted
 
     def _nodes(self) -> Iterator[IntArray]:
-        """Yield pages of unknown nodes, among which are all rivals."""
+        """Yield pages of unknown nodes, among which are all conflicting duplicates."""
         keys = self._rule.keys
         index = self._call.root.find_index(self._rule.name, keys)
         for ids in filter(len, self._scanned()):
@@ -218,7 +222,8 @@ class _Search:
             yield self._unknown(ids)
 
     def _without_vacant_gaps(self) -> IntArray:
-        """Join the known ranges between which there is only one id, unless that may be a rival.
+        """Join the known ranges between which there is only one id, unless that may be a
+        conflicting duplicate.
 
         Each batch leaves such a gap, for the node that records its progress. A scan from each gap
         would take quadratic time for the whole import.

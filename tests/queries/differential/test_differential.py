@@ -13,7 +13,7 @@ from rayft.graph.cypher.operators.paths.methods import (
     cycles,
     meetings,
     nearby,
-    rival,
+    race,
     summary,
 )
 from rayft.graph.cypher.plan import Filter, terms
@@ -48,7 +48,7 @@ METHODS = [
     (summaries, "best_of_walks"),
     (formulas._Replay, "from_inputs"),
     (formulas._Replay, "from_outputs"),
-    (rival.Rival, "_next_stage"),
+    (race.EnumerationRace, "_next_stage"),
     (meetings, "meeting_nodes"),
     (summary, "counted_steps"),
     (summary, "steps_on_paths"),
@@ -108,7 +108,7 @@ def test_each_method_for_paths_agrees_with_listing(monkeypatch):
         if unused:
             settings = extremes(*PATH_METHODS, *["traversal"] * (seed % 2))
             if seed % 4 == 3:
-                settings["cypher.operators.paths.methods.rival._FREE_WORK"] = 0
+                settings["cypher.operators.paths.methods.race._FREE_WORK"] = 0
             compare(recursive, seed, settings)
     assert not unused
 

@@ -34,7 +34,7 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.operators.paths.histories import Histories
 from rayft.graph.cypher.operators.paths.methods.advice import LISTING_ADVICE
-from rayft.graph.cypher.operators.paths.methods.rival import Progress
+from rayft.graph.cypher.operators.paths.methods.race import Progress
 from rayft.graph.cypher.operators.paths.methods.values import TooManyPathsError
 from rayft.graph.cypher.operators.paths.walks import path_pages
 from rayft.graph.cypher.syntax import PathMode

@@ -41,7 +41,7 @@ _INTEGER_LIMIT = 2.0**63
 # A search goes beyond a filter's limit on the total by this fraction, which exceeds any rounding.
 _MARGIN = 1e-9
 # A search for one path compares it with at most this many others that floats cannot tell from it.
-_RIVALS_MAX = 4_096
+_ALTERNATIVES_MAX = 4_096
 _STEP_BYTES = 64
 
 
@@ -82,7 +82,7 @@ class LightestSearch:
             if len(paths.lengths):
                 yield paths
         if large and not every and not self._steps.greedy:
-            large += self._rivals(origin, target, np.concatenate([p.lasts for p, _ in large]))
+            large += self._alternatives(origin, target, np.concatenate([p.lasts for p, _ in large]))
         yield from _lightest(large, every=every)
 
     def _by_floats(self, origin: int, target: int | None, *, every: bool) -> Iterator[FoundPaths]:
@@ -210,7 +210,7 @@ class LightestSearch:
         sums = np.add.reduceat(np.array(weights.to_list(), dtype=object), ends - paths.lengths)
         return [total + int(first) for total, first in zip(sums, added.tolist(), strict=True)]
 
-    def _rivals(
+    def _alternatives(
         self, origin: int, target: int | None, ends: IntArray
     ) -> Iterator[tuple[FoundPaths, list[int]]]:
         """Yield paths to ``ends`` that are the lightest as floats, with their exact totals."""
@@ -219,7 +219,7 @@ class LightestSearch:
         for walks, _ in all_cheapest(self._network, origin, tree, places, self._steps.maximum):
             if (totals := self._integer_totals(paths := FoundPaths.of_walks(walks))) is not None:
                 yield paths, totals
-            if (count := count + len(walks)) > _RIVALS_MAX:
+            if (count := count + len(walks)) > _ALTERNATIVES_MAX:
                 break
 
     def _weigh(self, step: dict[str, Vector]) -> Vector:

@@ -4,7 +4,7 @@ A *method* is an algorithm that computes a result over many paths without enumer
 *Listing* is the ordinary expansion, which does enumerate them.
 
 The input rows are divided into *groups*, each of which takes one pass over the part of the graph
-that it reaches. A group's paths are listed instead if that turns out to be cheaper (``rival.py``),
+that it reaches. A group's paths are listed instead if that turns out to be cheaper (``race.py``),
 if the method does not apply, or if the method meets an error. So only the listing raises errors,
 and only for paths that match.
 """
@@ -25,7 +25,7 @@ from rayft.graph.cypher.operators.paths.methods.corridor import Goal
 from rayft.graph.cypher.operators.paths.methods.folds import CompiledFold, evaluated
 from rayft.graph.cypher.operators.paths.methods.inputs import gathered, rows_with_nodes
 from rayft.graph.cypher.operators.paths.methods.nearby import Surroundings, surroundings
-from rayft.graph.cypher.operators.paths.methods.rival import Progress, Rival
+from rayft.graph.cypher.operators.paths.methods.race import EnumerationRace, Progress
 from rayft.graph.cypher.operators.paths.methods.values import (
     ENTRY_BYTES,
     Attempt,
@@ -68,7 +68,7 @@ _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WA
 
 # Computes the output for a group of rows. Any error is raised by the call itself, and none while
 # its result is iterated.
-Method = Callable[[Execution, Chunk, Rival], Iterable[Chunk]]
+Method = Callable[[Execution, Chunk, EnumerationRace], Iterable[Chunk]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,12 +185,12 @@ class PathMethodOperator(UnaryOperator):
             progress = listing.in_stages(execution, group)
         elif isinstance(listing, ShortestPathOperator):
             progress = ((rows.length, [rows]) for rows in from_start())
-        rival = Rival(execution.budget, progress, from_start, self.row_cost)
+        race = EnumerationRace(execution.budget, progress, from_start, self.row_cost)
         with Attempt(execution.budget):
-            found = method(execution, group, rival)
-            rival.give_up()
+            found = method(execution, group, race)
+            race.give_up()
             return found
-        return self._matches(execution, rival.rows())
+        return self._matches(execution, race.rows())
 
     def listed(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
         """Compute the output for a chunk by enumerating its paths with the ordinary expansion."""
@@ -237,7 +237,7 @@ class PathMethodOperator(UnaryOperator):
         self,
         execution: Execution,
         group: Chunk,
-        rival: Rival,
+        race: EnumerationRace,
         sources: IntArray,
         within: Subgraph | int | None = None,
     ) -> PathSet:
@@ -286,8 +286,8 @@ class PathMethodOperator(UnaryOperator):
         paths = PathSet(
             subgraph, starts, ends, steps.minimum, maximum, unique, undirected, execution.budget
         )
-        rival.read(len(subgraph.targets), _counter(paths, goal, group))
-        return replace(paths, held=held, spend=rival.spend)
+        race.read(len(subgraph.targets), _counter(paths, goal, group))
+        return replace(paths, held=held, spend=race.spend)
 
     def surroundings(self, execution: Execution, group: Chunk) -> Surroundings | None:
         """Prepare a search by cost from a single row's source.

@@ -15,7 +15,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators.base import Execution, pick, slices
 from rayft.graph.cypher.operators.paths.methods.base import PathMethodOperator, RowTest
 from rayft.graph.cypher.operators.paths.methods.inputs import groups_of, rows_with_nodes
-from rayft.graph.cypher.operators.paths.methods.rival import Rival
+from rayft.graph.cypher.operators.paths.methods.race import EnumerationRace
 from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.traversal.best_first import CheapestFirst, RankedPath
@@ -74,16 +74,18 @@ class BestPathsOperator(PathMethodOperator):
             raise MustListError
         return max(count, 1)
 
-    def _best_of_pairs(self, execution: Execution, row: Chunk, rival: Rival) -> Iterable[Chunk]:
+    def _best_of_pairs(
+        self, execution: Execution, row: Chunk, race: EnumerationRace
+    ) -> Iterable[Chunk]:
         """Find the shortest pairs of paths that meet at a node; output each pair's first path."""
-        rival.give_up()  # each listed path would need an expansion of its own from the partner
+        race.give_up()  # each listed path would need an expansion of its own from the partner
         assert self.plan.partner is not None
         step, count = self.parts.expansion, self._wanted(execution)
         partner, minimum = self.plan.partner
         sources, partners = (row.columns[name].data for name in (step.source, partner.name))
         network = self.parts.listing.steps.network(execution, row, 0)
         for hops in (*_LENGTHS, None):
-            paths = self.path_set(execution, row, rival, sources, hops)
+            paths = self.path_set(execution, row, race, sources, hops)
             other = reached_subgraph(network, partners, hops)
             pairs = MeetingPaths(paths, other, other.position(partners.item()), minimum)
             wanted = _Wanted(count, hops or inf, self.plan.ties)
@@ -92,27 +94,27 @@ class BestPathsOperator(PathMethodOperator):
                 break
         return slices(self._rows(row, paths, pairs.first_paths(best)), execution.chunk_rows)
 
-    def _answer(self, execution: Execution, group: Chunk, rival: Rival) -> Iterable[Chunk]:
+    def _answer(self, execution: Execution, group: Chunk, race: EnumerationRace) -> Iterable[Chunk]:
         count = self._wanted(execution)
         size = None if self.page_size is None else self.page_size.value(execution.context)
         if type(size) is int:
             # Without an order, any paths will do. The two ways compete for the first page only, so
             # that all pages of the same size normally see the paths in the same order.
-            rival.rows_wanted = size = max(size, 1)
-            rival.advance(self.few_paths)
-            first_page = self._best(execution, group, rival, size)
+            race.rows_wanted = size = max(size, 1)
+            race.advance(self.few_paths)
+            first_page = self._best(execution, group, race, size)
             if count == size:
                 return first_page
-            rival.give_up()
-        return self._best(execution, group, rival, count)
+            race.give_up()
+        return self._best(execution, group, race, count)
 
     def _best(
-        self, execution: Execution, group: Chunk, rival: Rival, count: int
+        self, execution: Execution, group: Chunk, race: EnumerationRace, count: int
     ) -> Iterable[Chunk]:
         sources = group.columns[self.parts.expansion.source].data
         stages = [(None, inf)] if self.plan.descending else self._stages(execution, group, count)
         for within, cost_max in stages:
-            paths = self.path_set(execution, group, rival, sources, within)
+            paths = self.path_set(execution, group, race, sources, within)
             paths = paths.trimmed() if self.plan.descending else paths
             fold = self.fold_of(execution, group, paths, 0)
             ties = self.plan.ties

@@ -23,7 +23,7 @@ from rayft.graph.cypher.operators.paths.methods.base import (
 )
 from rayft.graph.cypher.operators.paths.methods.folds import formula_of, may_round
 from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
-from rayft.graph.cypher.operators.paths.methods.rival import Rival
+from rayft.graph.cypher.operators.paths.methods.race import EnumerationRace
 from rayft.graph.cypher.operators.paths.methods.values import RowContext
 from rayft.graph.cypher.operators.paths.methods.written_order import Measure, WrittenOrder
 from rayft.graph.cypher.syntax import Direction, PathMode
@@ -129,16 +129,16 @@ class PathSummaryOperator(PathMethodOperator):
         return sources if way is _Sharing.POOLED and self._counts_paths else distinct(sources)
 
     def _summarised(
-        self, execution: Execution, group: Chunk, rival: Rival, way: _Sharing
+        self, execution: Execution, group: Chunk, race: EnumerationRace, way: _Sharing
     ) -> Iterable[Chunk]:
         plan, near = self.plan, list[Chunk]()
         if way is _Sharing.BACKWARDS and not plan.added and group.length < _NEAR_ROWS_MAX:
-            near, group = self._decided_nearby(execution, group, rival)
+            near, group = self._decided_nearby(execution, group, race)
             if not group.length:
                 return near
         is_least = [each.wanted for each in plan.measures] == [p.Wanted.LEAST] and not plan.count
         route = self.cheapest_route(execution, group) if is_least else None
-        paths = self.path_set(execution, group, rival, self._sources(group, way), route)
+        paths = self.path_set(execution, group, race, self._sources(group, way), route)
         if plan.added and not route and _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
         folds = [self.fold_of(execution, group, paths, at) for at in range(len(plan.measures))]
@@ -261,11 +261,11 @@ class PathSummaryOperator(PathMethodOperator):
         ]
 
     def _decided_nearby(
-        self, execution: Execution, group: Chunk, rival: Rival
+        self, execution: Execution, group: Chunk, race: EnumerationRace
     ) -> tuple[list[Chunk], Chunk]:
         """Search up to ``_NEAR_HOPS`` hops. Return the output, and the rows without a match."""
         way, sources = _Sharing.BACKWARDS, group.columns[self.parts.expansion.source].data
-        paths = self.path_set(execution, group, rival, distinct(sources), _NEAR_HOPS)
+        paths = self.path_set(execution, group, race, distinct(sources), _NEAR_HOPS)
         found, is_open = list[Chunk](), np.ones(group.length, dtype=np.bool_)
         for summary in summarise(paths, SummaryRequest((), False, False, True)):
             found += self._rows(execution, group, way, paths, summary)
@@ -324,14 +324,14 @@ class PathSummaryOperator(PathMethodOperator):
         return distances.argsort(kind="stable")
 
     def _steps(
-        self, execution: Execution, group: Chunk, rival: Rival, way: _Sharing
+        self, execution: Execution, group: Chunk, race: EnumerationRace, way: _Sharing
     ) -> Iterable[Chunk]:
         """Output one row for each step that lies on a path, instead of one for each path.
 
         A row may also hold only the source node of a path.
         """
         plan, step = self.plan, self.parts.expansion
-        paths = self.path_set(execution, group, rival, self._sources(group, way))
+        paths = self.path_set(execution, group, race, self._sources(group, way))
         if _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
         subgraph, columns = paths.subgraph, dict[str, Vector]()

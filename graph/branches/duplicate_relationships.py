@@ -1,10 +1,10 @@
 """Finds the later relationships that have taken the place of those which a revert restores.
 
-A *rival* has the type and both ends of a restored relationship: the client that created it saw
-none, and would not want two. One end is enough if the reverted commits have moved the relationship
-at that end, and later commits have moved it again. Likewise the ends are enough if both have
-changed its type, and the direction does not count for a type that a later MERGE has created without
-one.
+A *conflicting duplicate* has the type and both ends of a restored relationship: the client that
+created it saw none, and would not want two. One end is enough if the reverted commits have moved
+the relationship at that end, and later commits have moved it again. Likewise the ends are enough if
+both have changed its type, and the direction does not count for a type that a later MERGE has
+created without one.
 """
 
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ import numpy as np
 
 from rayft.graph.branches.cells import Check
 from rayft.graph.branches.diff import pages
-from rayft.graph.branches.rival_nodes import RevertedNodes
+from rayft.graph.branches.duplicate_nodes import RevertedNodes
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
@@ -27,7 +27,7 @@ class Restoration(NamedTuple):
     """The relationships ``restored`` that come back from ``before``, and a revert's ``nodes``.
 
     ``replaced`` are those of ``after`` that the revert would delete if they still existed.
-    If ``id_limit`` is given, only relationships with lower ids are rivals.
+    If ``id_limit`` is given, only relationships with lower ids are conflicting duplicates.
     """
 
     before: Root
@@ -42,8 +42,10 @@ class Restoration(NamedTuple):
         identities = () if self.nodes is None else self.nodes.identities
         return {each.names[0] for each in identities if not each.of_nodes}
 
-    def rivals_in(self, present: Root, check: Check) -> dict[int, int]:
-        """Map each restored relationship that has a rival in ``present`` to that rival."""
+    def duplicates_in(self, present: Root, check: Check) -> dict[int, int]:
+        """Map each restored relationship that has a conflicting duplicate in ``present`` to that
+        conflicting duplicate.
+        """
         sources, targets = self.before.relationship_ends(self.restored)
         if self._undirected:
             sources = np.concatenate([sources, targets])
@@ -54,15 +56,17 @@ class Restoration(NamedTuple):
                 check()
                 ids = present.expand(page, direction)[1]
                 found.append(ids[~self.after.relationships_alive(ids)])
-        return self._rivals_among(present, np.concatenate(found), check)
+        return self._duplicates_among(present, np.concatenate(found), check)
 
-    def has_rivals(self, present: Root, nodes: IntArray, relationships: IntArray) -> bool:
-        """Whether any of these new entities of ``present`` is a rival."""
-        found = self.nodes and self.nodes.rivals_among(present, nodes, lambda: None)
-        return bool(found or self._rivals_among(present, relationships, lambda: None))
+    def has_duplicates(self, present: Root, nodes: IntArray, relationships: IntArray) -> bool:
+        """Whether any of these new entities of ``present`` is a conflicting duplicate."""
+        found = self.nodes and self.nodes.duplicates_among(present, nodes, lambda: None)
+        return bool(found or self._duplicates_among(present, relationships, lambda: None))
 
-    def _rivals_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
-        """Like ``rivals_in``, but only the relationships ``new`` of ``present`` can be rivals."""
+    def _duplicates_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
+        """Like ``duplicates_in``, but only the relationships ``new`` of ``present`` can be
+        conflicting duplicates.
+        """
         new = new[~self.before.relationships_alive(new)]
         if self.id_limit is not None:
             new = new[new < self.id_limit]

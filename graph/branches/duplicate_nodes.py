@@ -1,8 +1,9 @@
 """Finds the later nodes that have taken the place of those which a revert restores.
 
 A client that misses a node may create it again, and without a constraint nothing says that the two
-are one. The node may have been deleted, or have lost its key or label. A later node is a *rival* if
-a MERGE of it would have found the other one before the reverted commits, and not after them.
+are one. The node may have been deleted, or have lost its key or label. A later node is a
+*conflicting duplicate* if a MERGE of it would have found the other one before the reverted commits,
+and not after them.
 
 The past knows the labels and keys of real MERGEs. For other creations, all labels and values of the
 later node count, or only its ``id`` if it has one. With the same ``id``, the later node may also
@@ -37,8 +38,10 @@ class RevertedNodes(NamedTuple):
     changed: EntityDiff
     identities: Collection[Identity]  # of the later MERGEs
 
-    def rivals_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
-        """Map each node that has a rival among the nodes ``new`` of ``present`` to that rival."""
+    def duplicates_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
+        """Map each node that has a conflicting duplicate among the nodes ``new`` of ``present`` to
+        that conflicting duplicate.
+        """
         new = new[~self.before.nodes_alive(new)]
         if not len(new):
             return {}
