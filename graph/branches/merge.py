@@ -29,7 +29,7 @@ revert has more conflicts, and so has the merge of a branch that holds one:
 
 If the past wins, rows that leave a merged node take their later values away (``listings.py``).
 
-Conversely, a relationship that any branch has created conflicts with a conflicting duplicate that
+Conversely, a relationship that any branch has created conflicts with a duplicate that
 the parent has restored since.
 """
 
@@ -321,7 +321,7 @@ class _Merger:
         return found
 
     def _nodes_with_duplicates(self, reverted: RevertedNodes) -> IntArray:
-        """Record the conflicting duplicates that are no duplicates.
+        """Record the conflicting duplicates that no constraint reports.
 
         Return the stored nodes that have one.
         """

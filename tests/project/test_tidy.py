@@ -89,7 +89,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/engine.py:threading": "threads share the caches of prepared statements",
     "graph/storage/index/range_building.py:threading": "a lock, so that readers share one rebuild",
     "graph/storage/index/entries.py:threading": "roots used by several threads share indexes",
-    "graph/storage/writes/index_maintenance.py:threading": "large indexes are filled beside the writes",
+    "graph/storage/writes/index_maintenance.py:threading": "large indexes fill beside the writes",
     "graph/values/values.py:uuid": "a UUID is a value; none is drawn there",
     "graph/storage/adjacency/matrices.py:threading": "several threads may need one matrix at once",
     "graph/storage/base/copies.py:threading": "threads share one limit on derived arrays",

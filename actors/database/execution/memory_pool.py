@@ -265,7 +265,7 @@ class MemoryPool:
     # ----------------------------------------------------------------- statements
 
     def open_reservation(self, transaction: Any, /) -> PoolReservation:
-        """Open an empty memory reservation for a statement of ``transaction``, or for other work."""
+        """Open an empty reservation for a statement of ``transaction``, or for other work."""
         reservation = PoolReservation(self, transaction)
         with self._mutex:
             self._reservations.add(reservation)

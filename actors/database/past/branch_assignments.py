@@ -77,7 +77,7 @@ class BranchAssignments:
         self._unsaved.clear()
 
     def save(self) -> None:
-        """Append what is only in memory to the journals in the ``VersionStore``, for a checkpoint."""
+        """Append what is only in memory to the journals in the version store, for a checkpoint."""
         for branch, new in self._unsaved.items():
             number = assignments_number(branch)
             try:

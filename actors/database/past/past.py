@@ -455,7 +455,7 @@ class Past:
             self._version_store.put(self._numbers(serial)[1], as_root(journal))
 
     def save(self) -> None:
-        """Store the list of periods and the open journal in the ``VersionStore``, for a checkpoint."""
+        """Store the list of periods and the open journal in the version store, for a checkpoint."""
         self._save_journal()
         stored = _StoredPast(
             self.oldest,

@@ -244,7 +244,7 @@ class Pasts:
         self._unsaved.clear()
 
     def restore(self, records: Iterable[DatabaseRecord], lost: Iterable[int] = ()) -> None:
-        """Load these databases' histories, once the ``VersionStore`` is restored from a checkpoint."""
+        """Load these databases' histories, once the version store is restored from a checkpoint."""
         found, self.damaged, self.lost = {}, set(), set(lost)
         for past in (
             Past(record.number, self.version_store) for record in records if record.past_seconds

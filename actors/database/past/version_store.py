@@ -9,7 +9,7 @@ from rayft.graph.storage.store import Root
 FIRST_NUMBER = -(2**41)  # time-travel data is stored under this graph number and lower ones
 
 
-class Shelf:
+class VersionStore:
     """Stores the immutable snapshots and journals for time travel, under reserved graph numbers.
 
     Only the state machine's thread changes it. Any thread may call ``get``.

@@ -247,7 +247,7 @@ OTHER_FIELDS = {
     "they hold or renew other fields": "limits owner version",
     "they only decide how a very large result is committed": "write_bytes_max may_split",
     "it only raises a default, as test_large_projections.py shows": "grows_with_graph",
-    "it only logs further values, as test_reverts.py shows": "findings",
+    "it only logs further values, as test_reverts.py shows": "read_dependencies",
     "it only refuses an older branch, as test_kept_denials.py shows": "check_start",
     "it only tells the time": "real_time",
     "it only allows further values, as test_nested_properties.py shows": "nested_properties",

@@ -791,7 +791,7 @@ def test_idle_readers_give_way_before_a_statement_is_stopped() -> None:
     for reader in readers:
         reader.memory.resident_bytes = lambda: 215 * MIB  # type: ignore[method-assign]
     cluster.pass_time(0.2)
-    pool.borrow(None).resize(300 * MIB)
+    pool.open_reservation(None).resize(300 * MIB)
     assert len(cluster.readers(server)) == 2 and not pool.stopped
     assert transaction.run(COUNT) == [[300]] and storage(cluster)["readers_lost"] == 0
 
@@ -804,7 +804,7 @@ def test_a_reader_gives_way_as_soon_as_its_long_read_has_ended() -> None:
     cluster.readers(server)[0].threads.stalled = False
     cluster.settle()
     assert pending.outcome
-    server.machine.executor.memory.borrow(None).resize(800 * MIB)
+    server.machine.executor.memory.open_reservation(None).resize(800 * MIB)
 
 
 def test_many_cores_get_no_more_readers_than_half_of_the_room_holds(monkeypatch) -> None:
