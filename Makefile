@@ -10,7 +10,7 @@ RELEASE_CHECKS = fuzz-bolt fuzz tck randomized writes restricted simulate life i
 	conformance macos regression mutations slow
 
 .PHONY: help verify lint fix lock reference site test release-check release libraries referee nemesis \
-	soak churn bad-neighbours hosts upkeep power-loss kubernetes manifests screenshots bench bench-functions \
+	soak churn bad-neighbours hosts maintenance power-loss kubernetes manifests screenshots bench bench-functions \
 	$(RELEASE_CHECKS)
 
 help:
@@ -175,9 +175,9 @@ FAULTS ?= leader-power leader-cable server raylet
 hosts:
 	$(PYTHON) -m tests.system.hosts $(FAULTS)
 
-# The recipes of docs/guides/upkeep.md on such hosts, with the longest pause of writes in each.
-upkeep:
-	$(PYTHON) -m pytest -q -s -p tests.support.no_skips -m slow tests/system/hosts/test_upkeep.py
+# The recipes of docs/guides/maintenance.md on such hosts, with the longest pause of writes in each.
+maintenance:
+	$(PYTHON) -m pytest -q -s -p tests.support.no_skips -m slow tests/system/hosts/test_maintenance.py
 
 # Cuts that lose unsynced data, on ext4 on a loop device. Needs root.
 power-loss: CUTS = 20

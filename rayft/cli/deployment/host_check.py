@@ -152,7 +152,7 @@ def _python_problems(facts: HostFacts, *, installs: bool) -> list[Problem]:
     if facts.rayft:
         text = (
             f"its environment has Python {facts.python}, and this version of rayft needs "
-            f"{PYTHON_VERSION}: make a new environment, as docs/guides/upkeep.md says"
+            f"{PYTHON_VERSION}: make a new environment, as docs/guides/maintenance.md says"
         )
         return [Problem(text, fatal=installs)]
     text = f"it lacks {PYTHON_COMMAND}, which the setup commands of rayft config fetch"

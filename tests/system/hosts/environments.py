@@ -2,7 +2,8 @@
 
 The hosts reach no package index. So an environment has the tests' own packages, and a link to
 Rayft. Its ``pip`` is a stand-in that turns this link to the checkout. As after a real installation,
-the files of a running release are then gone. The last release is built once, in ``build/upkeep``.
+the files of a running release are then gone. The last release is built once, in
+``build/maintenance``.
 """
 
 import os
@@ -56,7 +57,7 @@ def install(host: Host, *, released: bool = False) -> None:
 
 def released_package() -> Path:
     """A folder with the package of the last release, without its dependencies."""
-    folder = ROOT / "build" / "upkeep" / LAST_RELEASE
+    folder = ROOT / "build" / "maintenance" / LAST_RELEASE
     if not folder.exists():
         pip = [sys.executable, "-m", "pip", "install"]
         if shutil.which("uv"):

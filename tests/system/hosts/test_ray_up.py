@@ -9,7 +9,7 @@ from rayft.actors.platform.ray_patches import can_fork_workers
 from tests.system.cluster.running import eventually
 from tests.system.hosts import Rig, why_not
 from tests.system.hosts.cluster import RPC_PORT, RayCluster
-from tests.system.hosts.upkeep import operated
+from tests.system.hosts.maintenance import operated
 
 pytestmark = [
     pytest.mark.extended(needs="a real cluster"),

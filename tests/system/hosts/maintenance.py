@@ -1,4 +1,4 @@
-"""An operator who types the recipes of docs/guides/upkeep.md, and a client that writes meanwhile.
+"""An operator who follows docs/guides/maintenance.md, and a client that writes meanwhile.
 
 Only the blocks in which the reader describes a cluster are replaced, by this cluster's values.
 """
@@ -47,7 +47,7 @@ print("tasks:", json.dumps(sorted(ray.get(calls, timeout=180))))
 
 def recipe(kind: str) -> str:
     """The guide's blocks of a kind."""
-    blocks = examples("guides/upkeep.md", {BOLT_PORT: BOLT_PORT, RPC_PORT: RPC_PORT})
+    blocks = examples("guides/maintenance.md", {BOLT_PORT: BOLT_PORT, RPC_PORT: RPC_PORT})
     code = "".join(block.code for block in blocks if block.kind == kind)
     assert code, f"the guide has no block of the kind {kind}"
     return code

@@ -1,4 +1,4 @@
-"""Years of upkeep as docs/guides/upkeep.md describes it, while a client writes: ``make upkeep``.
+"""The procedures of docs/guides/maintenance.md, while a client writes: ``make maintenance``.
 
 ``test_ray_up.py`` has the part that CI runs.
 """
@@ -7,7 +7,7 @@ import pytest
 
 from tests.system.cluster.running import eventually
 from tests.system.hosts import why_not
-from tests.system.hosts.upkeep import Operator, operated, recipe
+from tests.system.hosts.maintenance import Operator, operated, recipe
 
 pytestmark = [
     pytest.mark.slow,
