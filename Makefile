@@ -1,5 +1,5 @@
 # `make help` lists the usual targets. All use the tools of the active environment:
-#     python -m pip install -e '.[dev]'
+#     python -m pip install -e . --group dev
 
 PYTHON ?= python
 # How long what runs for a while does so.
@@ -19,13 +19,14 @@ help:
 verify: lint  ## lint, and run the quick tier of the tests without its cluster; changes nothing
 	$(PYTHON) -m pytest -q -n 3 --tier=quick -m "not cluster"
 
-lint:  ## check format, lint rules, types, imports and dead code
+lint:  ## check format, lint rules, types, imports, dead code and the repository's shape
 	$(PYTHON) -m ruff format --check .
 	$(PYTHON) -m ruff check .
 	$(PYTHON) -m tests.project.assignments
 	$(PYTHON) -m mypy
 	lint-imports
 	$(PYTHON) -m tests.project.dead_code
+	$(PYTHON) -m pytest -q tests/project/shape/test_*.py
 
 fix:  ## format the code, and repair what the linter can
 	$(PYTHON) -m ruff check --fix .
@@ -34,8 +35,8 @@ fix:  ## format the code, and repair what the linter can
 # `make lock UPGRADE=` changes only the versions that pyproject.toml no longer allows.
 UPGRADE ?= --upgrade
 lock:  ## pin the newest releases in .ci/requirements.lock, from which CI installs
-	$(PYTHON) -m uv pip compile --quiet --universal --no-annotate --extra dev $(UPGRADE) \
-		--custom-compile-command 'make lock' --output-file .ci/requirements.lock pyproject.toml
+	echo . | $(PYTHON) -m uv pip compile --quiet --universal --no-annotate --group dev $(UPGRADE) \
+		--no-emit-package rayft --custom-compile-command 'make lock' --output-file .ci/requirements.lock -
 
 reference:  ## generate the manual's pages on commands, functions, metrics, the Python API and error codes
 	$(PYTHON) -m tests.project.manual.reference

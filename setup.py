@@ -6,29 +6,20 @@ checkout that has no symbolic links.
 """
 
 import shutil
-from pathlib import Path
 
 from setuptools import find_packages, setup
 from setuptools.command.build_py import build_py
 
 FOLDERS = ("actors", "bolt", "graph")
 
-# A release may have been copied over an earlier one, as by a cluster.yaml of 0.12.0 or before. A
-# server imports every module that is installed, and would not start with those that were removed.
-REMOVED = tuple(Path("rayft/removed_modules.txt").read_text().splitlines()[1:])
-
 
 class BuildAfresh(build_py):
-    """Leaves out what an earlier version has left in ``build/``, or in the source."""
+    """Leaves out what an earlier version has left in ``build/``."""
 
     def run(self) -> None:
         if not self.editable_mode:
             shutil.rmtree(self.build_lib, ignore_errors=True)
         super().run()
-
-    def find_package_modules(self, package: str, package_dir: str) -> list[tuple[str, str, str]]:
-        found = super().find_package_modules(package, package_dir)
-        return [one for one in found if not Path(one[2]).as_posix().startswith(REMOVED)]
 
 
 below_rayft = [*FOLDERS, *(f"{top}.{name}" for top in FOLDERS for name in find_packages(top))]

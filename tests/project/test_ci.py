@@ -12,7 +12,8 @@ from packaging.utils import canonicalize_name
 from tests.support import durations
 
 ROOT = Path(__file__).parents[2]
-PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
+PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
+PROJECT = PYPROJECT["project"]
 LOCK = (ROOT / ".ci/requirements.lock").read_text("utf-8")
 PIN = re.compile(r"(?m)^([\w.-]+)==([\w.]+)(?: ; [^\n/]+)?$")
 
@@ -39,7 +40,8 @@ def unmet(texts: list[str], lock: str) -> list[str]:
 
 
 def test_the_lock_file_meets_all_requirements() -> None:
-    assert unmet([*PROJECT["dependencies"], "rayft[dev]"], LOCK) == [], "run `make lock`"
+    required = [*PROJECT["dependencies"], *PYPROJECT["dependency-groups"]["dev"]]
+    assert unmet(required, LOCK) == [], "run `make lock`"
 
 
 def test_a_missing_and_an_outdated_version_are_found() -> None:

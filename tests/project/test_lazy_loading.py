@@ -11,7 +11,7 @@ import pytest
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.compiler import compile as compiler
-from tests.project.test_import_cycles import import_graph
+from tests.project.shape.test_import_cycles import import_graph
 
 pytestmark = pytest.mark.extended(needs="subprocesses")
 

@@ -36,7 +36,7 @@ def expected() -> set[str]:
         return {path.relative_to(folder).as_posix() for path in folder.glob(pattern)}
 
     files = below(ROOT / "rayft", "page/**/*.*") | below(ROOT / "rayft", "**/*.py")
-    files |= {"py.typed", "removed_modules.txt"}
+    files.add("py.typed")
     for top in ("actors", "bolt", "graph"):
         files |= below(ROOT, f"{top}/**/*.py")
     return {f"rayft/{name}" for name in files}
@@ -89,11 +89,3 @@ def test_an_editable_installation_of_a_release_after_git_pull(tmp_path: Path) ->
     pip_install(python, "--editable", source)
     assert "--server_id" in run(python.with_name("rayft"), "--help", directory=tmp_path)
     check_commands(python, tmp_path / "elsewhere")
-
-
-def test_a_copy_over_earlier_releases_gives_the_same_wheel(tmp_path: Path) -> None:
-    """That is what the ``cluster.yaml`` of those releases leaves on a host."""
-    source = copy_of_release("ef4ce92e8", tmp_path / "source")
-    copy_of_release(LAST_RELEASE, source)
-    run("cp", "-a", f"{copy_of_checkout(tmp_path / 'new')}/.", source, directory=tmp_path)
-    assert contents(build_wheel(source)) == expected()

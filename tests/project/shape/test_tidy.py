@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 PACKAGES = ("actors", "bolt", "graph", "rayft")
 
 # Alarms for a file or a folder that has lost its subject. They lie far above the usual sizes, so

@@ -7,7 +7,7 @@ import ast
 import re
 from pathlib import Path
 
-DATABASE = Path(__file__).parents[2] / "actors/database"
+DATABASE = Path(__file__).parents[3] / "actors/database"
 WHOLE = re.compile(r"\b(Executor|Replica)\b")
 TAKERS_MAX = 8
 # The classes whose constructors take either, or a function that returns one, with the reason.

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import networkx
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 IMPORT = re.compile(
     r"^ *(?:from rayft\.([\w.]+) import (\([^)]*\)|.*)|import rayft\.([\w.]+))", re.M
 )

@@ -7,7 +7,7 @@ durations with a monotonic clock, and take orders from the log.
 import re
 from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 READS_THE_CLOCK = re.compile(
     r"\btime\.(time|time_ns|strftime|gmtime|localtime|ctime)\b|\bfrom time import|CLOCK_REALTIME"
     r"|\b(datetime|DateTime|date|Date)\.(now|utcnow|utc_now|today)\b|\.st_[acm]time|\buuid[17]\b"
