@@ -5,7 +5,6 @@ caller spells that for its own users: the command in ``cli/terminal.py``, and th
 ``handle/program_output.py``.
 """
 
-import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
@@ -14,7 +13,6 @@ from contextlib import AbstractContextManager
 class ToolOutput(ABC):
     """The user of a tool. By default, nobody can answer a question."""
 
-    has_flags = True  # whether the user writes options as flags
     shows_values = True  # whether a note may quote a value of the data
     can_ask = False
 
@@ -37,10 +35,6 @@ class ToolOutput(ABC):
     @abstractmethod
     def bytes_bar(self) -> AbstractContextManager[Callable[[int, int], None]]:
         """Show progress. The function takes the finished bytes, and their total or 0."""
-
-    def spell(self, flags: Sequence[tuple[str, str]]) -> str:
-        """Write options with their values as the user would. A switch has an empty value."""
-        return shlex.join(word for flag, value in flags for word in (f"--{flag}", value) if word)
 
     def choose(self, question: str, answers: Sequence[str]) -> int:
         """Return the index of the user's answer. Only called with ``can_ask``."""

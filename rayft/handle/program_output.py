@@ -2,7 +2,7 @@
 
 import re
 import warnings
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any, Final
 
@@ -21,8 +21,6 @@ class ProgramOutput(ToolOutput):
 
     ``defaults`` has the method's keywords, and ``renamed`` the flags whose keyword is another word.
     """
-
-    has_flags = False
 
     def __init__(self, defaults: Mapping[str, Any], **renamed: str) -> None:
         self._defaults = defaults
@@ -58,13 +56,6 @@ class ProgramOutput(ToolOutput):
                 shown = done
 
             yield show
-
-    def spell(self, flags: Sequence[tuple[str, str]]) -> str:
-        values: dict[str, list[str | int]] = {}
-        for flag, value in flags:
-            typed = int(value) if flag == "bad-tolerance" else value or True
-            values.setdefault(self._keyword(flag), []).append(typed)
-        return ", ".join(f"{n}={given if given[1:] else given[0]!r}" for n, given in values.items())
 
     def reworded(self, message: str) -> str:
         """Replace the flags in a message."""

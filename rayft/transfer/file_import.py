@@ -2,24 +2,25 @@
 
 from collections.abc import Sequence
 from contextlib import ExitStack
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import either, option, spelled
 from rayft.tool_output import ToolOutput
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import Files, Location, find_files
 from rayft.transfer.import_options import ImportOptions
 from rayft.transfer.importer import ImportReport, check
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.loads import name_part
+from rayft.transfer.loads import import_with, name_part
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
-from rayft.transfer.mapping.options import TOLERANCE, Choice, Question, encoding_question
+from rayft.transfer.mapping.options import encoding_question
 from rayft.transfer.mapping.proposal import Proposal
 from rayft.transfer.mapping.rounding import refuse_rounding
-from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal, unanswered
+from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.refresh.run import refresh_plan
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.script_runner import check_script
@@ -66,8 +67,10 @@ class FileImport(ExitStack):
             files, proposal = self._settled(locations, files)
             tables = self._options.tables
         if self._answers:
-            output.note(f"Next time, add: {' '.join(map(self._spell, self._answers))}")
-        plan = ImportPlan.of(files, proposal, tables, append=options.append, spelling=self._spell)
+            output.note(
+                f"Next time, add: {spelled(flag for one in self._answers for flag in one.flags)}"
+            )
+        plan = ImportPlan.of(files, proposal, tables, append=options.append)
         if options.save_mapping:
             plan = plan.save(options.save_mapping, saved)
         # The headers of neo4j-admin state the mapping already, and an export may have hundreds of
@@ -75,12 +78,12 @@ class FileImport(ExitStack):
         for mapped in plan.tables:
             if not any(":" in name for name in mapped.table.header) or proposal.is_guessed:
                 output.note("\n".join(describe(mapped, shows_values=output.shows_values)))
-        for note in (*plan.notes, *(doubt.as_note(self._spell) for doubt in proposal.doubts)):
+        for note in (*plan.notes, *(doubt.as_note() for doubt in proposal.doubts)):
             output.note(f"note: {note}")
         for offer in proposal.offers:
-            output.note(f"note: to {offer.meaning}, add {self._spell(offer)}")
+            output.note(f"note: to {offer.meaning}, add {offer}")
         if path := options.save_mapping:
-            call = "rayft import " * output.has_flags + output.spell([("mapping", str(path))])
+            call = either(command="rayft import ", python="") + option("mapping", str(path))
             output.say(f"Wrote {path}. To import by it: {call}")
         if options.save_graph_type:
             self._save_graph_type(plan, options.save_graph_type)
@@ -98,8 +101,10 @@ class FileImport(ExitStack):
                 check_script(path, plan.options.encoding_of(path))
             report = check(KeyedRows(plan.fitted_to(target).sources), target)
             show_report(report, self._output)
-            if target and not (options.skip_existing or report.exceeds(options.bad_tolerance or 0)):
-                report.overlaps.refuse_partial(target)
+            has_bad_rows = report.exceeds(options.bad_tolerance or 0)
+            asks = target and not (options.skip_existing or has_bad_rows)
+            if target and asks and (questions := report.overlaps.questions(target)):
+                raise OpenQuestions(questions)
             return report
         if target is None or options.only_reads:
             return ImportReport()
@@ -119,12 +124,9 @@ class FileImport(ExitStack):
         assert self._target is not None, "even a dry run compares with the graph"
         if not self._options.dry_run:
             self._confirm(plan)
-        guards = self._options.guards(has_flags=self._output.has_flags)
+        guards = self._options.guards()
         with self._output.rows_bar(plan.row_count) as progress:
             return refresh_plan(self._target, plan, guards, progress)
-
-    def _spell(self, choice: Choice) -> str:
-        return self._output.spell(choice.flags)
 
     def _add_late_notes(self, plan: ImportPlan) -> None:
         for note in plan.late_notes():
@@ -141,7 +143,7 @@ class FileImport(ExitStack):
                 is_alone = len(named) == 1 and named[0].rpartition("=")[2] == str(error.path)
                 question = encoding_question(error, is_alone=is_alone)
                 if not self._output.can_ask or {*question.choices} & {*self._answers}:
-                    raise unanswered([question], (), self._spell) from None
+                    raise OpenQuestions([question]) from None
                 self._ask(question)
 
     def _open(self, locations: Sequence[Location], saved: MappingFile | None) -> Files:
@@ -181,10 +183,7 @@ class FileImport(ExitStack):
             raise FileProblem("nothing was imported")
         answer = question.choices[place]
         self._answers.append(answer)
-        options = replace(self._options, tables=self._options.tables.answered(answer))
-        if rows := dict(answer.flags).get(TOLERANCE):
-            options = replace(options, bad_tolerance=int(rows))
-        self._options = options
+        self._options = self._options.answered(answer)
 
     @property
     def bad_tolerance(self) -> int:
@@ -195,15 +194,16 @@ class FileImport(ExitStack):
         asks = plan.proposal.is_guessed and not self._options.yes
         if asks and not self._output.agrees("Import so?", default=True):
             raise FileProblem(
-                "nothing was imported. --save-mapping FILE writes this mapping for editing"
+                f"nothing was imported. {option('save-mapping', 'FILE')} writes this mapping for "
+                "editing"
             )
 
     def _save_graph_type(self, plan: ImportPlan, path: Path) -> None:
         """Write the statement that sets the source's graph type, as a script."""
         if not (graph_type := plan.graph_type(self._target)):
             raise FileProblem(
-                "--save-graph-type needs PostgreSQL or MySQL as the only source. For other data, "
-                "import it first, and CALL db.schema.graphType()"
+                f"{option('save-graph-type')} needs PostgreSQL or MySQL as the only source. For "
+                "other data, import it first, and CALL db.schema.graphType()"
             )
         if path.is_file() and path.stat().st_size:
             with path.open("rb") as file:
@@ -230,8 +230,8 @@ class FileImport(ExitStack):
         if undone.scripts:
             done = "; ".join(f"{n:,} statements of {name}" for name, n in undone.scripts.items())
             raise FileProblem(
-                f"a script cannot be undone: {done} are committed, and stay. Run its command again "
-                "to continue, or rayft import --forget to abandon it"
+                f"a script cannot be undone: {done} are committed, and stay. Run it again "
+                f"to continue, or {import_with('forget')} to abandon it"
             )
 
 

@@ -2,13 +2,15 @@
 
 import os
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final
 
 from rayft.client.cluster_address import SCHEMES, ClusterAddress
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping.options import MappingOptions
+from rayft.transfer.questions import Choice
 from rayft.transfer.refresh.difference import RefreshOptions
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
 from rayft.transfer.sources.address import PASSWORD_VARIABLE, SourceLogin, is_address
@@ -65,19 +67,26 @@ class ImportOptions:
             self.tables != self.tables.of_files() or self.nodes or self.relationships
         ):
             raise WrongOptions(
-                "--mapping cannot be combined with options that describe tables; edit the mapping "
-                "file instead."
+                f"{option('mapping')} cannot be combined with options that describe tables; edit "
+                "the mapping file instead."
             )
         if (self.bad_tolerance or 0) < 0:
-            raise WrongOptions("--bad-tolerance takes a number of rows")
+            raise WrongOptions(f"{option('bad-tolerance')} takes a number of rows")
         if self.refresh:
             others = ("append", "skip_existing", "save_mapping", "save_graph_type", "bad_tolerance")
-            self.refuse(others, "--refresh")
+            self.refuse(others, option("refresh", True))
+
+    def answered(self, choice: Choice) -> ImportOptions:
+        """Return a copy of these options, with those of a choice added."""
+        others: dict[str, Any] = {
+            name: value for name, value in choice.arguments.items() if name not in TABLE_OPTIONS
+        }
+        return replace(self, tables=self.tables.answered(choice), **others)
 
     def refuse(self, names: Collection[str], job: str) -> None:
         """Raise ``WrongOptions`` if one of these options is set, which ``job`` does not take."""
         for name in (one for one in names if getattr(self, one)):
-            raise WrongOptions(f"{job} cannot be combined with --{name.replace('_', '-')}.")
+            raise WrongOptions(f"{job} cannot be combined with {option(name.replace('_', '-'))}.")
 
     @property
     def names_files(self) -> bool:
@@ -92,14 +101,13 @@ class ImportOptions:
         password = self.source_password or os.environ.get(PASSWORD_VARIABLE, "")
         return SourceLogin(self.source_username, password)
 
-    def guards(self, *, has_flags: bool) -> RefreshOptions:
+    def guards(self) -> RefreshOptions:
         """The options of a refresh."""
         return RefreshOptions(
             self.dry_run,
             self.max_removed,
             self.skip_missing_nodes,
             self.keep_nodes,
-            has_flags,
             self.unclaimed,
         )
 
@@ -110,7 +118,6 @@ def _defaults(record: Any) -> dict[str, Any]:
 
 TABLE_OPTIONS: Final = frozenset(_defaults(MappingOptions()))
 DEFAULTS: Final = _defaults(MappingOptions()) | _defaults(ImportOptions())
-RENAMED: Final = {"from": "start", "to": "end"}  # the flags whose option has another name
 
 
 def _joined(value: Any) -> str:
@@ -141,13 +148,13 @@ def graph_address(text: str) -> ClusterAddress | None:
         return None
     if "@" in text:  # do not echo the address, which may contain a password
         raise FileProblem(
-            "an address cannot contain a login; use --source-username with a password, such as in "
-            f"the variable {PASSWORD_VARIABLE}"
+            f"an address cannot contain a login; use {option('source-username')} with a password, "
+            f"such as in the variable {PASSWORD_VARIABLE}"
         )
     if set(rest.rstrip("/")) & set("/?#"):
         raise FileProblem(
             "the address must not have a path after its port; name a database with "
-            "--source-database"
+            f"{option('source-database')}"
         )
     try:
         return ClusterAddress.parse(text)
@@ -168,6 +175,6 @@ def source_among(locations: Sequence[object], options: ImportOptions) -> Cluster
         )
     elif options.refresh:
         raise WrongOptions(
-            "--refresh works only with tables, not with a running graph database as the source."
+            "A refresh works only with tables, not with a running graph database as the source."
         )
     return address

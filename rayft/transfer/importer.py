@@ -38,9 +38,10 @@ from rayft.graph.values.arrow_texts import ArrowTexts
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import IntArray
+from rayft.option_spelling import option
 from rayft.transfer.checked_writes import ATTEMPTS_MAX, CheckedWrites
 from rayft.transfer.constraints import BatchCheck
-from rayft.transfer.entities import FileProblem, Skipped
+from rayft.transfer.entities import Skipped
 from rayft.transfer.entity_batches import (
     GRAPH_IDS,
     Batch,
@@ -51,6 +52,7 @@ from rayft.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.loads import ImportStopped
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.refresh.shared_entities import SharedEntities, updates
 from rayft.transfer.refresh.stored import ids_where
 from rayft.transfer.repetition import Overlaps, guess_would_overwrite
@@ -124,18 +126,33 @@ class ImportReport:
             return self.skipped_count > min(self.kept_references, DANGLING_MAX)
         return self.skipped_count > tolerance
 
+    def questions(
+        self, database: JobHandle | None, tolerance: int | None, *, skips_existing: bool = False
+    ) -> list[Question]:
+        """After a dry run, return all questions about its rows."""
+        questions = self.bad_row_questions(tolerance)
+        if database and not skips_existing:
+            questions += self.overlaps.questions(database)
+        return questions
+
+    def bad_row_questions(self, tolerance: int | None) -> list[Question]:
+        """After a dry run, return a question if there are too many bad rows."""
+        if not self.exceeds(tolerance):
+            return []
+        count = self.skipped_count
+        allowed = f", and only {tolerance:,} are allowed" if tolerance else ""
+        what = "bad row or reference" if count == 1 else "bad rows or references"
+        text = f"the input has {count:,} {what}{allowed}. Correct it, or import the rest, in which:"
+        meaning = "import the rest"
+        if self.skipped_references:
+            meaning += ", and keep a foreign key without its node as a property"
+        choice = Choice(meaning, (("bad-tolerance", count),))
+        return [Question(text, (choice,), tuple(self.problems()))]
+
     def refuse_bad_rows(self, tolerance: int | None) -> None:
-        """After a dry run, raise ``FileProblem`` if there are too many bad rows."""
-        if self.exceeds(tolerance):
-            count = self.skipped_count
-            allowed = f", and --bad-tolerance allows {tolerance:,}" if tolerance else ""
-            what = "bad row or reference" if count == 1 else "bad rows or references"
-            first = (
-                f"nothing was imported: the input has {count:,} {what}{allowed}. Correct the "
-                "input. Or, to import the rest and keep a foreign key without its node as a "
-                f"property, add --bad-tolerance {count}"
-            )
-            raise FileProblem("\n".join([first, "In that import:", *self.problems()]))
+        """After a dry run, raise ``OpenQuestions`` if there are too many bad rows."""
+        if questions := self.bad_row_questions(tolerance):
+            raise OpenQuestions(questions)
 
     def skip(self, row: Skipped) -> None:
         self.skipped_count += 1
@@ -258,7 +275,8 @@ class Importer:
         self.report.skip(row)
         if self.report.exceeds(self._skipped_max):
             raise TooManyBadRows(
-                f"{str(row).rstrip('.')}. The input has more bad rows than --bad-tolerance allows "
+                f"{str(row).rstrip('.')}. The input has more bad rows than "
+                f"{option('bad-tolerance')} allows "
                 f"({self._skipped_max or 0:,})"
             )
 

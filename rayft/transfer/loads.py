@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from rayft.client.errors import NotReachable, QueryError
 from rayft.client.job_handle import JobHandle, may_pass
 from rayft.graph.errors import ErrorText
+from rayft.option_spelling import either
 from rayft.transfer.entities import FileProblem
 
 if TYPE_CHECKING:
@@ -55,6 +56,11 @@ def _first_names(names: Sequence[str]) -> list[str]:
     names = [name for name in dict.fromkeys(names) if name]
     sizes = accumulate(len(name.encode(errors="replace")) + 2 for name in names)
     return [name for name, size in zip(names, sizes, strict=True) if size <= _NAMES_BYTES_MAX]
+
+
+def import_with(switch: str) -> str:
+    """Spell an import that has only one switch, such as ``rayft import --undo``."""
+    return either(command=f"rayft import --{switch}", python=f"import_files({switch}=True)")
 
 
 def first_reason(error: Exception) -> str:

@@ -6,7 +6,7 @@ module neither prints nor prompts.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -16,6 +16,7 @@ import msgspec
 
 from rayft.client.errors import QueryError
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import either, option
 from rayft.transfer.databases import exported_denials
 from rayft.transfer.declared_schema import fitted_to_graph_type, without_undeclared
 from rayft.transfer.entities import FileProblem
@@ -24,16 +25,17 @@ from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.files import Files, name_of
 from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.loads import ImportStopped, begin_load, name_part
+from rayft.transfer.loads import ImportStopped, begin_load, import_with, name_part
 from rayft.transfer.mapping.mapped_table import MappedTable, has_null_ends
 from rayft.transfer.mapping.mapping_file import (
     MappingFile,
     earlier_mapping,
     save_mapping,
 )
-from rayft.transfer.mapping.options import Choice, MappingOptions, Question, header_choice
+from rayft.transfer.mapping.options import MappingOptions, header_choice
 from rayft.transfer.mapping.proposal import Proposal, propose
 from rayft.transfer.mapping.source_graph_type import source_graph_type
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.renamed_columns import refuse_renamed
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
@@ -76,7 +78,9 @@ def omissions_of(files: Files, proposal: Proposal, options: MappingOptions) -> d
         used = (*mapping.label_columns, mapping.type_column)
         for name, column in mapping.columns.items():
             if column.role in ("LABEL", "TYPE") and name not in used and table.has_values(name):
-                text = f"these rows have no use for the column {name!r}; --column renames it"
+                text = (
+                    f"these rows have no use for the column {name!r}; {option('column')} renames it"
+                )
                 table.omissions[f"{table.name}.{name}"] = text
     omissions = dict(files.omissions)
     for table in (named.table for named in files.tables if options.kind_of(named.table) != "skip"):
@@ -95,16 +99,6 @@ def _about(omissions: Mapping[str, str], files: Files) -> list[Question]:
         Question(text, (*others.get(name, ()), Choice("leave that out", (("leave-out", name),))))
         for name, text in omissions.items()
     ]
-
-
-def unanswered(
-    questions: Iterable[Question], doubts: Iterable[Question], spelling: Callable[[Choice], str]
-) -> FileProblem:
-    """The error that gives the flags for each answer."""
-    lines = ["nothing was imported, because the files are ambiguous:"]
-    for question in questions:
-        lines += [question.text, *(f"  {c.meaning}: add {spelling(c)}" for c in question.choices)]
-    return FileProblem("\n".join([*lines, *(f"note: {one.as_note(spelling)}" for one in doubts)]))
 
 
 def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
@@ -129,7 +123,6 @@ class ImportPlan:
     append: bool
     notes: list[str]
     proposal: Proposal  # its doubts are still unanswered, and need no answer
-    spelling: Callable[[Choice], str]  # how messages name the answer to a question
 
     @classmethod
     def of(
@@ -139,20 +132,16 @@ class ImportPlan:
         options: MappingOptions,
         *,
         append: bool,
-        spelling: Callable[[Choice], str] = str,
     ) -> ImportPlan:
-        """Build the plan for a proposal.
-
-        If the proposal has open questions, raises ``FileProblem`` with the flag for each answer.
-        """
+        """Build the plan for a proposal. Raises ``OpenQuestions`` if it has any."""
         omissions = _about(omissions_of(files, proposal, options), files)
         if questions := dict.fromkeys([*proposal.questions, *omissions]):
-            raise unanswered(questions, proposal.doubts, spelling)
+            raise OpenQuestions(questions, proposal.doubts)
         if options.part and files.scripts:
-            raise FileProblem("nothing was imported: a script's statements belong to no --part")
+            raise FileProblem(f"nothing was imported: {option('part')} does not apply to scripts")
         mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
-        return cls(files, mapped, options, append, notes, proposal, spelling)
+        return cls(files, mapped, options, append, notes, proposal)
 
     def declared_part(self, database: JobHandle) -> ImportPlan:
         """Leave out of guessed mappings what a closed schema lacks, or raise ``FileProblem``."""
@@ -160,7 +149,7 @@ class ImportPlan:
             return self
         tables = without_undeclared(database, self.tables, self.options.table)
         if omissions := omissions_of(self.files, Proposal(), self.options):
-            raise unanswered(_about(omissions, self.files), (), self.spelling)
+            raise OpenQuestions(_about(omissions, self.files))
         return replace(self, tables=tables)
 
     def use_zones_of(self, database: JobHandle) -> None:
@@ -259,17 +248,18 @@ class ImportPlan:
         exports = exported_denials.noted_denials(paths)
         text = exported_denials.shed_denials(exports, lambda one: database.db.query(one).data())
         if text:
-            raise unanswered(_about({exported_denials.OMISSION: text}, files), (), self.spelling)
+            raise OpenQuestions(_about({exported_denials.OMISSION: text}, files))
 
-    def refuse_doubles(self, database: JobHandle) -> None:
-        """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""
+    def duplicate_questions(self, database: JobHandle) -> list[Question]:
+        """Ask before importing files of a whole graph that seem to have been imported before."""
         exports: list[ImportInput] = [*self.files.graphs, *(t for t in self.tables if t.is_export)]
-        if not self.append and any(has_first_nodes(database, source) for source in exports):
-            raise FileProblem(
-                "nothing was imported: these files seem to have been imported before. The graph "
-                "has the first nodes of these files already, and the files have no keys for "
-                "matching existing nodes. --append imports them again, as duplicates"
-            )
+        if self.append or not any(has_first_nodes(database, source) for source in exports):
+            return []
+        text = (
+            "These files seem to have been imported before: the graph has their first nodes "
+            "already. They have no keys for matching existing nodes."
+        )
+        return [Question(text, (Choice("import them again, as duplicates", (("append", True),)),))]
 
     def rehearse(
         self,
@@ -279,14 +269,13 @@ class ImportPlan:
         skipped_max: int | None,
         skips_existing: bool,
     ) -> None:
-        """Read all rows, and raise ``FileProblem`` if some would be left out against the rules."""
+        """Read all rows, and raise ``OpenQuestions`` about bad rows and about repeated rows."""
         if not self.sources:
             return
         with show_progress(self.row_count) as progress:
             report = check(rows, database, progress)
-        report.refuse_bad_rows(skipped_max)
-        if not skips_existing:
-            report.overlaps.refuse_partial(database)
+        if questions := report.questions(database, skipped_max, skips_existing=skips_existing):
+            raise OpenQuestions(questions)
 
 
 @contextmanager
@@ -312,7 +301,10 @@ def carried_out(
         ImportStopped: what was imported stays, and the message says how to go on.
     """
     if plan.append and skips_existing:
-        raise FileProblem("nothing was imported: choose either --append or --skip-existing")
+        raise FileProblem(
+            f"nothing was imported: choose either {option('append', True)} or "
+            f"{option('skip-existing', True)}"
+        )
     name_part(cluster, plan.options.part)
     # Computed before the plan is adapted, so that the import can resume after the graph type has
     # changed.
@@ -334,14 +326,17 @@ def carried_out(
     copied = [source for one in plan.tables if not one.table.paths for source in one.table.sources]
     shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(copied)])))[:200]
     if any(key != name and files == shown for key, files in cut_off.items()):
-        raise FileProblem(
-            f"an import of {shown} was interrupted or still runs, and the rows, the flags or the "
-            "release of Rayft have changed since. Add --undo to delete what it imported and begin "
-            "again, or --forget to keep and update that data"
+        text = (
+            f"an import of {shown} was interrupted or still runs, and the rows, the options or the "
+            "release of Rayft have changed since."
         )
+        undo = Choice("delete what it imported, and begin again", (("undo", True),))
+        forget = Choice("keep that data, and update it", (("forget", True),))
+        raise OpenQuestions([Question(text, (undo, forget))])
     rows = KeyedRows(plan.sources)
     if not goes_on(cluster, [name, *(script.name for script in scripts)]):
-        plan.refuse_doubles(cluster)
+        if questions := plan.duplicate_questions(cluster):
+            raise OpenQuestions(questions)
         # A file may well add columns to the nodes of another. A SQL table has all of its own.
         plan.refuse_renamed(cluster, [one for one in plan.tables if one.table.source_table])
         rows = KeyedRows(plan.sources, found.spool)
@@ -375,9 +370,9 @@ def goes_on(cluster: JobHandle, names: Sequence[str]) -> bool:
     cut_off = unfinished(cluster)
     if others := [files for name, files in cut_off.items() if name not in names]:
         raise FileProblem(
-            f"an import was interrupted: {'; '.join(others)}. Run its command again, or rayft "
-            "import --undo to delete what it imported, or --forget to keep that data. If it is "
-            "still running, wait until it has ended"
+            f"an import was interrupted: {'; '.join(others)}. Run it again, or "
+            f"{import_with('undo')} to delete what it imported, or {import_with('forget')} to keep "
+            "that data. If it is still running, wait until it has ended"
         )
     return bool(cut_off)
 
@@ -393,16 +388,15 @@ def import_rows(importer: Importer, rows: KeyedRows) -> ImportReport:
         if importer.is_empty:
             importer.forget()
             raise FileProblem(f"{error}. No rows were imported") from None
-        advice = "Run the same command again to continue"
+        same = either(command="the same command", python="the same call")
+        advice = f"Run {same} again to continue"
         if isinstance(error, TooManyBadRows):
             advice = (
-                "To continue without such rows, raise --bad-tolerance and run the command again"
+                f"To continue without such rows, raise {option('bad-tolerance')} and run it again"
             )
         elif isinstance(error, FileProblem):
-            advice = (
-                "If the cause is not in the input itself, run the same command again to continue"
-            )
+            advice = f"If the cause is not in the input itself, run {same} again to continue"
         raise ImportStopped(
-            f"{error}. The import stopped. {advice}, or rayft import --undo to delete what was "
+            f"{error}. The import stopped. {advice}, or {import_with('undo')} to delete what was "
             "imported"
         ) from None

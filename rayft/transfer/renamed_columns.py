@@ -8,10 +8,11 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.guarded_names import Guards, Place, read_guards
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.options import Choice, MappingOptions, flagged_columns
+from rayft.transfer.mapping.options import MappingOptions, flagged_columns
 from rayft.transfer.target_graph import has_any, pattern_of
 
 _SAMPLE_ROWS: Final = 1_000
@@ -27,8 +28,8 @@ def refuse_renamed(
         search = _Search(database, guards, tables, options)
         if found := list(dict.fromkeys(search.problems()))[:_SHOWN_MAX]:
             remedy = (
-                "A mapping file settles all names: save one with --save-mapping, check it, and "
-                "pass it with --mapping. Nothing was written"
+                f"A mapping file settles all names: save one with {option('save-mapping')}, check "
+                f"it, and pass it with {option('mapping')}. Nothing was written"
             )
             raise FileProblem("\n".join([*found, remedy]))
 
@@ -76,7 +77,7 @@ class _Search:
                     text = f"{table.table.name} lacks {old}, and has the new column {name!r}."
                     if old.key and new.key:
                         renamed, other = (
-                            str(Choice("", (("column", f"{table.table.name}.{name}={key}"),)))
+                            option("column", f"{table.table.name}.{name}={key}")
                             for key in (old.key, name)
                         )
                         yield (

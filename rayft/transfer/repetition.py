@@ -6,7 +6,6 @@ has, or its type between the labels of its ends, and those nodes have its furthe
 overlap is for the user to decide, before the first write.
 """
 
-import shlex
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import Final
@@ -20,9 +19,13 @@ from rayft.graph.values.vector import BoolArray
 from rayft.transfer.constraints import read_constraints
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import Batch, Matching
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.target_graph import pattern_of
 
-FLAGS: Final = ("--append", "--skip-existing", "--id")
+_OVERLAP_CHOICES: Final = (
+    Choice("they are new events with the same values, so import all rows", (("append", True),)),
+    Choice("they were imported before, so import only the others", (("skip-existing", True),)),
+)
 
 
 def guess_would_overwrite(database: JobHandle, batch: Batch, row: int, what: str) -> FileProblem:
@@ -32,13 +35,13 @@ def guess_would_overwrite(database: JobHandle, batch: Batch, row: int, what: str
     own = (one for one in rules if (one.owner,) == tuple(batch.names[0][:1]) or batch.ends)
     names = [quoted_name(one.name) for one in own if one.properties == tuple(key)]
     drop = "".join(f", and run DROP CONSTRAINT {name}" for name in names[:1])
-    update = shlex.quote(",".join(f"{table}.{name}" for name in key))
-    return FileProblem(
-        f"nothing was imported: {batch.origin(row)} would change {what} in the graph, because "
-        f"{', '.join(key)} is guessed to be the key. Is it the key?\n"
-        f"  yes, update the graph: add --id {update}\n"
-        f"  no, these are further rows{drop}: add --id {shlex.quote(f'{table}.none')}"
+    text = (
+        f"{batch.origin(row)} would change {what} in the graph, because {', '.join(key)} is "
+        "guessed to be the key. Is it the key?"
     )
+    yes = Choice("yes, update the graph", (("id", ",".join(f"{table}.{name}" for name in key)),))
+    no = Choice(f"no, these are further rows{drop}", (("id", f"{table}.none"),))
+    return OpenQuestions([Question(text, (yes, no))])
 
 
 @dataclass(slots=True)
@@ -83,9 +86,9 @@ class Overlaps:
                 if len(matched) and not overlap.example:
                     overlap.example = str(batch.origin(matched.item(0)))
 
-    def refuse_partial(self, database: JobHandle, flags: tuple[str, str, str] = FLAGS) -> None:
-        """Raise ``FileProblem``, which names ``flags``, for an overlap that is no repetition."""
-        append, skip, key = flags
+    def questions(self, database: JobHandle) -> list[Question]:
+        """Return one question about all overlaps that are no repetition of an earlier import."""
+        lines = []
         for (name, ends), overlap in self._counts.items():
             if not overlap.matched:
                 continue
@@ -95,10 +98,12 @@ class Overlaps:
             is_complete = overlap.rows == overlap.matched == stored
             if not (is_complete and overlap.has_further_labels(database, pattern)):
                 entities = "relationships" if ends else "nodes"
-                raise FileProblem(
-                    f"nothing was imported: the rows for :{name} have no key, and "
-                    f"{overlap.matched:,} of {overlap.rows:,} equal one of the {stored:,} such "
-                    f"{entities} in the graph, first at {overlap.example}. If they are new events "
-                    f"with the same values, add {append} to import all rows. If they were imported "
-                    f"before, add {skip} to import only the others. Or name a key with {key}"
+                lines.append(
+                    f"  the rows for :{name} have no key, and {overlap.matched:,} of "
+                    f"{overlap.rows:,} equal one of the {stored:,} such {entities} in the graph, "
+                    f"first at {overlap.example}"
                 )
+        if not lines:
+            return []
+        text = "Some rows without a key equal what the graph has already. What are they?"
+        return [Question(text, _OVERLAP_CHOICES, tuple(lines))]

@@ -22,12 +22,12 @@ from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.loads import ImportStopped, begin_load
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
+from rayft.transfer.questions import OpenQuestions
 from rayft.transfer.refresh.shared_entities import SharedEntities
 from rayft.transfer.tables.table import Table
 from rayft.transfer.target_graph import has_any, keeps_past, rows_if_allowed
 
 _INDEXES: Final = "SHOW RANGE INDEXES YIELD labelsOrTypes, properties"
-_ARGUMENTS: Final = ("append=True", "skip_existing=True", "key=")
 
 Key = tuple[str, tuple[str, ...]]  # a label and properties
 
@@ -80,7 +80,8 @@ def import_tables(
     if report.skipped:
         raise FileProblem(_stopped(ImportReport(), _reason(report.skipped[0])))
     if may_overlap:
-        report.overlaps.refuse_partial(database, _ARGUMENTS)
+        if questions := report.overlaps.questions(database):
+            raise OpenQuestions(questions)
         if not report.overlaps:  # a second lookup would find nothing either
             mapped = [MappedTable(table, mapping, append=True) for table, mapping in tables]
             mapped = fitted_to_graph_type(database, mapped)

@@ -27,14 +27,16 @@ from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import place_at
 from rayft.client.errors import NotReachable, QueryError
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import command_spelling, keyword_of
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import find_files
-from rayft.transfer.import_options import DEFAULTS, RENAMED, TABLE_OPTIONS, ImportOptions
+from rayft.transfer.import_options import DEFAULTS, TABLE_OPTIONS, ImportOptions
 from rayft.transfer.loads import ImportStopped, failure_text
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.options import Choice, Question, encoding_question
+from rayft.transfer.mapping.options import encoding_question
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for
+from rayft.transfer.questions import Choice, Question
 from rayft.transfer.tables.part_names import is_nameless
 from rayft.transfer.target_graph import stores_nested
 from rayft.transfer.text_files import UnknownEncoding
@@ -113,8 +115,7 @@ def _options(text: str) -> ImportOptions:
     words = iter(shlex.split(text))
     for word in words:
         flag, has_value, value = word.partition("=")
-        name = flag.removeprefix("--").replace("-", "_")
-        name = RENAMED.get(name, name)
+        name = keyword_of(flag.removeprefix("--"))
         if name in _OPTIONS and DEFAULTS[name] is False and not has_value:
             given[name] = True
             continue
@@ -186,7 +187,8 @@ def _main() -> None:
     limit_this_process()
     logging.getLogger("rayft.notifications").addHandler(logging.NullHandler())
     try:
-        _answer(sys.stdin.buffer)
+        with command_spelling():
+            _answer(sys.stdin.buffer)
     except MemoryError:
         _say(error="These files need too much memory here. Import them with: rayft import")
     except msgspec.MsgspecError as error:

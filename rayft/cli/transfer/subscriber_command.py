@@ -79,7 +79,7 @@ def follow(
         # A slot must be removable when its graph is gone.
         click.echo(unfollow(address, slot, connect("follow", is_optional=bool(slot))))
         return
-    guards = options.guards(has_flags=True)
+    guards = options.guards()
     report = partial(click.echo, err=True)
     with _terminated_as_interrupted():
         if cluster := _when_up(partial(connect, "follow")):

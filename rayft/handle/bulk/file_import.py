@@ -20,7 +20,7 @@ from rayft.transfer import import_options
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
 from rayft.transfer.files import Location
-from rayft.transfer.import_options import DEFAULTS, RENAMED, TABLE_OPTIONS, ImportOptions
+from rayft.transfer.import_options import DEFAULTS, TABLE_OPTIONS, ImportOptions
 from rayft.transfer.importer import ImportReport
 from rayft.transfer.loads import ImportStopped
 from rayft.transfer.refresh.summary import RefreshSummary
@@ -88,7 +88,7 @@ def refresh_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> Refre
             if (plan := job.plan(list(map(_location, paths)))) is None:
                 raise FileProblem("there are no tables to refresh from. Nothing was written.")
             summary = job.refresh(plan)
-    doubts = (one.as_note(plan.spelling) for one in plan.proposal.doubts)
+    doubts = (one.as_note() for one in plan.proposal.doubts)
     return replace(
         summary, notes=(*map(output.reworded, [*plan.notes, *plan.late_notes()]), *doubts)
     )
@@ -98,13 +98,11 @@ def follow_request(method: str, source: str, given: Mapping[str, Any]) -> planni
     """The tables that the arguments of the handle's ``method`` name."""
     sources = [source] if source else []
     options = _options(method, sources, given, _OF_SOURCES)
-    return planning.FollowRequest(
-        list(map(_location, sources)), options, lambda choice: _output().spell(choice.flags)
-    )
+    return planning.FollowRequest(list(map(_location, sources)), options)
 
 
 def _output() -> ProgramOutput:
-    return ProgramOutput(DEFAULTS | {"slot": ""}, **RENAMED)
+    return ProgramOutput(DEFAULTS | {"slot": ""}, to="end", **{"from": "start"})
 
 
 def _options(

@@ -6,7 +6,7 @@ question gets its most cautious answer, and a table that cannot be followed is s
 """
 
 import hashlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from msgspec.structs import replace as replace_fields
@@ -38,10 +38,11 @@ from rayft.transfer.import_options import ImportOptions
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.mapping_file import MappingFile
 from rayft.transfer.mapping.model import TableMapping
-from rayft.transfer.mapping.options import Choice, MappingOptions
+from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.mapping.proposal import Proposal
 from rayft.transfer.mapping.rounding import exact_columns
 from rayft.transfer.plan import ImportPlan, omissions_of, propose_for, saved_proposal
+from rayft.transfer.questions import Choice
 from rayft.transfer.sources.address import SourceAddress
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
@@ -66,7 +67,6 @@ class FollowRequest:
 
     locations: Sequence[Location]
     given: ImportOptions
-    spelling: Callable[[Choice], str] = str  # how messages name the answer to a question
 
     def read_mapping(self) -> MappingFile | None:
         return MappingFile(self.given.mapping) if self.given.mapping else None
@@ -153,10 +153,7 @@ class Planner:
         pairs = [pair for pair in pairs if pair[0].relation not in snapshot.unfit]
         proposal.tables = [*self._adapted(pairs)]
         options = self._options.of_files(self._saved.options) if self._saved else self._options
-        spelling = self._request.spelling
-        plan = ImportPlan.of(
-            files, proposal, self._lenient(options), append=False, spelling=spelling
-        )
+        plan = ImportPlan.of(files, proposal, self._lenient(options), append=False)
         plan = plan.declared_part(self._graph)
         self._notes += self._saved.notes if self._saved else ()
         self._omissions = omissions_of(files, Proposal(), options)
@@ -207,9 +204,7 @@ class Planner:
             question = proposal.questions[0]
             if (answer := question.choices[-1]) in answers:
                 break
-            choices = "; ".join(
-                f"{c.meaning}: {self._request.spelling(c)}" for c in question.choices
-            )
+            choices = "; ".join(f"{c.meaning}: {c}" for c in question.choices)
             answers[answer] = f"{question.text} The last answer is assumed ({choices})"
             options = options.answered(answer)
         for relation in self._shapes:
@@ -217,7 +212,7 @@ class Planner:
                 if ("kind", f"{relation.name}=skip") in answer.flags:
                     unfit[relation] = [text]
         proposal.notes += answers.values()
-        proposal.notes += [doubt.as_note(self._request.spelling) for doubt in proposal.doubts]
+        proposal.notes += [doubt.as_note() for doubt in proposal.doubts]
         proposal.doubts = []
         return proposal
 

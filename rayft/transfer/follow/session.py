@@ -12,6 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace as replace_fields
 
 from rayft.backup.remote_directory import listed
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.applied import AppliedMapping
 from rayft.transfer.follow.applier import Applier
@@ -291,7 +292,7 @@ class Session:
 
     def _guard(self, plan: FollowPlan) -> None:
         """Raise ``FileProblem`` if a new source lacks tables, and so looks like a wrong one."""
-        flag = "--max-removed 1" if self._memory.options.has_flags else "max_removed=1"
+        flag = option("max-removed", 1)
         if lost := [str(one.scope) for one in plan.applied.steps if one.action == "delete"]:
             raise FileProblem(
                 f"the graph has followed {self._stored.address}, and this database has nothing "

@@ -12,6 +12,7 @@ from typing import Final
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
+from rayft.option_spelling import Option
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.drafts import MappingDraft
 from rayft.transfer.mapping.evidence import Evidence, TargetVerdict, judge_foreign_key
@@ -19,14 +20,14 @@ from rayft.transfer.mapping.model import Reference
 from rayft.transfer.mapping.options import (
     NODES,
     RELATIONSHIPS,
-    Choice,
     MappingOptions,
 )
 from rayft.transfer.mapping.reshaping import TYPES_MAX, flag_value
 from rayft.transfer.mapping.targets import ANY_LABEL, Target
+from rayft.transfer.questions import Choice
 from rayft.transfer.tables.json_tables import JsonTable
 
-Flags = list[tuple[str, str]]
+Flags = list[Option]
 _End = tuple[str, Target]  # a column, and the nodes that it names
 
 _OBJECT_TYPES: Final = (("type",), ("kind",), ("typename",), ("class",), ("model",))
@@ -200,13 +201,13 @@ class Documents:
         made = {(end.columns[0], end.label) for end in draft.ends}
         if len(ends) != 2 or made == {(name, target.label) for name, target in ends}:
             return []
-        flags = [
+        flags: Flags = [
             (flag, f"{table.name}.{name}={target}")
             for flag, (name, target) in zip(("from", "to"), ends, strict=True)
         ]
         flags += [("type-column", f"{table.name}.{kind}")] * bool(kind)
         lacking = (t for name, t in ends if self._of_members(draft, name).share(t) < 1)
-        return flags + [("create-nodes", "")] * any(target.label for target in lacking)
+        return flags + [("create-nodes", True)] * any(target.label for target in lacking)
 
     def _of_members(self, draft: MappingDraft, column: str) -> Evidence:
         return self._evidence(draft, draft.profile.members.get(column, column))
@@ -256,7 +257,7 @@ class Documents:
     ) -> Iterator[tuple[str, dict[str, Flags]]]:
         """Yield the questions about a table of nodes. The last answer to each changes nothing."""
         name = draft.profile.table.name
-        as_nodes = [("kind", f"{name}={NODES}")]
+        as_nodes: Flags = [("kind", f"{name}={NODES}")]
         if draft.kind != NODES or not self._is_undecided(draft):
             return
         if flags := self.split_flags(draft):
@@ -265,8 +266,10 @@ class Documents:
         elif self._awaits_split(draft):
             return
         elif flags := self._unstated_ends(draft):
-            start, end = (text.removeprefix(f"{name}.").partition("=")[0] for _, text in flags[:2])
-            creating = ", and create the missing nodes" * (("create-nodes", "") in flags)
+            start, end = (
+                str(text).removeprefix(f"{name}.").partition("=")[0] for _, text in flags[:2]
+            )
+            creating = ", and create the missing nodes" * (("create-nodes", True) in flags)
             choices = {f"link {start} to {end}{creating}": flags, "keep them as nodes": as_nodes}
             yield "its rows seem to be relationships.", choices
         else:

@@ -12,7 +12,7 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.drafts import KEY_NAMES, MappingDraft
 from rayft.transfer.mapping.model import Reference
-from rayft.transfer.mapping.options import Choice
+from rayft.transfer.questions import Choice
 
 # The highest fraction of distinct values in a candidate id column. An id that hardly repeats
 # determines every other column by chance.

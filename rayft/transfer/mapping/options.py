@@ -1,13 +1,14 @@
-"""The import's flags about tables, and the questions that the user answers with flags."""
+"""The options of an import that describe its tables."""
 
 import codecs
 import re
-import shlex
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
+from rayft.option_spelling import keyword_of, option
+from rayft.transfer.questions import Choice, Question
 from rayft.transfer.tables.csv_dialects import DIALECTS
 from rayft.transfer.tables.part_names import table_name
 from rayft.transfer.tables.table import Table
@@ -16,7 +17,6 @@ from rayft.transfer.typed_text import TextConventions
 
 NODES: Final = "nodes"
 RELATIONSHIPS: Final = "relationships"
-TOLERANCE: Final = "bad-tolerance"  # the only flag in a ``Choice`` that is no field of the options
 _HEADER: Final = re.compile(r"header:([1-9]\d?)(?:-([1-9]\d?))?")  # its first and its last line
 ID_TYPES: Final = ("string", "integer", "actual")
 
@@ -28,31 +28,6 @@ class NamedTable:
     table: Table
     kind: str = ""
     names: tuple[str, ...] = ()  # labels, or a type
-
-
-@dataclass(frozen=True, slots=True)
-class Choice:
-    """A possible answer to a ``Question``: its description, and the flags that select it."""
-
-    meaning: str
-    flags: tuple[tuple[str, str], ...]  # a switch has an empty value
-
-    def __str__(self) -> str:
-        words = ((f"--{flag}", value)[: 1 + bool(value)] for flag, value in self.flags)
-        return " ".join(map(shlex.join, words))
-
-
-@dataclass(frozen=True, slots=True)
-class Question:
-    """A question to the user about an ambiguity in the tables."""
-
-    text: str
-    choices: tuple[Choice, ...]
-
-    def as_note(self, spelling: Callable[[Choice], str] = str) -> str:
-        """Word a question whose last choice was assumed, with the flags of the other ones."""
-        others = (f"To {one.meaning}, add {spelling(one)}" for one in self.choices[:-1])
-        return "\n  ".join([self.text, *others])
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,12 +83,12 @@ class MappingOptions:
         own.pop("header", None)
         return replace(self, **own)
 
-    def _convention(self, option: str, *tables: str) -> str:
+    def _convention(self, wanted: str, *tables: str) -> str:
         """The last value that ``--convention`` gives an option for one of some tables."""
         names = {table.lower() for table in tables}
         pairs = (text.rpartition("=") for text in reversed(self.convention))
         own = (value for name, _, value in pairs if name.lower() in names)
-        return next((value for value in own if _option_of(value) == option), "")
+        return next((value for value in own if _option_of(value) == wanted), "")
 
     def encoding_of(self, path: Path) -> str:
         return self._convention("encoding", table_name(path)) or self.encoding
@@ -146,28 +121,29 @@ class MappingOptions:
         for name, form in (("column", "NAME=HEADER"), ("reference", "COLUMN=LABEL")):
             for text in getattr(self, name):
                 if "=" not in text:
-                    raise ValueError(f"--{name} takes {form}, not {text!r}")
+                    raise ValueError(f"{option(name)} takes {form}, not {text!r}")
         choices = {"dialect": DIALECTS, "decimal": ",.", "dates": ("dmy", "mdy")}
         for name, allowed in choices.items():
             if getattr(self, name) not in ("", *allowed):
-                raise ValueError(f"--{name} takes {' or '.join(allowed)}")
+                raise ValueError(f"{option(name)} takes {' or '.join(allowed)}")
         for name, _, value in (text.rpartition("=") for text in self.convention):
             if not (name and _option_of(value)):
                 raise ValueError(
-                    "--convention takes TABLE=VALUE, with a value of --decimal, --dates, --century "
-                    "or --encoding, or the lines of a header, as in header:3 or header:1-2"
+                    f"{option('convention')} takes TABLE=VALUE. The value is a decimal separator, "
+                    "dmy, mdy, a century, an encoding, or the lines of a header, as in header:3 or "
+                    "header:1-2"
                 )
         if self.century and _option_of(self.century) != "century":
-            raise ValueError("--century takes a year, such as 2000")
+            raise ValueError(f"{option('century')} takes a year, such as 2000")
         if self.id_type.lower() not in ("", *ID_TYPES):
-            raise ValueError(f"--id-type takes {' or '.join(ID_TYPES)}")
+            raise ValueError(f"{option('id-type')} takes {' or '.join(ID_TYPES)}")
         marks: dict[str, Any] = {"id_type": self.id_type.lower()}
         for name in ("delimiter", "array_delimiter"):
             marks[name] = "\t" if getattr(self, name) in ("\\t", "TAB") else getattr(self, name)
             if re.fullmatch(r"U\+[\dA-Fa-f]{4}", marks[name]):
                 marks[name] = chr(int(marks[name][2:], 16))
             if len(marks[name]) > 1:
-                raise ValueError(f"--{name.replace('_', '-')} takes one character")
+                raise ValueError(f"{option(name.replace('_', '-'))} takes one character")
         return replace(self, **marks)
 
     def kind_of(self, table: Table) -> str:
@@ -182,13 +158,14 @@ class MappingOptions:
         }
 
     def answered(self, choice: Choice) -> MappingOptions:
-        """Return a copy of these options with the flags of a choice added."""
+        """Return a copy of these options, with those of a choice's options that describe tables."""
         options = self
-        for flag, value in (one for one in choice.flags if one[0] != TOLERANCE):
-            name = {"from": "start", "to": "end"}.get(flag, flag.replace("-", "_"))
-            old = getattr(options, name)
-            new: Any = (*old, value) if isinstance(old, tuple) else value or True
-            options = replace(options, **{name: new})
+        for flag, value in choice.flags:
+            name = keyword_of(flag)
+            if hasattr(options, name):
+                old = getattr(options, name)
+                new: Any = (*old, value) if isinstance(old, tuple) else value
+                options = replace(options, **{name: new})
         return options
 
 
@@ -196,9 +173,9 @@ def _option_of(convention: str) -> str:
     """The option that a value of ``--convention`` sets; empty if there is none."""
     if lines := _HEADER.fullmatch(convention):
         return "header" if int(lines[1]) <= int(lines[2] or lines[1]) else ""
-    for option, form in {"decimal": "[,.]", "dates": "dmy|mdy", "century": r"[12]\d{3}"}.items():
+    for name, form in {"decimal": "[,.]", "dates": "dmy|mdy", "century": r"[12]\d{3}"}.items():
         if re.fullmatch(form, convention):
-            return option
+            return name
     try:
         return codecs.lookup(convention).name and "encoding"
     except LookupError:

@@ -8,7 +8,7 @@ which tables hold relationships. The user's choices are never overruled. If the 
 ambiguous, the proposal contains a question instead of a guess, and the user answers it with a flag.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Final
@@ -17,6 +17,7 @@ import numpy as np
 
 from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.distinct import distinct
+from rayft.option_spelling import Option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.declarations import Declarations
@@ -34,11 +35,8 @@ from rayft.transfer.mapping.model import Reference, TableMapping
 from rayft.transfer.mapping.options import (
     NODES,
     RELATIONSHIPS,
-    TOLERANCE,
-    Choice,
     MappingOptions,
     NamedTable,
-    Question,
     column_among,
     column_in,
     header_choice,
@@ -48,6 +46,7 @@ from rayft.transfer.mapping.profiles import TableProfile
 from rayft.transfer.mapping.reshaping import flag_value
 from rayft.transfer.mapping.second_ids import with_second_ids
 from rayft.transfer.mapping.targets import ANY_LABEL, GraphKeys, Target
+from rayft.transfer.questions import Choice, Question
 from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.table import ForeignKey, Table
 from rayft.transfer.tables.workbook_tables import JoinedSheets
@@ -287,7 +286,7 @@ class _Proposer:
         self,
         draft: MappingDraft,
         text: str,
-        choices: dict[str, list[tuple[str, str]]],
+        choices: Mapping[str, Sequence[Option]],
         *,
         is_optional: bool = False,
     ) -> None:
@@ -492,7 +491,7 @@ class _Proposer:
         keyed = (one for one in self._drafts if one.kind != RELATIONSHIPS and one.key)
         shares = ((one.profile.table, one.profile.distinct_share(*one.key)) for one in keyed)
         bad = sum(round(one.row_count * (1 - share)) for one, share in shares)
-        flags = [("id", f"{table}.{draft.key[0]}"), (TOLERANCE, str(bad))]
+        flags: list[Option] = [("id", f"{table}.{draft.key[0]}"), ("bad-tolerance", bad)]
         choices = {} if self._refreshes else {"yes: leave out rows that repeat or lack it": flags}
         choices["no: the rows have no key"] = [("id", f"{table}.none")]
         self._ask(draft, f"{draft.key[0]!r} repeats or is missing. Is it the key?", choices)

@@ -33,9 +33,6 @@ class RefreshOptions:
     max_removed: float = REMOVED_FRACTION_MAX
     skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
     keep_nodes: bool = False  # a node missing from the input only loses its label
-    has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
-    # What becomes of facts whose source is not known: "take" them for the input's, or "leave" them
-    # to another source. Without an answer, they stop the refresh.
     unclaimed: str = ""
 
     def validate(self) -> None:

@@ -13,6 +13,7 @@ from rayft.client.job_handle import JobHandle
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.key_checks import OUTDATED
 from rayft.graph.values.vector import Kind
+from rayft.option_spelling import option
 from rayft.transfer.checked_writes import ATTEMPTS_MAX
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem
@@ -20,6 +21,7 @@ from rayft.transfer.importer import OF_ROWS, SHOWN_MAX
 from rayft.transfer.loads import ImportStopped, begin_load, first_reason, name_part
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.plan import ImportPlan, goes_on
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.refresh.comparison import TableComparison
 from rayft.transfer.refresh.difference import NOT_DONE, Difference, RefreshOptions
 from rayft.transfer.refresh.stored import ids_where, read_pages
@@ -84,6 +86,8 @@ def refresh_tables(
     if options.dry_run:
         problems += tuple(repeated_keys(database, tables))
         return replace(difference.summary(), problems=problems, dry_run=True)
+    if questions := _questions(difference, options):
+        raise OpenQuestions(questions, outcome=NOT_DONE.rstrip("."))
     if problems:
         raise FileProblem("\n".join([*problems, NOT_DONE]))
     files = ", ".join(dict.fromkeys(one.table.origin for one in tables))
@@ -148,7 +152,7 @@ def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
         yield from (f"  {row}" for row in difference.bad_rows.skipped[:SHOWN_MAX])
         yield from ["  ..."] * (count > SHOWN_MAX)
         if difference.lacks_nodes:
-            flag = "--skip-missing-nodes" if options.has_flags else "skip_missing_nodes=True"
+            flag = option("skip-missing-nodes", True)
             yield f"{flag} leaves out the relationships that lack a node."
         return
     if violations := Counter(map(str, difference.violations)):
@@ -157,27 +161,54 @@ def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
             yield f"  {text}" + (f", in {count:,} rows" if count > 1 else "")
         yield from ["  ..."] * (len(violations) > SHOWN_MAX)
     if difference.doubts:
-        flag = "--unclaimed {}" if options.has_flags else "unclaimed='{}'"
-        part = "--part" if options.has_flags else "part="
         yield "The graph does not say whose these facts are:"
         yield from (f"  {text}" for text in sorted(difference.doubts)[:SHOWN_MAX])
-        yield f"If they are this input's own, add {flag.format('take')}."
-        yield f"If another source gives them, add {flag.format('leave')}."
-        yield f"Loads that name their source with {part} need no answer about each other's facts."
+        yield f"If they are this input's own, add {option('unclaimed', 'take')}."
+        yield f"If another source gives them, add {option('unclaimed', 'leave')}."
+        yield f"Loads that name their source with {option('part')} need no answer about each other."
     yield from too_many_removed(difference, options)
 
 
 def too_many_removed(difference: Difference, options: RefreshOptions) -> Iterator[str]:
-    flag = "--max-removed " if options.has_flags else "max_removed="
+    """Yield the lines of the question about too many removals, if there is one."""
+    for question in _removal_questions(difference, options):
+        yield from question.lines()
+
+
+def _questions(difference: Difference, options: RefreshOptions) -> list[Question]:
+    """Return the questions whose answers would let a refresh go on."""
+    bad_rows = difference.bad_rows
+    if bad_rows.skipped_count:
+        if not difference.lacks_nodes:
+            return []
+        text = (
+            f"The input has {bad_rows.skipped_count:,} bad row{'s' * (bad_rows.skipped_count > 1)}:"
+        )
+        choice = Choice(
+            "leave out the relationships that lack a node", (("skip-missing-nodes", True),)
+        )
+        rows = tuple(f"  {row}" for row in bad_rows.skipped[:SHOWN_MAX])
+        return [Question(text, (choice,), rows)]
+    if difference.violations or difference.doubts:
+        return []
+    return _removal_questions(difference, options)
+
+
+def _removal_questions(difference: Difference, options: RefreshOptions) -> list[Question]:
+    """Return one question about all labels and types that would lose too many entities."""
+    lines = []
+    needed = 0.0
     for what, named in (("nodes", difference.labels), ("relationships", difference.types)):
         for name, changes in named.items():
             removed = len(changes.removed) + changes.released_count
             stored = changes.stored_count
             if removed and removed / stored > options.max_removed:
-                yield (
-                    f"{removed:,} of the {stored:,} {what} :{name} would be removed. If the input "
-                    f"is complete, allow that with {flag}{math.ceil(10 * removed / stored) / 10}"
-                )
+                lines.append(f"  {removed:,} of the {stored:,} {what} :{name} would be removed")
+                needed = max(needed, math.ceil(10 * removed / stored) / 10)
+    if not lines:
+        return []
+    text = "The refresh would remove a large share of the data. Is the input complete?"
+    return [Question(text, (Choice("yes, remove them", (("max-removed", needed),)),), tuple(lines))]
 
 
 @contextmanager

@@ -5,11 +5,11 @@ from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 
 from rayft.cli.transfer import import_command
+from rayft.transfer.importer import ImportReport
 from tests.unit.transfer.graph_stand_in import Graph
 
 
@@ -50,7 +50,7 @@ class Command:
 @pytest.fixture
 def late_faults(monkeypatch: pytest.MonkeyPatch) -> None:
     """An import finds bad rows only while it writes, as if the graph had changed meanwhile."""
-    monkeypatch.setattr("rayft.transfer.plan.check", Mock())
+    monkeypatch.setattr("rayft.transfer.plan.check", lambda *_: ImportReport())
 
 
 @pytest.fixture
