@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 # ``open`` is public, too. It is left out so that ``from rayft import *`` does not hide Python's.
 __all__ = [
     "Branch",
+    "ChangeProgress",
+    "Changes",
     "ConfigurationError",
     "Database",
     "DirectoryRefused",

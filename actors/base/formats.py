@@ -95,6 +95,9 @@ GROUPS = 7
 
 # The gates of the newest format follow. Each goes when ``OLDEST_PEER`` reaches it.
 
+# From this format on, a server knows the request ``AwaitChanges``.
+AWAITED_CHANGES = 15
+
 
 def require(needed: int, in_force: int, what: str) -> None:
     """Raise a retryable error if ``what`` needs a format that not all servers can read yet."""

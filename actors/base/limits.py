@@ -209,6 +209,13 @@ LEADER_SECONDS_MAX = 10.0
 # How long a read waits until the log is applied up to its bookmark (Neo4j: 30 s). A bookmark from
 # another cluster, or from before a recovery, may name an index that is never reached.
 BOOKMARK_SECONDS_MAX = 30.0
+# The longest time for which a leader holds a request that waits for commits. It does not notice
+# that the client of such a request has gone, and a gateway that shuts down waits for the answer.
+CHANGE_WAIT_SECONDS_MAX = 5.0
+# The number of such requests on one leader. Each takes about 1 KiB.
+CHANGE_WAITERS_MAX = 50_000
+# The size of the transactions in one answer to such a request: half of a message between actors.
+CHANGE_RECORDS_BYTES_MAX = 4 * 2**20
 # The memory limit of one query, for rows held by sorting, grouping, collecting, or a write's
 # result.
 QUERY_BYTES_MAX = 1 * 2**30

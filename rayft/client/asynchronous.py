@@ -173,6 +173,10 @@ class Aside:
         nested = ConcurrencyLimit(self._lane.threads, NESTED_CALLS_MAX)
         return self._of_blocks.setdefault(blocks[-1].session, nested)
 
+    def separate_lane(self) -> ConcurrencyLimit:
+        """A new limit of one call at a time, which does not count towards the handle's limit."""
+        return ConcurrencyLimit(self._lane.threads, 1)
+
     async def aside[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
         """Run ``work`` in a thread and return its result, without blocking the event loop."""
         return await self.lane().aside(work, at_once=at_once)

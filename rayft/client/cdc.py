@@ -6,32 +6,58 @@
         print(change["event"]["operation"], change["event"]["elementId"])
         stored = change["id"]
 
-``db.cdc.query`` returns the committed changes after an identifier. ``Changes`` polls it with the
-identifier of the last change that the program received. So when a server is lost, the next one goes
-on from there, and the program sees each change once.
+The iterator works in rounds. A round waits for a commit or a heartbeat (``commit_feed.py``). If
+there was a commit, ``db.cdc.query`` then fetches the changes after the last one that the program
+has received. So when a server is lost, the next one goes on from there, and the program sees each
+change once. The round's heartbeat counts as progress only when the program has come back for more
+after the round's last change.
 """
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from typing import Any
+from dataclasses import dataclass
+from math import inf
+from typing import TYPE_CHECKING, Any
 
-from rayft.client.errors import QueryError
-from rayft.client.handle_result import Record, Result, ThreadRunner
+from rayft.bolt import status as codes
+from rayft.client.commit_feed import CommitFeed, Heartbeat, now
+from rayft.client.errors import NotReachable, QueryError
+from rayft.client.handle_result import Record
 
-# The pause between polls while nothing changes, and between retries after an error.
-POLL_SECONDS = 0.2
+if TYPE_CHECKING:
+    from rayft.client.base_handle import BaseHandle
+
+HEARTBEAT_SECONDS = 0.5
+# The pause before a retry after an error, and the time after which the error is raised.
+RETRY_PAUSE_SECONDS = 0.2
 RETRY_SECONDS_MAX = 60.0
 
 _CURRENT = "CALL db.cdc.current()"
 _EARLIEST = "CALL db.cdc.earliest()"
 _QUERY = "CALL db.cdc.query($since, $selectors)"
+_TIMED_OUT = (codes.TRANSACTION_TIMED_OUT, codes.TRANSACTION_TIMED_OUT_BY_CLIENT)
 
 
-Query = Callable[[str, Mapping[str, Any]], Result]  # ``Database.query`` with ``read=True``
+@dataclass(frozen=True, slots=True)
+class ChangeProgress:
+    """How far a reader of changes has come.
+
+    The program has handled every change up to ``bookmark``, and so every change whose commit was
+    acknowledged more than ``staleness`` seconds ago. ``position`` is the ``since`` with which a new
+    reader would go on from here.
+    """
+
+    position: str
+    bookmark: int
+    _as_of: float
+
+    @property
+    def staleness(self) -> float:
+        """The seconds since the moment up to which the program has handled all changes."""
+        return now() - self._as_of
 
 
 class Changes:
@@ -40,119 +66,161 @@ class Changes:
     Each change is a record with ``id``, ``txId``, ``seq``, ``metadata`` and ``event``, as
     ``db.cdc.query`` returns them. ``position`` is the ``id`` after which iteration continues: that
     of the last change, or a later one if no change has matched the selectors since.
+
+    ``progress`` is the newest ``ChangeProgress``, or None until the loop has first caught up.
+    Any thread may read it, and ``staleness``, while the loop runs.
     """
 
     position: str
-    _newest: str
-    _query: Query
-    _runner: ThreadRunner
+    progress: ChangeProgress | None
+    _db: BaseHandle
+    _feed: CommitFeed
     _selectors: Sequence[Mapping[str, Any]]
     _wait: float | None
-    _records: Iterator[list[Record]] | None
+    _heartbeat_seconds: float
+    _on_progress: Callable[[ChangeProgress], object] | None
+    _fetched_until: str  # all changes up to this position were fetched; empty if that is unknown
+    _round: Heartbeat | None  # the heartbeat that began the current round
+    _batches: Iterator[list[Record]] | None  # the rest of the current round's changes
     # Fetched changes. All iterators share this queue, so that each change is yielded once.
     _unread: deque[Record]
+    _changed_at: float  # when the loop began, or the program last finished with a change
 
     @classmethod
     def _made(
         cls,
-        query: Query,
-        runner: ThreadRunner,
+        db: BaseHandle,
         since: str | None,
         selectors: Sequence[Mapping[str, Any]],
         wait: float | None,
+        heartbeat: float,
+        on_progress: Callable[[ChangeProgress], object] | None,
     ) -> Changes:
+        if not heartbeat > 0:
+            raise ValueError(f"heartbeat must be a positive number of seconds, not {heartbeat!r}")
         self = cls()
-        self._query, self._runner, self._selectors, self._wait = query, runner, selectors, wait
-        self._seen = False  # whether the current poll has returned a change
-        self._ask_anew()
+        self._db = db.independent()
+        self._feed = CommitFeed(db)
+        self._selectors = selectors
+        self._wait = wait
+        self._heartbeat_seconds = heartbeat
+        self._on_progress = on_progress
+        self.progress = None
+        self._forget_round()
         if since in (None, "earliest"):
-            since = query(_EARLIEST if since else _CURRENT, {}).single()["id"]
+            since = self._db.query(_EARLIEST if since else _CURRENT, read=True).single()["id"]
         self.position = str(since)
         return self
 
-    def _ask_anew(self) -> None:
-        """Drop the fetched but unread changes, so that the next poll fetches them again."""
-        self._records = None
-        self._unread = deque()
-        self._newest = ""
+    @property
+    def staleness(self) -> float:
+        """The program has handled every change that was committed more than so many seconds ago.
 
-    def _next(self) -> list[Record]:
-        """Fetch the next changes, if there are any now. This retries if a server is lost.
+        This is an upper bound, and infinite before the first progress. It keeps growing while the
+        cluster is out of reach, and while the loop is stuck or has ended. So a cache that answers
+        only while ``staleness`` is below its limit never answers from older data.
+        """
+        progress = self.progress
+        return inf if progress is None else progress.staleness
+
+    def __iter__(self) -> Iterator[Record]:
+        self._begin_loop()
+        while True:
+            yield from self._hand_out(self._fetch_with_retries())
+            if self._is_at_end():
+                return
+
+    async def __aiter__(self) -> AsyncIterator[Record]:
+        self._begin_loop()
+        # The loop waits nearly all the time, so it must not take a slot of the handle's queries.
+        lane = self._db._aside.separate_lane()
+        while True:
+            for record in self._hand_out(await lane.aside(self._fetch_with_retries)):
+                yield record
+            if self._is_at_end():
+                return
+
+    def _begin_loop(self) -> None:
+        self._forget_round()
+        self._changed_at = now()
+
+    def _forget_round(self) -> None:
+        """Drop the fetched but unread changes, so that the next round fetches them again."""
+        self._round = None
+        self._batches = None
+        self._unread = deque()
+        self._fetched_until = ""
+
+    # ----------------------------------------------------------------- fetching
+
+    def _fetch_with_retries(self) -> list[Record]:
+        """Fetch the next batch of changes, and retry if a server is lost.
 
         Raises ``QueryError`` if the position is not valid, or the user may not read changes.
         """
-        deadline = time.monotonic() + RETRY_SECONDS_MAX
+        deadline = now() + RETRY_SECONDS_MAX
         while True:
             try:
-                return self._more()
+                return self._fetch()
             except QueryError as error:
-                self._ask_anew()
-                if not error.retryable or time.monotonic() > deadline:
+                is_unanswered = self._round is None and error.code in _TIMED_OUT
+                self._forget_round()
+                if not (error.retryable or is_unanswered):
                     raise
-                time.sleep(POLL_SECONDS)
+                if now() > deadline and is_unanswered:
+                    text = f"No server has answered for {RETRY_SECONDS_MAX:.0f} seconds: {error}"
+                    raise NotReachable(text) from None
+                if now() > deadline:
+                    raise
+            time.sleep(RETRY_PAUSE_SECONDS)
 
-    def _more(self) -> list[Record]:
-        if self._records is None:
-            newest = self._query(_CURRENT, {}).single()["id"]
-            if newest == self._newest:
-                return []
-            values = {"since": self.position, "selectors": list(self._selectors)}
-            self._records, self._seen = self._query(_QUERY, values).batches(), False
-            self._newest = newest
-        batch = next(self._records, None)
+    def _fetch(self) -> list[Record]:
+        """Begin a round if none is under way, and return its next batch; none at its end."""
+        if self._round is None:
+            seconds = min(self._heartbeat_seconds, max(self._seconds_left(), 0.0))
+            self._round = self._feed.wait(self._fetched_until, seconds)
+            if self._round.newest != self._fetched_until:
+                return self._fetch_first_batch(self._round)
+        batch = None if self._batches is None else next(self._batches, None)
         if batch is None:
-            self._records = None
-            # If no change matched the selectors, skip the changes that this poll has scanned.
-            if not self._seen:
-                self.position = self._newest
+            self._batches = None
+        return batch or []
+
+    def _fetch_first_batch(self, heartbeat: Heartbeat) -> list[Record]:
+        values = {"since": self.position, "selectors": list(self._selectors)}
+        batches = self._db.query(_QUERY, values, read="linearizable").batches()
+        batch = next(filter(None, batches), None)
+        if batch is None:
+            # No change matches the selectors, so skip the changes that the query has scanned.
+            self.position = heartbeat.newest
             return []
-        self._seen = True
+        self._batches = batches
         return batch
 
+    # ----------------------------------------------------------------- handing out
+
     def _hand_out(self, batch: list[Record]) -> Iterator[Record]:
+        """Yield a batch, and end the round if the program has now handled all of its changes."""
         self._unread += batch
         while self._unread:
             record = self._unread.popleft()
             self.position = record["id"]
             yield record
+            self._changed_at = now()
+        if self._round is not None and self._batches is None:
+            heartbeat = self._round
+            self._round = None
+            self._fetched_until = heartbeat.newest
+            self.progress = ChangeProgress(self.position, heartbeat.bookmark, heartbeat.as_of)
+            if self._on_progress is not None:
+                self._on_progress(self.progress)
 
-    def _patience(self) -> Callable[[bool], float | None]:
-        """Reset the polling, and return a function that computes the pause before the next poll.
+    def _seconds_left(self) -> float:
+        """The time until the loop ends, unless a change arrives."""
+        return inf if self._wait is None else self._changed_at + self._wait - now()
 
-        That function takes whether the last poll found changes. It returns seconds, or None once no
-        change has arrived for ``_wait`` seconds.
-        """
-        self._ask_anew()
-        quiet_since = time.monotonic()
-
-        def wait(found: bool) -> float | None:
-            nonlocal quiet_since
-            if found or self._records is not None:
-                quiet_since = time.monotonic()
-                return 0.0
-            if self._wait is not None and time.monotonic() - quiet_since >= self._wait:
-                return None
-            return POLL_SECONDS
-
-        return wait
-
-    def __iter__(self) -> Iterator[Record]:
-        patience = self._patience()
-        while True:
-            batch = self._next()
-            yield from self._hand_out(batch)
-            seconds = patience(bool(batch))
-            if seconds is None:
-                return
-            time.sleep(seconds)
-
-    async def __aiter__(self) -> AsyncIterator[Record]:
-        patience = self._patience()
-        while True:
-            batch = await self._runner.aside(self._next)
-            for record in self._hand_out(batch):
-                yield record
-            seconds = patience(bool(batch))
-            if seconds is None:
-                return
-            await asyncio.sleep(seconds)
+    def _is_at_end(self) -> bool:
+        """Whether a heartbeat has proved that ``wait`` seconds have passed without a change."""
+        if self._wait is None or self._round is not None or self.progress is None:
+            return False
+        return self.progress._as_of >= self._changed_at + self._wait

@@ -39,7 +39,7 @@ from rayft.client.awaitable_methods import awaitable
 from rayft.client.base_handle import BaseHandle, bookmark_number
 from rayft.client.bolt_connection import Endpoint
 from rayft.client.bulk.write_summary import WriteSummary
-from rayft.client.cdc import Changes
+from rayft.client.cdc import HEARTBEAT_SECONDS, ChangeProgress, Changes
 from rayft.client.cluster_address import unclear_replacement
 from rayft.client.connection_pool import check_password
 from rayft.client.discovery import secret_endpoint
@@ -505,6 +505,8 @@ class Database(
         selectors: Sequence[Mapping[str, Any]] = (),
         *,
         wait: float | None = None,
+        heartbeat: float = HEARTBEAT_SECONDS,
+        on_progress: Callable[[ChangeProgress], object] | None = None,
     ) -> Changes:
         """Iterate over the committed changes of the graph, each once despite failovers.
 
@@ -516,13 +518,14 @@ class Database(
             selectors: which changes to return, as for ``db.cdc.query``. By default all.
             wait: end after this many seconds without a change; with 0, at the newest change. By
                 default the iteration never ends.
+            heartbeat: while nothing changes, the cluster confirms that at least once in so many
+                seconds, up to 5. Each confirmation renews ``progress`` and ``staleness``.
+            on_progress: a function that the loop calls with each new ``ChangeProgress``.
 
         Raises:
             QueryError: capturing is off, or ``since`` is not valid or too old.
         """
-
-        query = partial(self.independent().query, read=True)
-        return Changes._made(query, self._aside, since, selectors, wait)
+        return Changes._made(self, since, selectors, wait, heartbeat, on_progress)
 
     def _chosen_database(self) -> str:
         """The one database of a backup or restore; empty for all. No variable leaves some out."""

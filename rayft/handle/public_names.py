@@ -10,6 +10,7 @@ from __future__ import annotations
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.client.bulk.write_summary import WriteSummary
+from rayft.client.cdc import ChangeProgress, Changes
 from rayft.client.errors import MergeConflictError, NotReachable, QueryError, ResultError
 from rayft.client.handle_result import Record, Result
 from rayft.client.parameters import ParameterError
@@ -29,6 +30,8 @@ from rayft.transfer.refresh.summary import RefreshSummary
 
 __all__ = [
     "Branch",
+    "ChangeProgress",
+    "Changes",
     "ConfigurationError",
     "Database",
     "DirectoryRefused",

@@ -67,6 +67,7 @@ from rayft.actors.database.rpc.redirects import elsewhere, moving
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import (
     ANY_STALENESS,
+    AwaitChanges,
     Backup,
     Begin,
     ChangeLog,
@@ -224,7 +225,7 @@ class Executor:
             database = self.databases.system
         elif database is not self.databases.system:
             self.guard.check_access(request, database.record)
-        if not database.record.online and type(request) in (Begin, FindDatabase):
+        if not database.record.online and type(request) in (Begin, FindDatabase, AwaitChanges):
             raise database.unavailable()
         if self.databases.directory.catalog.moves and _waits_for_move(context, database):
             raise moving()

@@ -83,6 +83,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.ShowMyself: RULES[commands.ShowCurrentUser].need,
     requests.ChangeOwnPassword: RULES[commands.ChangeOwnPassword].need,
     requests.ChangeLog: PROCEDURE_RULES["rayft.follow.begin"].need,
+    requests.AwaitChanges: PROCEDURE_RULES["rayft.changes.wait"].need,
     requests.SetLanguage: _P.SET_DATABASE_LANGUAGE,
     requests.Register: PROCEDURE_RULES["rayft.handle.register"].need,
     requests.ShowJobs: PROCEDURE_RULES["rayft.cluster.jobs"].need,
@@ -134,7 +135,12 @@ def database_need(request: Request) -> Need | None:
             return OpenTo.USER
         case requests.Restore() | requests.ChangeLog() | requests.SetLanguage():
             return None
-        case requests.Backup() | requests.Settle() | requests.QueryStatistics():
+        case (
+            requests.Backup()
+            | requests.Settle()
+            | requests.QueryStatistics()
+            | requests.AwaitChanges()
+        ):
             return OPERATIONS[type(request)]
     return Right.READ
 

@@ -355,6 +355,21 @@ class ChangeLog(Request, kw_only=True, tag=33):
         return len(self.change)
 
 
+class AwaitChanges(StateRequest, kw_only=True, tag=51):
+    """Have the leader answer once a database has a commit after ``since``, or after ``wait_ms``.
+
+    The reply's value is a map (``state_machine/change_waiters.py``).
+    """
+
+    since: str = ""  # the identifier of a change; empty for the newest one
+    wait_ms: int = 0
+    bytes_max: int = 0  # the size limit of the transactions in the reply; 0 asks for none
+
+    @property
+    def size(self) -> int:
+        return len(self.since)
+
+
 class Register(Request, kw_only=True, tag=34):
     """Register a user-defined function, or unregister it if ``registration`` is empty."""
 

@@ -448,6 +448,19 @@ class Dispatcher:
         self._require_graph()
         self._machine.host.submit(partial(self._machine.jobs.submit, context))
 
+    def _await_changes(self, context: RequestContext) -> None:
+        machine = self._machine
+        if context.position:
+            raise GraphError(
+                "A past state gets no commits to wait for. Name the database itself.",
+                code=codes.STATEMENT_ARGUMENT_ERROR,
+            )
+        if context.request_as(requests.AwaitChanges).wait_ms:
+            self._require_graph()
+            machine.host.submit(partial(machine.change_waiters.park, context))
+        else:
+            self._read(context, machine.change_waiters.answer)
+
     def _show_jobs(self, context: RequestContext) -> Reply:
         self._require_graph()
         return _packed(context, self._machine.jobs.rows(context.request))
@@ -660,6 +673,7 @@ def _own_bytes(branch: ServerDatabase | None) -> int:
 
 _READS_A_GRAPH = (requests.Begin, requests.Backup)
 _IN_DATABASE = {
+    requests.AwaitChanges,
     requests.Begin,
     requests.FindDatabase,
     requests.Settle,
@@ -693,6 +707,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.BackupLog: Dispatcher._command,
     requests.Restore: Dispatcher._command,
     requests.ChangeLog: Dispatcher._write,
+    requests.AwaitChanges: Dispatcher._await_changes,
     requests.Register: Dispatcher._command,
     requests.SetLanguage: Dispatcher._command,
     requests.ShowLanguage: Dispatcher._show_language,

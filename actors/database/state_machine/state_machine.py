@@ -33,6 +33,7 @@ from rayft.actors.database.rpc.peer_messages import (
 from rayft.actors.database.rpc.repair_messages import DamageReport
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.abandoned_drafts import AbandonedDrafts
+from rayft.actors.database.state_machine.change_waiters import ChangeWaiters
 from rayft.actors.database.state_machine.commands import CommandQueue
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
@@ -109,6 +110,7 @@ class StateMachine:
         self._turns = executor.refresher.turns
         self._clock = runtime.clock
         self.reading = PendingReads(replica, executor, host)
+        self.change_waiters = ChangeWaiters(replica, executor, self.reading)
         self.kept_views = kept_views or KeptViews(lambda: replica, self._clock)
         self.writer = writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(
@@ -258,6 +260,7 @@ class StateMachine:
         # this commit.
         self.reading.serve()
         self._responder.reply_all(replies)
+        self.change_waiters.wake()
         self._note_cluster()
 
     def _apply_one(self, entry: Entry, first: int) -> Speculation | None:
@@ -323,6 +326,7 @@ class StateMachine:
             self.writer.stop_leading()
             self.own_writes.lose()
             self.replica.upgrade.migration = None
+            self.change_waiters.wake()
         if state.leader != before.leader:
             self.reading.leader_changed()
             self._report_room_to_new_leader()
@@ -380,6 +384,8 @@ class StateMachine:
         is_migrating = self.replica.upgrade.unmigrated and self.starts_own_writes
         if is_migrating and self.commands.migrate_graphs():
             delay = min(delay or inf, _MIGRATION_PAUSE_SECONDS)
+        if seconds := self.change_waiters.turn():
+            delay = min(delay or inf, seconds)
         if turns.queues and (seconds := turns.advance(self._clock())):
             return min(delay or inf, seconds)
         return delay

@@ -57,6 +57,7 @@ class StatementRule(Struct, frozen=True):
     read_mode: bool = True  # whether the command may run in read access mode
     audited: bool = False  # whether the audit log notes it when it succeeds
     event: str = ""  # the command's name in the audit log; by default its first keywords
+    waits: bool = False  # the command waits on purpose, so its duration is no latency
 
 
 _ALONE: Final = StatementRule(
@@ -180,6 +181,9 @@ PROCEDURE_RULES: Final[Mapping[str, StatementRule]] = {
     "rayft.cluster.forgetjob": replace(_ALONE, need=Right.READ, event="FORGET JOB"),
     "rayft.handle.report": replace(_ALONE, need=Right.READ, audited=False),
     "rayft.import.privileges": StatementRule(ExecutedBy.LEADER, Right.WRITE),
+    "rayft.changes.wait": StatementRule(
+        ExecutedBy.LEADER, _P.READ_CHANGES, InTransaction.REFUSED, waits=True
+    ),
     "rayft.follow.begin": replace(_ALONE, event="BEGIN FOLLOWING"),
     "rayft.follow.apply": replace(_ALONE, audited=False),
     "rayft.follow.end": replace(_ALONE, event="TAKE OVER"),

@@ -48,6 +48,7 @@ READING_REQUESTS: Final = frozenset(
         requests.ShowBranches,
         requests.ShowPast,
         requests.ShowJobs,
+        requests.AwaitChanges,
         requests.ShowLanguage,
         requests.Identify,
         requests.ShowUsers,

@@ -392,6 +392,18 @@ TOOL_PROCEDURES: Procedures = by_name(
         "The user's connections to all servers; for administrators, those of all users.",
     ),
     of_gateways(
+        "rayft.changes.wait",
+        (("from", "string"), ("seconds", "number"), ("bytesMax", "integer")),
+        (
+            *_text("id", "newest"),
+            ("records", "list of any"),
+            ("bookmark", "string"),
+            ("waited", "float"),
+        ),
+        "Waits for a change after an identifier, and returns the newest identifier.",
+        defaults=(0,),
+    ),
+    of_gateways(
         "rayft.cluster.events",
         (),
         _text("time", "event")

@@ -15,6 +15,7 @@ not mistaken for a position in this log.
 """
 
 import struct
+from bisect import bisect_right
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -216,11 +217,12 @@ class ChangeLog(Struct, frozen=True):
 
     def transactions(self, after: int) -> Iterator[tuple[int, bytes]]:
         """Yield the number and the encoded write set of each transaction after ``after``."""
-        for segment in self.segments:
-            if segment.first + segment.count > after + 1:
-                for number, data in enumerate(segment.transactions(), segment.first):
-                    if number > after:
-                        yield number, data
+        segments = self.segments
+        start = bisect_right(segments, after + 1, key=lambda one: one.first + one.count)
+        for segment in segments[start:]:
+            for number, data in enumerate(segment.transactions(), segment.first):
+                if number > after:
+                    yield number, data
         for number, data in enumerate(self.newest, self.next - len(self.newest)):
             if number > after:
                 yield number, data

@@ -3,8 +3,9 @@
 from collections.abc import Callable
 from typing import Any
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.base.bookmarks import INDEXES_PER_GROUP, place_of
+from rayft.actors.base.errors import OLDER
 from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
 from rayft.actors.database.gateway.cluster.nearness import Whereabouts
@@ -16,6 +17,7 @@ from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import (
     SHARED_CHANGES,
     Administer,
+    AwaitChanges,
     Request,
     Settle,
     StateRequest,
@@ -114,6 +116,22 @@ class Caller:
 
         self._delivery.check_open()
         return value_of(await self._follow(database, request, send))
+
+    async def await_changes(self, request: AwaitChanges) -> Reply:
+        """Have the leader of the caller's database hold ``request``, and return its reply.
+
+        A leader of the last release cannot. The error is then the one that its own gateway gives.
+        """
+
+        def send(delivery: Delivery) -> Steps[Reply]:
+            answer = yield from delivery.read(self.client, request)
+            server = delivery.view.servers.get(answer.server)
+            if server is not None and server.introduction.format < formats.AWAITED_CHANGES:
+                raise GraphError(OLDER, code=codes.PROCEDURE_NOT_FOUND)
+            return answer.reply
+
+        self._delivery.check_open()
+        return await self._follow(self.database, request, send)
 
     async def _follow(
         self, database: str, request: Request, send: Callable[[Delivery], Steps[Reply]]

@@ -39,6 +39,7 @@ from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import ANSWERS, Reply, Status
 from rayft.actors.database.rpc.requests import (
     Administer,
+    AwaitChanges,
     Backup,
     Begin,
     Commit,
@@ -476,6 +477,8 @@ class Delivery:
             request.impersonated, request.token_user = client.impersonated, client.login.token_user
         if type(request) is Begin:
             request.timeout_ms = max(ceil((deadline - self._timeout - self._clock()) * 1000), 1)
+        elif type(request) is AwaitChanges and request.attempt:
+            request.wait_ms = 0  # its heartbeat may be overdue, so it does not wait a second time
         if client.routed and server == self.view.home:
             return Ask(server, request, deadline, min(limits.ISOLATED_WRITE_SECONDS, self._timeout))
         return Ask(server, request, deadline, self._timeout)

@@ -35,7 +35,7 @@ from rayft.actors.database.gateway.cluster.steps import (
 from rayft.actors.database.gateway.cluster.view import ClusterView, Server
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import ReaderList, Reply, Status
-from rayft.actors.database.rpc.requests import Release, Request, WatchReaders
+from rayft.actors.database.rpc.requests import AwaitChanges, Release, Request, WatchReaders
 from rayft.actors.raft.ready import Role
 
 # A callback that receives the result of a step, or its exception.
@@ -136,7 +136,7 @@ class Router:
         server = (self.view.servers if step.server > 0 else self._readers)[step.server]
         request.attempt = next(self._attempts)
         self._waiting[request.id] = _PendingRequest(step, request.attempt, server, resume)
-        server.waiting += 1
+        server.waiting += _load_of(request)
         self._outboxes[server].put(request)
         if step.deadline < self._timer_at:
             self._set_timer(step.deadline)
@@ -145,7 +145,7 @@ class Router:
         """Give up a step that was started with ``resume``."""
         if isinstance(step, Ask):
             if waiting := self.routers[step.request.group]._waiting.pop(step.request.id, None):
-                waiting.server.waiting -= 1
+                waiting.server.waiting -= _load_of(step.request)
         elif type(step) is Sleep and (paused := self.routers[step.group]._pauses.pop(resume, None)):
             paused[1].cancel()
 
@@ -308,7 +308,7 @@ class Router:
         identity = waiting.ask.request.id
         if self._waiting.get(identity) is waiting:
             del self._waiting[identity]
-            waiting.server.waiting -= 1
+            waiting.server.waiting -= _load_of(waiting.ask.request)
             if isinstance(result, ServerLost):
                 result.incarnation = waiting.server.introduction.incarnation
             waiting.resume(result)
@@ -359,6 +359,11 @@ class Router:
                 self.notify(Release(transaction=waiting.ask.request.id), waiting.ask.server)
             self._end(waiting, TimeoutError())
         self._set_timer(min((w.ask.deadline for w in self._waiting.values()), default=inf))
+
+
+def _load_of(request: Request) -> int:
+    """How much a pending request adds to its server's load. One that waits for commits adds 0."""
+    return 0 if type(request) is AwaitChanges else 1
 
 
 def _set_result(future: asyncio.Future[Any], result: Any) -> None:

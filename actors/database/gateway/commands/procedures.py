@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.database.gateway.commands import connections, jobs
+from rayft.actors.database.gateway.commands.change_waits import WAIT_COLUMNS, wait_for_changes
 from rayft.actors.database.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.database.gateway.commands.cluster_events import cluster_events
 from rayft.actors.database.gateway.commands.context import CommandContext
@@ -53,8 +54,10 @@ type Rows = list[list[Any]]
 _TYPES: Final[Mapping[str, Any]] = {
     "boolean": bool,
     "byte array": bytes | bytearray,
+    "integer": int,
     "list": list | tuple,
     "map": dict,
+    "number": int | float,
     "string": str,
 }
 
@@ -254,6 +257,12 @@ PROCEDURES: Final[Mapping[str, _GatewayProcedure]] = {
     "rayft.handle.report": _GatewayProcedure(jobs.report_job, {"report": "string"}, ()),
     "rayft.import.privileges": _GatewayProcedure(
         named_data, {}, ("holder", "hides", "nodes", "name", "key", "tested")
+    ),
+    "rayft.changes.wait": _GatewayProcedure(
+        wait_for_changes,
+        {"from": "string", "seconds": "number", "bytesMax": "integer"},
+        WAIT_COLUMNS,
+        optional=1,
     ),
     "rayft.follow.begin": _GatewayProcedure(
         _follow_begin, {"source": "string", "replace": "boolean"}, ()

@@ -41,7 +41,8 @@ type Table = tuple[list[str], list[list[Any]]]
 ENGINE_SECONDS_MAX = 30.0
 ENGINE_BYTES_MAX = 2**30
 
-_OF_DRIVERS = ("dbms.routing.", "dbms.cluster.routing.", "rayft.handle.")
+# The procedures that drivers and handles call on their own, which need no EXECUTE privilege.
+_OF_DRIVERS = ("dbms.routing.", "dbms.cluster.routing.", "rayft.handle.", "rayft.changes.wait")
 
 
 async def check_execute(context: CommandContext, names: Iterable[str]) -> None:

@@ -58,6 +58,7 @@ from rayft.actors.database.rpc.requests import Cancel, Request, Statement
 from rayft.actors.database.statements.classification import (
     classify,
     database_of_triggers,
+    rules_of,
     runs_on_system,
     use_clauses,
 )
@@ -120,6 +121,7 @@ class Session:
         self._clock = delivery.view.clock
         self._ready = SessionEffects()
         self._request: Any = None  # the request that is being answered
+        self._request_name = ""  # the name under which the metrics count that request
         self._waiting = False  # the session waits for the result of a step, or for ``advance``
         self._serving: Generator[GatewayStep | None, Any] | None = self._serve()
         self._greeting: dict[str, Any] = {}  # the extra fields of HELLO
@@ -237,6 +239,7 @@ class Session:
     def _answer(self, request: Any, handler: _Handler) -> Steps[None]:
         """Answer one request. Whatever goes wrong becomes a FAILURE."""
         self._request, self.busy, self.last_used = request, True, self._clock()
+        self._request_name = type(request).__name__
         try:
             if steps := handler(self, request):
                 yield from steps
@@ -258,7 +261,7 @@ class Session:
         began, self.last_used, self.busy = self.last_used, self._clock(), False
         request, self._request = self._request, None
         outcome = _outcome(code, interrupted) if code else "Success"
-        self._measure(type(request).__name__, outcome, self.last_used - began)
+        self._measure(self._request_name, outcome, self.last_used - began)
         if self._audited:
             name = self.client.login.name if user is None else user
             answered = AnsweredRequest(
@@ -519,6 +522,8 @@ class Session:
                 raise RequestFailed(codes.STATEMENT_ARGUMENT_ERROR, error_texts.NO_PARTS)
             return (yield from transaction.read_part(server, request))
         if command:
+            if any(rule.waits for rule in rules_of(command)):
+                self._request_name = "Wait"
             self.reached_database = yield from shown_name(self._delivery, self.client, database)
             if isinstance(command.action, BackupDatabase) and begin.autocommit:
                 begin.database = database

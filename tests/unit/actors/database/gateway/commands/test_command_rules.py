@@ -127,6 +127,7 @@ EXAMPLES = [
     "CALL tx.setMetaData($map)",
     "CALL rayft.follow.apply('', $list)",
     "CALL rayft.follow.end()",
+    "CALL rayft.changes.wait('', 0)",
     "CALL rayft.import.privileges()",
     "CALL rayft.handle.access()",
     "CALL rayft.handle.clients()",

@@ -1,0 +1,35 @@
+"""The procedure ``rayft.changes.wait``, which the leader answers (``change_waiters.py``)."""
+
+from math import ceil
+from typing import Any, Final
+
+from rayft.actors.base import limits
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.database.gateway.cluster.caller import value_of
+from rayft.actors.database.gateway.commands.context import CommandContext
+from rayft.actors.database.rpc.requests import AwaitChanges
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+WAIT_COLUMNS: Final = ("id", "newest", "records", "bookmark", "waited")
+
+
+async def wait_for_changes(
+    context: CommandContext, since: str, seconds: float, bytes_max: int | None = None
+) -> list[list[Any]]:
+    """Wait for a commit after the change identifier ``since``, and return one row."""
+    bytes_max = bytes_max or 0
+    if not (seconds >= 0 and bytes_max >= 0):
+        raise GraphError(
+            "The seconds and the bytes of rayft.changes.wait must be 0 or more. Nothing was done.",
+            code=codes.STATEMENT_ARGUMENT_ERROR,
+        )
+    request = AwaitChanges(
+        since=since,
+        wait_ms=ceil(1000 * min(seconds, limits.CHANGE_WAIT_SECONDS_MAX)),
+        bytes_max=min(bytes_max, limits.CHANGE_RECORDS_BYTES_MAX),
+        timeout_ms=context.step.timeout_ms,
+    )
+    reply = await context.caller.await_changes(request)
+    found = value_of(reply) | {"bookmark": bookmark_of(reply.index, request.group)}
+    return [[found[column] for column in WAIT_COLUMNS]]

@@ -1,0 +1,193 @@
+"""Lets clients wait on the leader for the next commit of a database (``rayft.changes.wait``).
+
+An ``AwaitChanges`` request passes through two stages:
+
+1. It is *parked* until its database is written, or until its time is over. A parked request is an
+   entry in a list. It holds no thread, no slot of admission control and no snapshot.
+2. It then becomes an ordinary linearizable read (``reading.py``), which ``answer`` completes.
+
+Only the second stage makes a promise. A majority or a read lease confirms this leader after the
+request has left the first stage, so the answer includes every commit that was acknowledged until
+then. A deposed leader gets no such confirmation, and so sends no heartbeat. The answer says for how
+long the request was parked, which the client adds to the time at which it has sent the request. No
+two hosts' clocks are ever compared.
+"""
+
+from collections.abc import Callable
+from functools import partial
+from math import inf
+
+from msgspec import Struct
+
+from rayft.actors.base import limits
+from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import ServerDatabase, View
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import AwaitChanges
+from rayft.actors.database.state_machine.reading import PendingReads
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt.packer import pack
+from rayft.graph.errors import GraphError
+from rayft.graph.library.procedures.cdc_procedures import (
+    is_cheap_to_read,
+    newest_identifier,
+    records_after,
+)
+
+# The shortest time that ``turn`` asks its caller to wait, since 0 would mean "never".
+_TIMER_SECONDS_MIN = 0.001
+
+
+class _Waiter(Struct, eq=False):
+    """A parked request, which gets a heartbeat between ``earliest`` and ``latest``."""
+
+    context: RequestContext
+    earliest: float
+    latest: float
+
+
+class _Parked(Struct):
+    """The requests that have seen all commits of one database up to the log index ``index``."""
+
+    index: int
+    waiters: list[_Waiter]
+
+
+@confined_to(MACHINE)
+class ChangeWaiters:
+    """The requests that wait for commits. Each is answered or refused exactly once."""
+
+    def __init__(self, replica: Replica, executor: Executor, reading: PendingReads) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._reading = reading
+        self._responder = executor.responder
+        self._clock = executor.runtime.clock
+        self._parked: dict[ServerDatabase, _Parked] = {}
+        self._names_version = executor.names_version  # the parked requests are bound in this one
+        self._due_at = inf  # no parked request needs its heartbeat before this time
+        self.count = 0
+
+    def park(self, context: RequestContext) -> None:
+        """Keep a request until its database is written. If it has been already, go on at once."""
+        if not self._has_seen_all(context):
+            self._release([context])
+            return
+        if self.count >= limits.CHANGE_WAITERS_MAX:
+            self._responder.reply(context, context.reply(Status.OVERLOADED))
+            return
+        wanted_seconds = context.request_as(AwaitChanges).wait_ms / 1000
+        seconds = min(wanted_seconds, context.deadline - context.received)
+        waiter = _Waiter(context, context.received + seconds / 2, context.received + seconds)
+        empty = _Parked(self._replica.applied_index, [])
+        self._parked.setdefault(context.database, empty).waiters.append(waiter)
+        self._due_at = min(self._due_at, waiter.latest)
+        self.count += 1
+
+    def _has_seen_all(self, context: RequestContext) -> bool:
+        """Whether this leader knows of no commit after the position that a request names."""
+        if not self._replica.leading_term or context.bound_in != self._executor.names_version:
+            return False
+        try:
+            newest = newest_identifier(self._replica.committed_view(context.database).root)
+        except GraphError:  # the second stage reports this error
+            return False
+        return newest == context.request_as(AwaitChanges).since
+
+    def wake(self) -> None:
+        """Release the requests that the newly applied entries or a change of role concern."""
+        has_new_names = self._names_version != self._executor.names_version
+        self._names_version = self._executor.names_version
+        if not self._parked:
+            return
+        replica = self._replica
+        if not replica.leading_term:
+            self._release(self._take(lambda waiter: True))
+            return
+        if has_new_names:
+            self._release(self._take(self._has_lost_its_database))
+        written = [
+            database
+            for database, parked in self._parked.items()
+            if replica.unchanged_since(database) > parked.index
+        ]
+        woken = [waiter.context for one in written for waiter in self._parked.pop(one).waiters]
+        self.count -= len(woken)
+        self._release(woken)
+
+    def _has_lost_its_database(self, waiter: _Waiter) -> bool:
+        """Whether a request would now be refused, or its name would mean another database."""
+        context = waiter.context
+        database = context.database
+        return self._executor.rebind(context) is not None or context.database is not database
+
+    def turn(self) -> float:
+        """Start the heartbeats that are due. Returns the seconds until the next, or 0 for none.
+
+        When one is due, all requests that have waited for half of their time go with it. They then
+        share one confirmation by the majority, and stay in step from then on.
+        """
+        if not self._parked:
+            return 0.0
+        now = self._clock()
+        if now >= self._due_at:
+            self._release(self._take(lambda waiter: waiter.earliest <= now))
+        return max(self._due_at - now, _TIMER_SECONDS_MIN) if self._parked else 0.0
+
+    def _take(self, is_wanted: Callable[[_Waiter], bool]) -> list[RequestContext]:
+        """Remove and return the parked requests that ``is_wanted`` selects."""
+        taken: list[RequestContext] = []
+        self._due_at = inf
+        for database, parked in list(self._parked.items()):
+            staying: list[_Waiter] = []
+            for waiter in parked.waiters:
+                if is_wanted(waiter):
+                    taken.append(waiter.context)
+                else:
+                    staying.append(waiter)
+                    self._due_at = min(self._due_at, waiter.latest)
+            parked.waiters = staying
+            if not staying:
+                del self._parked[database]
+        self.count -= len(taken)
+        return taken
+
+    def _release(self, contexts: list[RequestContext]) -> None:
+        """Start the second stage of these requests, with one confirmation for all of them."""
+        if not self._parked:
+            self._due_at = inf
+        if not contexts:
+            return
+        now = self._clock()
+        for context in contexts:
+            context.on_view = partial(self.answer, waited=now - context.received)
+        self._reading.submit(contexts)
+
+    @any_thread
+    def answer(self, context: RequestContext, view: View, waited: float = 0.0) -> None:
+        """Reply with what ``view`` has after a request's position.
+
+        ``waited`` is the number of seconds from the request's arrival until its read began.
+        """
+        request = context.request_as(AwaitChanges)
+        make_reply = partial(_reply, view, waited)
+        if not request.bytes_max or is_cheap_to_read(view.root, request.since):
+            self._responder.reply(context, make_reply(context))
+        else:
+            self._executor.scheduler.long(make_reply, context)
+
+
+def _reply(view: View, waited: float, context: RequestContext) -> Reply:
+    request = context.request_as(AwaitChanges)
+    try:
+        newest = newest_identifier(view.root)
+        position = request.since or newest
+        records: list[bytes] = []
+        if request.bytes_max and position != newest:
+            position, records = records_after(view.root, position, request.bytes_max)
+    except GraphError as error:
+        return context.error_reply(error)
+    found = {"id": position, "newest": newest, "records": records, "waited": waited}
+    return context.reply(Status.DONE, view.index, pack(found))
