@@ -183,6 +183,6 @@ class GatewayActor:
         self._loop.run_forever()
 
 
-def _sender(named: Named) -> tuple[int, ClusterName, Verdicts | None]:
+def _sender(named: Named) -> tuple[int, ClusterName, Verdicts]:
     """The group, the cluster and the verdicts of an announcement's sender."""
     return *split_named(named), verdicts_in(named)

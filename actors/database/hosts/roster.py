@@ -140,11 +140,6 @@ class Roster:
         is_chosen = chosen is not None and chosen.start == verdicts.judge
         return is_chosen or self._is_own(server_id, verdicts.command)
 
-    def is_chosen(self, group: int, server_id: int, incarnation: int) -> bool:
-        """Whether to take an announcement of release 0.12.0, which says no more of its sender."""
-        chosen = self._groups[group].chosen.get(server_id)
-        return chosen is not None and chosen.incarnation == incarnation
-
     def is_refused(self, group: int, start: StartName) -> bool:
         """Whether the gateway's own server refuses a start, or else the others agree on that."""
         known = self._groups[group]

@@ -32,6 +32,6 @@ class Verdicts(NamedTuple):
         return self._replace(accepted=accepted, refused=(*self.refused, start)[-REFUSED_MAX:])
 
 
-def verdicts_in(named: tuple[Any, ...]) -> Verdicts | None:
-    """The verdicts at the end of an announcement's ``Named``. Release 0.12.0 sends none."""
-    return Verdicts(*named[2][: len(Verdicts._fields)]) if named[2:] else None
+def verdicts_in(named: tuple[Any, ...]) -> Verdicts:
+    """Return the verdicts in an announcement's ``Named``, without fields of later releases."""
+    return Verdicts(*named[2][: len(Verdicts._fields)])

@@ -11,7 +11,7 @@ from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.hosts.allegiance import Allegiance
 from rayft.actors.database.hosts.roster import Roster
-from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, speaks_for
+from rayft.actors.database.rpc.cluster_name import ClusterName, speaks_for
 from rayft.actors.database.rpc.verdicts import Verdicts
 
 # The announcements that are kept for a group. Those of ended and refused servers are never due.
@@ -23,8 +23,7 @@ class _Announcement:
     """One sender's last announcement about one subject."""
 
     name: ClusterName
-    verdicts: Verdicts | None
-    is_due: Callable[[], bool]  # decides for release 0.12.0, which sends no verdicts
+    verdicts: Verdicts
     pass_on: Callable[[], None]
     is_recorded: bool = False
 
@@ -55,15 +54,14 @@ class Announcements:
         term: int,
         leader: int,
         role: int,
-        group: int = 0,
-        sender: ClusterName = NO_NAME,
-        verdicts: Verdicts | None = None,
+        group: int,
+        sender: ClusterName,
+        verdicts: Verdicts,
     ) -> None:
         """Record which leader a server has announced."""
         router = self._in_group(group)
-        is_due = partial(self._roster.is_chosen, group, server_id, incarnation)
         record = partial(router.on_announcement, server_id, term, leader, role, incarnation)
-        self._take(group, (server_id, incarnation), _Announcement(sender, verdicts, is_due, record))
+        self._take(group, (server_id, incarnation), _Announcement(sender, verdicts, record))
 
     def of_readers(
         self,
@@ -71,12 +69,11 @@ class Announcements:
         readers: tuple[int, ...],
         group: int,
         sender: ClusterName,
-        verdicts: Verdicts | None = None,
+        verdicts: Verdicts,
     ) -> None:
         """Record the members that may answer reads, as the leader has announced them."""
         record = partial(self._in_group(group).view.on_readers, term, readers)
-        is_due = partial(self._is_term, group, term)
-        self._take(group, ("readers", term), _Announcement(sender, verdicts, is_due, record))
+        self._take(group, ("readers", term), _Announcement(sender, verdicts, record))
 
     def of_unheard(
         self,
@@ -84,27 +81,23 @@ class Announcements:
         members: tuple[int, ...],
         group: int,
         sender: ClusterName,
-        verdicts: Verdicts | None = None,
+        verdicts: Verdicts,
     ) -> None:
         """Record the members that do not answer the leader, as it has announced them."""
         record = partial(self._in_group(group).view.on_unheard, term, members)
-        is_due = partial(self._is_term, group, term)
-        self._take(group, ("unheard", term), _Announcement(sender, verdicts, is_due, record))
+        self._take(group, ("unheard", term), _Announcement(sender, verdicts, record))
 
-    def of_health(
-        self, data: bytes, group: int, sender: ClusterName, verdicts: Verdicts | None = None
-    ) -> None:
+    def of_health(self, data: bytes, group: int, sender: ClusterName, verdicts: Verdicts) -> None:
         """Record the leader's verdict on the members."""
         health = msgpack.decode(data, type=GroupHealth)
         record = partial(self._in_group(group).view.on_health, health)
-        is_due = partial(self._is_term, group, health.term)
-        self._take(group, ("health", health.term), _Announcement(sender, verdicts, is_due, record))
+        self._take(group, ("health", health.term), _Announcement(sender, verdicts, record))
 
     def review(self) -> None:
         """Follow a change of the roster: undo the word of refused servers, and take what is due."""
         for group, kept in self._kept.items():
             senders = (one.verdicts for one in kept.values() if one.is_recorded)
-            if any(one and self._roster.is_refused(group, one.judge) for one in senders):
+            if any(self._roster.is_refused(group, one.judge) for one in senders):
                 self.start_over(group)
             self._record_due(group)
 
@@ -116,8 +109,8 @@ class Announcements:
 
     def _take(self, group: int, subject: Hashable, news: _Announcement) -> None:
         kept = self._kept.setdefault(group, FIFOCache(KEPT_MAX))
-        kept[subject, news.verdicts.judge if news.verdicts else news.name.cluster_id] = news
-        if news.verdicts and self._roster.hear(group, news.name, news.verdicts):
+        kept[subject, news.verdicts.judge] = news
+        if self._roster.hear(group, news.name, news.verdicts):
             self._on_change()
         self._record_due(group)
 
@@ -131,10 +124,7 @@ class Announcements:
     def _is_due(self, group: int, news: _Announcement) -> bool:
         if news.is_recorded:
             return False
-        if not (self._roster.believes(group, news.verdicts) if news.verdicts else news.is_due()):
+        if not self._roster.believes(group, news.verdicts):
             return False
         self._allegiance.hear(group, news.name)
         return speaks_for(self._allegiance.name(group), news.name)
-
-    def _is_term(self, group: int, term: int) -> bool:
-        return self._in_group(group).view.term == term

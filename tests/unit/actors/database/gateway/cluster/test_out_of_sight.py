@@ -24,6 +24,7 @@ from rayft.actors.database.rpc import transport
 from rayft.actors.database.rpc.cluster_name import NO_NAME
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.transport import Transport
+from rayft.actors.database.rpc.verdicts import Verdicts
 from rayft.actors.raft.ready import Role
 
 
@@ -298,10 +299,11 @@ def test_a_restarted_leader_is_known_in_whatever_order_the_news_arrives(monkeypa
     async def test(gateway):
         view, old = gateway._router.view, Introduction("server", 2, 1, Handle(asyncio.Future))
         await gateway.introduce([old])
-        gateway.announcements.of_leader(2, 1, 5, 2, Role.LEADER, 0, NO_NAME)
+        gateway.announcements.of_leader(2, 1, 5, 2, Role.LEADER, 0, NO_NAME, Verdicts(old.start))
         for news in order:
             if news == "elected":
-                gateway.announcements.of_leader(2, 2, 6, 2, Role.LEADER, 0, NO_NAME)
+                verdicts = Verdicts((2, "", 2, ""))
+                gateway.announcements.of_leader(2, 2, 6, 2, Role.LEADER, 0, NO_NAME, verdicts)
             elif news == "ended":
                 gateway._router.lose(old)
             else:

@@ -163,16 +163,3 @@ async def test_a_group_without_an_own_server_is_judged_by_its_servers(host):
     say(host, restored, 2, 9)
     say(host, leader, 3, 4, [third], [restored])
     assert host.serves(1) == (3, 4, [3, 4])
-
-
-@on_host
-async def test_servers_of_the_last_release_send_no_verdicts(host):
-    own, _, third = await three_servers(host)
-    restarted = replace(server(2, 2), command="")
-    await host.gateway.introduce([restarted, gateway_of(restarted, 21)])
-    host.gateway.announcements.of_readers(4, (1, 2), 0, OLD)
-    host.gateway.announcements.of_leader(2, 2, 4, 2, Role.LEADER, 0, OLD)
-    assert host.serves()[1] == 3
-    say(host, own, 0, 4, [restarted, third])
-    assert host.serves() == (2, 4, [1, 2, 3])
-    assert (host.view().readers, host.view().gateways[2].key) == ({1, 2}, 21)
