@@ -63,11 +63,11 @@ class Child:
             self.restart = handle.restart_wanted.remote()
         self.watch = handle.watch.remote()
 
-    def verdict(self, seconds: float) -> dict[str, str] | None:
+    def exit_reason(self, seconds: float) -> dict[str, str] | None:
         """Return the child's reason for stopping permanently; None if it runs or has crashed."""
         with suppress(RayError):
-            verdict: dict[str, str] | None = self.watch and ray.get(self.watch, timeout=seconds)
-            return verdict
+            exit_reason: dict[str, str] | None = self.watch and ray.get(self.watch, timeout=seconds)
+            return exit_reason
         return None
 
     def is_found_again(self, stopping: threading.Event, report: Callable[[str], None]) -> bool:

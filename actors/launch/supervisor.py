@@ -176,7 +176,7 @@ class Supervisor:
         self._starting: set[int] = set()
         self._served: set[int] = set()  # the ids of servers whose Bolt port we have opened
         # Server id -> why that server has stopped permanently.
-        self.verdicts: dict[int, dict[str, str]] = {}
+        self.exit_reasons: dict[int, dict[str, str]] = {}
         self._refusals: dict[int, str] = {}  # why servers have refused their first start, by id
         self._member_watch = MemberWatch(plan, self._server_statuses, self._reasons)
         self.unfit_reason = ""  # why a host stops, if its server cannot start any more
@@ -225,7 +225,7 @@ class Supervisor:
                 maker(plan)
             except ServerRemoved as error:
                 self._report(str(error))
-                self.verdicts[plan.member.server_id] = {"kind": "removed", "reason": str(error)}
+                self.exit_reasons[plan.member.server_id] = {"kind": "removed", "reason": str(error)}
             except Exception as error:
                 is_refusal = isinstance(error, DirectoryRefused) and maker == self._new_server
                 (refusals if is_refusal else errors).append(error)
@@ -243,7 +243,7 @@ class Supervisor:
             raise (errors or refusals)[0]
         for refusal in refusals:
             self._report(f"warning: {refusal}")
-        for server_id in self.verdicts:
+        for server_id in self.exit_reasons:
             for gateway in self._take_gateways(server_id):
                 ray.kill(gateway.introduction.handle)
         for plan in self._plan.servers:
@@ -304,7 +304,7 @@ class Supervisor:
         """Whether all of this command's servers have stopped permanently. ``run`` reports why."""
         with self._lock:
             servers = list(self._servers.values())
-        return all(child.verdict(0) for child in servers)
+        return all(child.exit_reason(0) for child in servers)
 
     def wait_until_applied(self) -> None:
         """Wait until this command's servers can answer queries."""
@@ -400,7 +400,7 @@ class Supervisor:
 
     def _follow_catalog(self) -> None:
         """Start and stop the servers of additional Raft groups, so that they match the catalog."""
-        hosts = [plan for host, plan in list(self._hosts.items()) if host not in self.verdicts]
+        hosts = [plan for host, plan in list(self._hosts.items()) if host not in self.exit_reasons]
         found = (self._catalog, *map(self._catalog_of, hosts))
         self._catalog = catalog = max(found, key=lambda one: one.version)
         wanted = {_place(plan): plan for host in hosts for plan in group_plans(host, catalog)}
@@ -423,7 +423,7 @@ class Supervisor:
 
     def _is_wanted(self, plan: ServerPlan) -> bool:
         is_listed = not plan.group or _place(plan) in self._launched
-        return is_listed and plan.member.server_id not in self.verdicts
+        return is_listed and plan.member.server_id not in self.exit_reasons
 
     # ----------------------------------------------------------------- creating
 
@@ -601,15 +601,15 @@ class Supervisor:
     def _ended(self, child: Child) -> None:
         """Handle a child that is unreachable, has died, or has stopped permanently."""
         try:
-            verdict = ray.get(child.watch, timeout=1)
+            exit_reason = ray.get(child.watch, timeout=1)
         except RayError:
             child.watch = child.restart = None
             self._in_background(self._keep_or_replace, child)
             return
-        if verdict is None:
+        if exit_reason is None:
             self._replace(child)
         else:
-            self._retire(child, verdict)
+            self._retire(child, exit_reason)
 
     def _keep_or_replace(self, child: Child) -> None:
         if child.is_found_again(self.stopping, self._report):
@@ -627,15 +627,15 @@ class Supervisor:
             elif child.missed_probes > 1 and (server := self._servers.get(server_id)):
                 server.introduction.handle.gateway_silent.remote(child.name)
 
-    def _retire(self, child: Child, verdict: dict[str, str]) -> None:
+    def _retire(self, child: Child, exit_reason: dict[str, str]) -> None:
         server_id = child.introduction.server_id
-        self._report(f"{child.name} has ended: {verdict['reason']}")
+        self._report(f"{child.name} has ended: {exit_reason['reason']}")
         if child.plan.group:
             with self._lock:
                 self._further.pop(_place(child.plan), None)
             self._in_background(_kill, child)
             return
-        self.verdicts[server_id] = verdict
+        self.exit_reasons[server_id] = exit_reason
         with self._lock:
             gateways = self._take_gateways(server_id)
             self._servers.pop(server_id, None)
@@ -866,7 +866,7 @@ class Supervisor:
 
     def _reasons(self) -> dict[int, str]:
         """Why each of this command's servers is not started again; "" for those that are."""
-        ended = {server_id: one["reason"] for server_id, one in self.verdicts.copy().items()}
+        ended = {server_id: one["reason"] for server_id, one in self.exit_reasons.copy().items()}
         return dict.fromkeys(self._hosts.copy(), "") | self._refusals | ended
 
     def _look_at_members(self) -> None:

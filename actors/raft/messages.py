@@ -298,9 +298,9 @@ class StepDown:
 
 @dataclass(frozen=True, slots=True)
 class Fitness:
-    """The server's verdict on the members, which holds until the next one.
+    """The server's decision on the members, which holds until the next one.
 
-    The core measures no health itself. A wrong verdict may cost availability, but never safety.
+    The core measures no health itself. A wrong decision may cost availability, but never safety.
     """
 
     successors: tuple[int, ...] = ()  # who should take over from this leader, the best first

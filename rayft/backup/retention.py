@@ -44,7 +44,7 @@ class RetentionPolicy:
 
 
 @dataclass(frozen=True, slots=True)
-class RetentionVerdict:
+class RetentionDecision:
     """The files to delete, and messages that explain why more than ``keep`` backups remain."""
 
     expired: list[str]
@@ -59,7 +59,7 @@ def decide_retention(
     newest: str,
     policy: RetentionPolicy,
     log_bases: Mapping[int, Container[str]] = MappingProxyType({}),
-) -> RetentionVerdict:
+) -> RetentionDecision:
     """Decide which backups and log files to delete, after the backup ``newest`` was made.
 
     ``backups`` and ``logs`` are the folder's readable files, the oldest first. ``log_bases`` maps
@@ -104,22 +104,22 @@ def decide_retention(
     others = [*by_maker.values(), *last_copies]
     needed_from = min(backups[name].head.index for name in own[start:])
     old_logs = _expired_logs(logs, policy.log_cluster_id, needed_from, [own[start:], *others])
-    return RetentionVerdict([*reversed(expired), *old_logs], reasons, [own[start:], *others])
+    return RetentionDecision([*reversed(expired), *old_logs], reasons, [own[start:], *others])
 
 
 def expired_group_logs(
     backups: Mapping[str, BackupContents],
-    verdict: RetentionVerdict,
+    decision: RetentionDecision,
     group: int,
     logs: Mapping[str, LogHead],
 ) -> list[str]:
     """The log files of ``group`` (not the first group) that only expired backups needed."""
     places = {name: place for name, one in backups.items() if (place := one.log_of(group))}
     expired = []
-    for cluster_id in {places[name][0] for name in verdict.expired if name in places}:
-        own = [places[name] for name in verdict.kept[0] if name in places]
+    for cluster_id in {places[name][0] for name in decision.expired if name in places}:
+        own = [places[name] for name in decision.kept[0] if name in places]
         indexes = (index for log, index in own if log == cluster_id)
-        expired += _expired_logs(logs, cluster_id, min(indexes, default=inf), verdict.kept)
+        expired += _expired_logs(logs, cluster_id, min(indexes, default=inf), decision.kept)
     return expired
 
 

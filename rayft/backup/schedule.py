@@ -157,13 +157,13 @@ class BackupSchedule:
         groups = {state.number for one in backups.readable.values() for state in one.groups[1:]}
         heads = {group: log_heads(with_log_of(self._location, group)).readable for group in groups}
         bases = {g: {head.backup for head in heads[g].values()} for g in groups if heads[g]}
-        verdict = decide_retention(backups.readable, logs.readable, newest, policy, bases)
-        for reason in verdict.reasons:
+        decision = decide_retention(backups.readable, logs.readable, newest, policy, bases)
+        for reason in decision.reasons:
             self._report(reason)
         for group in groups if policy.log_cluster_id else ():
-            for name in expired_group_logs(backups.readable, verdict, group, heads[group]):
+            for name in expired_group_logs(backups.readable, decision, group, heads[group]):
                 with_log_of(self._location, group).remove(name)
-        for name in verdict.expired:
+        for name in decision.expired:
             self._location.remove(name)
 
     def repeat(self, every: timedelta) -> None:

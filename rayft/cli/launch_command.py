@@ -549,7 +549,9 @@ def _supervise(
         return End.REFUSED
     if supervisor.renewal:
         return End.RESTART if supervisor.is_renewal_requested else End.RENEWAL
-    lost = [s for s, verdict in supervisor.verdicts.items() if verdict["kind"] != "removed"]
+    lost = [
+        s for s, exit_reason in supervisor.exit_reasons.items() if exit_reason["kind"] != "removed"
+    ]
     if len(lost) < len(plan.servers):
         return End.STOPPED
     return End.REFUSED if _refusal_by_directories(plan) else End.LOST

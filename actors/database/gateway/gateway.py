@@ -69,10 +69,10 @@ from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.cluster_name import labelled
 from rayft.actors.database.rpc.codec import decode_replies
 from rayft.actors.database.rpc.introduction import Introduction, Life
+from rayft.actors.database.rpc.peer_decisions import StartName
 from rayft.actors.database.rpc.pulse import PulseReader
 from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
-from rayft.actors.database.rpc.verdicts import StartName
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.starts_file import stored_sightings

@@ -19,8 +19,8 @@ from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, Quer
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
 from rayft.actors.database.rpc.cluster_name import ClusterName, Named, split_named
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions, decisions_in
 from rayft.actors.database.rpc.ray_registry import publish
-from rayft.actors.database.rpc.verdicts import Verdicts, verdicts_in
 
 
 class GatewayActor:
@@ -170,7 +170,7 @@ class GatewayActor:
 
     @ray.method(concurrency_group="server", num_returns=0)
     def announce_health(self, data: bytes, group: Named) -> None:
-        """Queue the leader's verdict on the members, an encoded ``GroupHealth``."""
+        """Queue the leader's decision on the members, an encoded ``GroupHealth``."""
         self._loop.call_soon_threadsafe(
             self._gateway.announcements.of_health, data, *_sender(group)
         )
@@ -183,6 +183,6 @@ class GatewayActor:
         self._loop.run_forever()
 
 
-def _sender(named: Named) -> tuple[int, ClusterName, Verdicts]:
-    """The group, the cluster and the verdicts of an announcement's sender."""
-    return *split_named(named), verdicts_in(named)
+def _sender(named: Named) -> tuple[int, ClusterName, PeerDecisions]:
+    """The group, the cluster and the decisions of an announcement's sender."""
+    return *split_named(named), decisions_in(named)

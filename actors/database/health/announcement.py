@@ -2,11 +2,11 @@
 
 from msgspec import Struct
 
-from rayft.actors.database.health.verdict import Ailment
+from rayft.actors.database.health.decision import Ailment
 
 
 class GroupHealth(Struct, frozen=True):
-    """The leader's verdict. It is sent as MessagePack whenever it changes."""
+    """The leader's decision. It is sent as MessagePack whenever it changes."""
 
     term: int = 0
     ailments: dict[int, Ailment] = {}  # by server id; each text is as of the ailment's beginning

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from rayft.actors.database.health.decision import Ailment, Evidence, is_clearly_healthier, noise_ms
 from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
-from rayft.actors.database.health.verdict import Ailment, Evidence, is_clearly_healthier, noise_ms
 
 # A server is clearly nearer if it saves at least this fraction of the round trip to a majority.
 DISTANCE_GAIN_PART = 1 / 3
@@ -55,7 +55,7 @@ class Situation(Struct, frozen=True):
     leader: Candidate
     others: Sequence[Candidate]
     evidence: Evidence
-    verdict: Mapping[int, Ailment]
+    decision: Mapping[int, Ailment]
     # If an operator has chosen this leader: its distance at that time. Otherwise None.
     chosen_at_ms: float | None = None
     thresholds: Thresholds = THRESHOLDS
@@ -73,11 +73,11 @@ def majority_distance_ms(trips_ms: Collection[float | None], voter_count: int) -
 
 def ranking(situation: Situation) -> list[Candidate]:
     """The other candidates, the best successor first."""
-    verdict, thresholds = situation.verdict, situation.thresholds
+    decision, thresholds = situation.decision, situation.thresholds
 
     def health_and_preference(one: Candidate) -> tuple[int, ...]:
-        is_hung = one.server in verdict and verdict[one.server].is_hung
-        is_ailing = one.server in verdict
+        is_hung = one.server in decision and decision[one.server].is_hung
+        is_ailing = one.server in decision
         faults = is_hung, not one.is_current, one.has_problem, is_ailing, one.has_failed
         return *faults, one.preference
 
@@ -102,8 +102,8 @@ def better_leader(situation: Situation) -> Move | None:
 
 
 def _advantage(candidate: Candidate, situation: Situation) -> Reason | None:
-    leader, verdict, evidence = situation.leader, situation.verdict, situation.evidence
-    own, theirs = verdict.get(leader.server), verdict.get(candidate.server)
+    leader, decision, evidence = situation.leader, situation.decision, situation.evidence
+    own, theirs = decision.get(leader.server), decision.get(candidate.server)
     is_healthier = own and is_clearly_healthier(
         candidate.server, leader.server, own.cause, evidence
     )

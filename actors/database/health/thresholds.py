@@ -8,7 +8,7 @@ class Thresholds:
     """Durations in milliseconds. They are no options; only the simulator uses others."""
 
     # Measuring.
-    look_ms: float = 250  # between two verdicts, and between two probes of a peer
+    look_ms: float = 250  # between two decisions, and between two probes of a peer
     disk_probe_ms: float = 1_000  # an idle disk is given something to sync after this time
     lost_probe_ms: float = 1_500  # an unanswered probe of a peer is repeated after this time
     report_age_ms_max: float = 3_000  # older figures of a peer are not used

@@ -16,7 +16,7 @@ from rayft.actors.base import formats
 from rayft.actors.database.hosts.allegiance import Allegiance
 from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction, Life
-from rayft.actors.database.rpc.verdicts import StartName, Verdicts
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions, StartName
 
 # The introductions that are kept for one server id or gateway process. Nobody watches those that
 # are not accepted, so their ends go unnoticed.
@@ -27,13 +27,13 @@ CANDIDATES_MAX = 8
 class _Group:
     """What the servers of one group have said."""
 
-    own: Verdicts | None = None  # the last word of the gateway's own server
+    own: PeerDecisions | None = None  # the last word of the gateway's own server
     # By server id: what that server has accepted in any of its starts, and what the gateway has
     # taken on the word of others since.
     accepted: dict[int, StartName] = field(default_factory=dict)
     borrowed: dict[int, StartName] = field(default_factory=dict)
     # The last words of the others, by server id and directory.
-    others: dict[tuple[int, str], tuple[ClusterName, Verdicts]] = field(default_factory=dict)
+    others: dict[tuple[int, str], tuple[ClusterName, PeerDecisions]] = field(default_factory=dict)
     chosen: dict[int, Introduction] = field(default_factory=dict)  # the last choice for each id
 
 
@@ -87,22 +87,22 @@ class Roster:
             if (word := others.get(ended.start[:2])) and word[1].judge == ended.start:
                 del others[ended.start[:2]]
 
-    def hear(self, group: int, name: ClusterName, verdicts: Verdicts) -> bool:
-        """Take a server's verdicts and its cluster; return whether they are new."""
+    def hear(self, group: int, name: ClusterName, decisions: PeerDecisions) -> bool:
+        """Take a server's decisions and its cluster; return whether they are new."""
         known = self._groups[group]
-        if not self._is_own(verdicts.judge[0], verdicts.command):
-            before = known.others.get(verdicts.judge[:2])
-            known.others[verdicts.judge[:2]] = name, verdicts
-            return before != (name, verdicts)
-        if verdicts == known.own:
+        if not self._is_own(decisions.judge[0], decisions.command):
+            before = known.others.get(decisions.judge[:2])
+            known.others[decisions.judge[:2]] = name, decisions
+            return before != (name, decisions)
+        if decisions == known.own:
             return False
-        known.own = verdicts
-        for start in verdicts.accepted:
+        known.own = decisions
+        for start in decisions.accepted:
             if known.accepted.get(start[0]) != start:
                 known.accepted[start[0]] = start
                 known.borrowed.pop(start[0], None)
         known.borrowed = {
-            server: one for server, one in known.borrowed.items() if one not in verdicts.refused
+            server: one for server, one in known.borrowed.items() if one not in decisions.refused
         }
         return True
 
@@ -133,12 +133,12 @@ class Roster:
         newest = {(one.server_id, one.process): one for one in in_use}
         return {one.life: one for one in (*best.values(), *newest.values())}
 
-    def believes(self, group: int, verdicts: Verdicts) -> bool:
-        """Whether to take an announcement that has come with these verdicts."""
-        server_id = verdicts.judge[0]
+    def believes(self, group: int, decisions: PeerDecisions) -> bool:
+        """Whether to take an announcement that has come with these decisions."""
+        server_id = decisions.judge[0]
         chosen = self._groups[group].chosen.get(server_id)
-        is_chosen = chosen is not None and chosen.start == verdicts.judge
-        return is_chosen or self._is_own(server_id, verdicts.command)
+        is_chosen = chosen is not None and chosen.start == decisions.judge
+        return is_chosen or self._is_own(server_id, decisions.command)
 
     def is_refused(self, group: int, start: StartName) -> bool:
         """Whether the gateway's own server refuses a start, or else the others agree on that."""
@@ -191,8 +191,8 @@ class Roster:
     def _is_vouched(self, group: int, start: StartName) -> bool:
         return any(start in one.accepted for one in self._words(group))
 
-    def _words(self, group: int) -> list[Verdicts]:
-        """The verdicts of other servers, except for directories that the own one would not take."""
+    def _words(self, group: int) -> list[PeerDecisions]:
+        """The decisions of other servers, except for directories that the own one would not take."""
         known = self._groups[group]
         listed = self._own_list(group)
         refused = known.own.refused if known.own else ()

@@ -3,8 +3,8 @@
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from rayft.actors.database.jobs.decision import JobDecision
 from rayft.actors.database.jobs.records import Job
-from rayft.actors.database.jobs.verdict import Verdict
 
 JOB_COLUMNS: Final = (
     "id",
@@ -26,7 +26,7 @@ JOB_COLUMNS: Final = (
 )
 
 
-def job_row(job: Job, verdict: Verdict, database: str | None, group: int) -> dict[str, Any]:
+def job_row(job: Job, decision: JobDecision, database: str | None, group: int) -> dict[str, Any]:
     """Describe a job. What is unknown or does not apply is None."""
     return {
         "id": job.id,
@@ -34,17 +34,17 @@ def job_row(job: Job, verdict: Verdict, database: str | None, group: int) -> dic
         "name": job.name or None,
         "database": database,
         "group": group,
-        "state": str(verdict.state),
-        "healthy": not verdict.problems,
+        "state": str(decision.state),
+        "healthy": not decision.problems,
         "last_success": _time(job.success_ms),
-        "lag_seconds": round(verdict.lag_seconds, 3),
+        "lag_seconds": round(decision.lag_seconds, 3),
         "set_aside": job.set_aside,
         "detail": job.detail or None,
         "last_error": job.error or None,
         "last_error_time": _time(job.error_ms),
         "last_report": _time(job.reported_ms),
         "expected_seconds": round(job.expected_seconds) or None,
-        "problems": list(verdict.problems),
+        "problems": list(decision.problems),
     }
 
 

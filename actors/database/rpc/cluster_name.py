@@ -30,7 +30,7 @@ NO_NAME = ClusterName()
 
 # A number in an actor call, paired with the fields of the caller's ``ClusterName``. The name is no
 # argument of its own, because Ray checks a call against the signatures of the command that has made
-# the handle, which may be older than both actors. An announcement appends its ``Verdicts``.
+# the handle, which may be older than both actors. An announcement appends its ``PeerDecisions``.
 Named = tuple[Any, ...]
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from rayft.actors.base import formats
 from rayft.actors.database.rpc.cluster_name import ClusterName
-from rayft.actors.database.rpc.verdicts import StartName
+from rayft.actors.database.rpc.peer_decisions import StartName
 
 # The kind, group, server id and process number, the directory or address, the incarnation, and
 # the start's random id, without which a restored snapshot could pass for its original.
@@ -74,7 +74,7 @@ class Introduction:
 
     @property
     def start(self) -> StartName:
-        """The name by which the verdicts of other servers refer to a server."""
+        """The name by which the decisions of other servers refer to a server."""
         ids = (one for number, one, _ in self.starts[-1:] if number == self.incarnation)
         return self.server_id, self.directory, self.incarnation, next(ids, "")
 

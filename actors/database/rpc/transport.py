@@ -29,9 +29,9 @@ from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.cluster_name import ClusterName, Named
 from rayft.actors.database.rpc.codec import encode_replies
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.rpc.replies import Reply, lost_replies
 from rayft.actors.database.rpc.traffic import Traffic
-from rayft.actors.database.rpc.verdicts import Verdicts
 
 # The interval between probes of a peer whose connection broke.
 LOOK_AGAIN_SECONDS = 0.5
@@ -132,7 +132,7 @@ class Transport:
     Any thread may call ``send``, ``reply`` and ``announce``. The transport opens channels to other
     servers of its Ray cluster only if ``dials`` is True. Gateways decide for themselves whether to
     open one. ``cluster`` returns the name that announcements and refusals carry. Announcements
-    also carry ``verdicts``.
+    also carry ``decisions``.
     """
 
     def __init__(
@@ -150,7 +150,7 @@ class Transport:
     ) -> None:
         self._group = group
         self._cluster = cluster
-        self.verdicts = Verdicts((server_id, "", 0, ""))
+        self.decisions = PeerDecisions((server_id, "", 0, ""))
         self._server_id = server_id
         self._on_down = on_down
         self._on_unreachable = on_unreachable
@@ -261,11 +261,11 @@ class Transport:
         self._tell_gateways("announce_unheard", term, members)
 
     def announce_health(self, health: GroupHealth) -> None:
-        """Tell the leader's verdict to all gateways."""
+        """Tell the leader's decision to all gateways."""
         self._tell_gateways("announce_health", msgpack.encode(health))
 
     def _tell_gateways(self, method: str, *news: Any) -> None:
-        named = *self._named(self._group), tuple(self.verdicts)
+        named = *self._named(self._group), tuple(self.decisions)
         for known in list(self._gateways.values()):
             with suppress(RayError):
                 getattr(known.handle, method).remote(*news, named)

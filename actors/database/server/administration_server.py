@@ -586,7 +586,7 @@ class Administrator:
                 self._silent_ms,
                 now_ms,
                 self._unhealthy(),
-                self.health.verdict,
+                self.health.decision,
                 has_users=self._has_users(),
                 with_notes=pending.request.with_notes,
             )
@@ -598,7 +598,7 @@ class Administrator:
 
     def _refuse(self, pending: _Pending, reason: RefusalReason | None) -> None:
         code, message = refusal_text(
-            pending.statement, reason, self._core, self.met, self.health.verdict
+            pending.statement, reason, self._core, self.met, self.health.decision
         )
         self._fail(pending.gateway, pending.request, message, code)
         if isinstance(pending.statement, c.AddServer | c.ReplaceServer):

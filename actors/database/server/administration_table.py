@@ -12,7 +12,7 @@ from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.installation import INSTALLATION_COLUMNS
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
-from rayft.actors.database.health.verdict import Ailment, Cause
+from rayft.actors.database.health.decision import Ailment, Cause
 from rayft.actors.database.statements.administration import SERVER_COLUMNS, YIELDED_SERVER_COLUMNS
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.election import UNAPPLIED_MAX
@@ -57,14 +57,14 @@ def server_rows(
     silent_ms: int,
     now_ms: int,
     unhealthy: Mapping[int, Sequence[ServerNote]],
-    verdict: Mapping[int, Ailment],
+    decision: Mapping[int, Ailment],
     *,
     has_users: bool,
     with_notes: bool,
 ) -> tuple[list[str], list[list[Any]]]:
     """The columns and rows of SHOW SERVERS: the members by id, then running non-members.
 
-    ``unhealthy`` has the problems that the servers have reported, and ``verdict`` those that were
+    ``unhealthy`` has the problems that the servers have reported, and ``decision`` those that were
     measured. ``has_users`` says whether clients should have to log on. ``with_notes`` adds the
     columns ``notes``, which has the kind of each note, ``zone``, and the installed versions.
     """
@@ -72,7 +72,7 @@ def server_rows(
     progress = {p.peer: p for p in status.progress}
     up = [p.peer for p in status.progress if now_ms - p.heard_ms <= silent_ms]
     # A blocked server has a note of its own, and the others are not to blame for its connections.
-    connectable = [one for one in up if one not in verdict or not verdict[one].is_blocked]
+    connectable = [one for one in up if one not in decision or not decision[one].is_blocked]
     rows: list[list[Any]] = []
     for member in membership.members:
         known = met.get(member.server_id, PeerRecord())
@@ -89,7 +89,7 @@ def server_rows(
         if member.server_id in up and known.unapplied > UNAPPLIED_MAX:
             texts.append("is applying its log and could not lead yet")
         notes = [*unhealthy.get(member.server_id, ()), *_problems(*texts)]
-        if ailment := verdict.get(member.server_id):
+        if ailment := decision.get(member.server_id):
             notes.insert(0, ailment.note)
             if ailment.is_hung and ailment.cause != Cause.BLOCKED_LINK and numbers[0] == "up":
                 numbers[0] = "hung"
@@ -200,7 +200,7 @@ def refusal_text(
     reason: RefusalReason | None,
     core: RaftCore,
     met: Mapping[int, PeerRecord],
-    verdict: Mapping[int, Ailment],
+    decision: Mapping[int, Ailment],
 ) -> tuple[str, str]:
     """The status code and message for a refused statement about servers.
 
@@ -209,7 +209,9 @@ def refusal_text(
     code = codes.DATABASE_UNAVAILABLE if reason in _PASSING else codes.STATEMENT_ARGUMENT_ERROR
     texts = [_refusal(statement, reason, core, met)]
     if reason in _PASSING:
-        texts += [f"Server {server}: {one.text}." for server, one in verdict.items() if one.is_hung]
+        texts += [
+            f"Server {server}: {one.text}." for server, one in decision.items() if one.is_hung
+        ]
     return code, " ".join(texts) + _NOTHING
 
 

@@ -69,7 +69,7 @@ class ServerEnvironment(Runtime):
     spawn: Callable[[str, Callable[[], None]], None] = start_thread
     tell_readers: Callable[[int, tuple[int, ...]], None] = lambda term, readers: None
     tell_unheard: Callable[[int, tuple[int, ...]], None] = lambda term, members: None
-    tell_health: Callable[[GroupHealth], None] = lambda health: None  # a leader's verdict
+    tell_health: Callable[[GroupHealth], None] = lambda health: None  # a leader's decision
     thresholds: Thresholds = THRESHOLDS
     probes_disk: bool = False  # whether an idle disk is given a byte to sync now and then
     written_bytes: Callable[[], int] = int  # to the data directory, since the start

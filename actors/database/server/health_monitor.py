@@ -1,8 +1,8 @@
-"""Gathers the figures of a group's servers, has them judged, and acts on the verdict.
+"""Gathers the figures of a group's servers, has them judged, and acts on the decision.
 
 The monitor belongs to the server loop. At each *look*, it probes the other members and an idle
-disk, and calls ``judge``. Every server does so, and a new leader therefore knows the verdict at
-once. Only the leader's verdict is shown, logged and announced, and only the leader moves the
+disk, and calls ``judge``. Every server does so, and a new leader therefore knows the decision at
+once. Only the leader's decision is shown, logged and announced, and only the leader moves the
 leadership. ``health/DESIGN.md`` has the whole picture.
 """
 
@@ -20,6 +20,7 @@ from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import ServerNote, is_obstacle
 from rayft.actors.base.zones import preference
 from rayft.actors.database.health.announcement import GroupHealth
+from rayft.actors.database.health.decision import Ailment, Cause, Evidence, judge
 from rayft.actors.database.health.delivery import DeliveryMeter
 from rayft.actors.database.health.figures import Choice, Figures, HealthNote, Probe, ProbeReply
 from rayft.actors.database.health.leadership import (
@@ -34,7 +35,6 @@ from rayft.actors.database.health.leadership import (
 )
 from rayft.actors.database.health.meters import DiskMeter, HostMeter, LinkMeter
 from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
-from rayft.actors.database.health.verdict import Ailment, Cause, Evidence, judge
 from rayft.actors.database.server.administration_table import PeerRecord
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.raft.core import RaftCore
@@ -98,7 +98,7 @@ class HealthMonitor:
         self.due_ms = 0  # when the next look is due
         # The results of the last look. They are replaced as a whole, so any thread may read them.
         self.evidence = Evidence({core.server_id: Figures()}, {})
-        self.verdict: Mapping[int, Ailment] = {}
+        self.decision: Mapping[int, Ailment] = {}
         self.announcement = GroupHealth()
         self.distance_ms: float | None = None  # this server's round trip to a majority
         self._peers: dict[int, _Peer] = {}
@@ -194,7 +194,7 @@ class HealthMonitor:
         learners = frozenset(core.membership.ids).difference(core.membership.voters)
         self.evidence = Evidence(figures, waits_ms, core.leader, learners)
         self.heard, self._heard_by_others, self._has_looked = set(), set(), True
-        before, self.verdict = self.verdict, self._judge(now_ms)
+        before, self.decision = self.decision, self._judge(now_ms)
         if not led_term:
             self.distance_ms = self._distance_ms(core.server_id, self._working(None))
             self._tell_core(())
@@ -209,14 +209,14 @@ class HealthMonitor:
             self._move(situation, answering, now_ms)
 
     def _judge(self, now_ms: int) -> dict[int, Ailment]:
-        """The verdict on the figures, and on members that have not been well for long."""
-        found = judge(self.evidence, self.verdict, self._thresholds)
+        """The decision on the figures, and on members that have not been well for long."""
+        found = judge(self.evidence, self.decision, self._thresholds)
         since_ms, members = now_ms - self._thresholds.recovery_ms, self._core.membership.ids
         recent_ms = {s: at for s, at in self._ailing_ms.items() if at > since_ms and s in members}
         self._ailing_ms = recent_ms | dict.fromkeys(found, now_ms)
         kept = {
             server: one
-            for server, one in self.verdict.items()
+            for server, one in self.decision.items()
             if server in recent_ms and (not one.is_hung or one.cause == Cause.BLOCKED_NETWORK)
         }
         return kept | found
@@ -281,14 +281,14 @@ class HealthMonitor:
         return peer is not None and peer.delivery.overdue_ms >= self._thresholds.unheard_ms
 
     def _own_cause(self) -> str:
-        own = self.verdict.get(self._core.server_id)
+        own = self.decision.get(self._core.server_id)
         return str(own.cause) if own else ""
 
     def _is_up(self, seen: ProgressStatus, now_ms: int) -> bool:
         return now_ms - seen.heard_ms <= self.settings.silent_ms
 
     def _hung(self) -> frozenset[int]:
-        return frozenset(server for server, ailment in self.verdict.items() if ailment.is_hung)
+        return frozenset(server for server, ailment in self.decision.items() if ailment.is_hung)
 
     def _working(self, answering: set[int] | None) -> set[int]:
         """The voters that count for a majority. Without ``answering``, those that report."""
@@ -308,14 +308,14 @@ class HealthMonitor:
         return inf if distance_ms is None else distance_ms
 
     def _tell_core(self, successors: tuple[int, ...]) -> None:
-        own, verdict = self._core.server_id, self.verdict
-        blocked = {server for server, one in verdict.items() if one.cause == Cause.BLOCKED_NETWORK}
+        own, decision = self._core.server_id, self.decision
+        blocked = {server for server, one in decision.items() if one.cause == Cause.BLOCKED_NETWORK}
         if len(self._working(None)) < majority(len(self._core.membership.voters)):
             blocked &= {own}  # a blocked leader is better than none
         hung = self._hung()
-        if own in verdict and verdict[own].is_blocked:
+        if own in decision and decision[own].is_blocked:
             hung -= {own}  # a hung server never campaigns, and this one may have to
-        fitness = Fitness(successors, hung, own in verdict, frozenset(blocked))
+        fitness = Fitness(successors, hung, own in decision, frozenset(blocked))
         if fitness != self._fitness:
             self._fitness = fitness
             self._core.step(fitness)
@@ -357,7 +357,7 @@ class HealthMonitor:
             candidate(own, True),
             others,
             self.evidence,
-            self.verdict,
+            self.decision,
             chosen_at_ms,
             self._thresholds,
         )
@@ -394,22 +394,22 @@ class HealthMonitor:
         self._leaving_since_ms = min(self._leaving_since_ms, now_ms) if must_go else inf
         waited_ms = now_ms - self._leaving_since_ms
         if cause == Cause.BLOCKED_NETWORK:
-            return waited_ms > 0  # the gateways have had the verdict since the last look
+            return waited_ms > 0  # the gateways have had the decision since the last look
         return waited_ms >= self._thresholds.resign_ms
 
     def _log_changes(self, before: Mapping[int, Ailment], answering: set[int]) -> None:
-        for server, ailment in self.verdict.items():
+        for server, ailment in self.decision.items():
             if server not in before or before[server].cause != ailment.cause:
                 cause, text = str(ailment.cause), ailment.text
                 log.warning("a server is unhealthy", server=server, cause=cause, reason=text)
-        for server in (before.keys() - self.verdict.keys()) & answering:
+        for server in (before.keys() - self.decision.keys()) & answering:
             log.info("a server has recovered", server=server, cause=str(before[server].cause))
 
     def _update_announcement(self, answering: set[int]) -> None:
         told, voters = self.announcement, self._core.membership.voters
         ailments = {
             server: old if (old := told.ailments.get(server)) and old.cause == new.cause else new
-            for server, new in self.verdict.items()
+            for server, new in self.decision.items()
         }
         needed = majority(len(voters))
         is_blocked = len(self._working(answering)) < needed <= len(answering.intersection(voters))

@@ -72,13 +72,13 @@ from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, speaks_for
 from rayft.actors.database.rpc.envelope import lost_directory_text
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.pulse import Pulse
 from rayft.actors.database.rpc.ray_registry import uses_tls
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.rpc.transport import LOST, OUTDATED, REMOVED, Transport
-from rayft.actors.database.rpc.verdicts import Verdicts
 from rayft.actors.database.server.administration_server import (
     GatewayMet,
     PeerMet,
@@ -144,7 +144,7 @@ class ServerProcess:
         self._stopping = threading.Event()
         self._incarnation = 0
         self._has_ticked = False  # whether a tick has arrived as a Ray actor call
-        self._verdict: dict[str, str] | None = None
+        self._exit_reason: dict[str, str] | None = None
         # The notice of this server's removal, kept until the catalog confirms the removal.
         self._removal = ""
         # The servers that were refused as removed, but may yet be added.
@@ -281,7 +281,7 @@ class ServerProcess:
         self._secrets = self._secrets_watch.report(time.time())
         self._query_threads.start()
         judge = self._assembly.rollbacks.own_sighting()[:4]
-        self._transport.verdicts = Verdicts(judge, self._settings.command)
+        self._transport.decisions = PeerDecisions(judge, self._settings.command)
         self._transport.start()
         self._actor = ray.get_runtime_context().current_actor
         # The turn is not an actor method, because Ray would trace each call.
@@ -344,12 +344,12 @@ class ServerProcess:
 
     def _end(self, kind: str, reason: str) -> None:
         """Stop the server permanently, because it must not take part in the cluster any more."""
-        if self._verdict is not None:
+        if self._exit_reason is not None:
             return
         log.error("this server must not take part any more", kind=kind, reason=reason)
         if kind == REMOVED:
             self._directory.mark_removed()
-        self._verdict = {"kind": kind, "reason": reason}
+        self._exit_reason = {"kind": kind, "reason": reason}
         self._stopping.set()
         # Close in a separate thread, because the caller may be the server loop itself.
         threading.Thread(target=self._close, name="end", daemon=True).start()
@@ -424,14 +424,14 @@ class ServerProcess:
     def _expel(self, foreigner: Introduction) -> None:
         self._transport.forget(foreigner)
         if (foreigner.kind, foreigner.group) == ("server", self._settings.group):
-            self._tell_verdict(foreigner, is_accepted=False)
+            self._tell_decision(foreigner, is_accepted=False)
 
-    def _tell_verdict(self, server: Introduction, *, is_accepted: bool) -> None:
+    def _tell_decision(self, server: Introduction, *, is_accepted: bool) -> None:
         """Tell the gateways whether they may use a server. Runs in the gatekeeper's thread."""
-        before = self._transport.verdicts
-        verdicts = before.accepting(server.start) if is_accepted else before.refusing(server.start)
-        if verdicts != before:
-            self._transport.verdicts = verdicts
+        before = self._transport.decisions
+        decisions = before.accepting(server.start) if is_accepted else before.refusing(server.start)
+        if decisions != before:
+            self._transport.decisions = decisions
             self._announce_again()
 
     def _review_cluster(self) -> None:
@@ -486,7 +486,7 @@ class ServerProcess:
             return
         # A server that has been kept waiting may have turned out foreign meanwhile.
         if server_id != self._settings.server_id and self._gatekeeper.accepts(newcomer):
-            self._tell_verdict(newcomer, is_accepted=self._judge(newcomer))
+            self._tell_decision(newcomer, is_accepted=self._judge(newcomer))
 
     def _judge(self, newcomer: Introduction) -> bool:
         """Meet or refuse a server of this group; return whether gateways may use it."""
@@ -627,7 +627,7 @@ class ServerProcess:
     def watch(self) -> dict[str, str] | None:
         """Block until the server stops; return why it must not restart, or None."""
         self._stopping.wait()
-        return self._verdict
+        return self._exit_reason
 
     def restart_wanted(self, has_declined: bool = False) -> None:
         """Block until an operator asks for this server's restart (``RESTART SERVER``).
@@ -646,7 +646,7 @@ class ServerProcess:
 
     def status(self) -> dict[str, Any] | None:
         """The server's status for the supervisor and the handle; ``None`` unless it runs."""
-        if not self._incarnation or self._verdict is not None:
+        if not self._incarnation or self._exit_reason is not None:
             return None
         status = server_status(self._assembly, self._refused_by)
         catalog = self._catalog_file.catalog

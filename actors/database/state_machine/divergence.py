@@ -12,7 +12,7 @@ all servers periodically compare their graphs, through the log:
 4. A server that applies this entry and has a different digest has diverged, *even the leader*. It
    stops serving at once and takes its state from another one (``without_graph/quarantine.py``).
 
-So the majority decides, not the leader. The agreed digest, or *verdict*, is in the log, so a slow
+So the majority decides, not the leader. The agreed digest, or *decision*, is in the log, so a slow
 or absent server compares when it reaches that entry, and a lost message does no harm. A server
 restored from a snapshot newer than I has nothing to compare, and waits for the next round. If no
 digest has a majority, the correct graph is unknown. This is logged as critical and shown in the
@@ -44,10 +44,10 @@ from rayft.graph.storage.store import Root
 
 # The number of digests kept. A comparison ends long before its digest would be evicted.
 KEPT_MAX = 8
-# The interval at which a follower repeats its digest, and the leader its verdict.
+# The interval at which a follower repeats its digest, and the leader its decision.
 REPEAT_SECONDS = 2.0
-# A comparison without a verdict delays the next one for this time, and for as long as the leader is
-# computing its own digest.
+# A comparison without a decision delays the next one for this time, and for as long as the leader
+# is computing its own digest.
 PATIENCE_SECONDS = 60.0
 # Scattered writes make a large graph's digest costly. If one takes longer than this, the interval
 # to the next one grows in proportion, up to a limit.
@@ -188,12 +188,12 @@ class DigestWatch:
                 while len(self._found) > KEPT_MAX:
                     del self._found[min(self._found)]
 
-    def agreed(self, verdict: DigestAgreed, at: int) -> None:
+    def agreed(self, decision: DigestAgreed, at: int) -> None:
         """Record the digest that a majority agreed on, which is in the log at index ``at``."""
-        self._closed = max(self._closed, verdict.index)
+        self._closed = max(self._closed, decision.index)
         self.undecided = 0
         self._reports = {i: r for i, r in self._reports.items() if i > self._closed}
-        self._agreed[verdict.index] = (verdict.digest, at)
+        self._agreed[decision.index] = (decision.digest, at)
         while len(self._agreed) > KEPT_MAX:
             del self._agreed[min(self._agreed)]
 
@@ -257,7 +257,7 @@ class DigestWatch:
             and (not open_ or (waited >= PATIENCE_SECONDS and not self.is_busy))
         )
 
-    def verdict(self, voters: Collection[int]) -> DigestAgreed | None:
+    def decision(self, voters: Collection[int]) -> DigestAgreed | None:
         """The digest on which a majority agrees, if the leader should propose it now; else None."""
         index = self._asked_at
         own = self._own(index)

@@ -1,4 +1,4 @@
-"""Records the reports of jobs, forgets jobs, and shows the verdicts (``jobs/DESIGN.md``).
+"""Records the reports of jobs, forgets jobs, and shows the decisions (``jobs/DESIGN.md``).
 
 Reports do not wait in the queue of commands, where each would hold up the others for a round trip.
 So the leader may decide on a report while the previous one is uncommitted. That is harmless,
@@ -22,11 +22,11 @@ from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.jobs.ages import StampAges
+from rayft.actors.database.jobs.decision import JobDecision, has_lapsed, judge
 from rayft.actors.database.jobs.implied import unnamed_archive_id
 from rayft.actors.database.jobs.records import Job, Jobs, JobsChange, job_id, updated
 from rayft.actors.database.jobs.reports import JobKind, JobReport, decode_report
 from rayft.actors.database.jobs.rows import job_row
-from rayft.actors.database.jobs.verdict import Verdict, has_lapsed, judge
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import ForgetJob, ReportJob, Request
 from rayft.actors.database.state_machine import log_commands
@@ -94,14 +94,14 @@ class JobBoard:
         """Describe the jobs that a request's user may see."""
         guard, directory, rows = self._guard, self._databases.directory, []
         is_operator = guard.may(request, _P.SHOW_SERVER)
-        for job, verdict in self._verdicts():
+        for job, decision in self._decisions():
             record = None if job.database is None else directory.numbered(job.database)
             if not self._manages(request, job):
                 if not is_operator:
                     continue
                 if not self._sees_texts(request, job, record):
                     job = structs.replace(job, detail="", error="")
-            rows.append(job_row(job, verdict, record.name if record else None, directory.group))
+            rows.append(job_row(job, decision, record.name if record else None, directory.group))
         return rows
 
     def notes(self) -> list[ServerNote]:
@@ -110,33 +110,33 @@ class JobBoard:
         The last release knows their kinds, since an unknown kind stops its rolling restart.
         """
         notes, others = [], list[str]()
-        for job, verdict in self._verdicts():
+        for job, decision in self._decisions():
             if job.kind is JobKind.STANDBY:
-                notes += [ServerNote(NoteKind.STANDBY, f"standby: {p}") for p in verdict.problems]
+                notes += [ServerNote(NoteKind.STANDBY, f"standby: {p}") for p in decision.problems]
             else:
-                others += verdict.problems
+                others += decision.problems
         if len(others) > NOTES_MAX:
             others[NOTES_MAX:] = [f"{len(others) - NOTES_MAX:,} more jobs have problems"]
         return notes + [ServerNote(NoteKind.STUCK, text) for text in others]
 
     def storage_items(self) -> list[tuple[str, float]]:
         """A standby's rows for SHOW STORAGE INFO; empty if this cluster is not a standby."""
-        found = [pair for pair in self._verdicts() if pair[0].kind is JobKind.STANDBY]
+        found = [pair for pair in self._decisions() if pair[0].kind is JobKind.STANDBY]
         if not found:
             return []
         return [
-            metrics.STANDBY_HEALTHY.row(int(not any(verdict.problems for _, verdict in found))),
+            metrics.STANDBY_HEALTHY.row(int(not any(decision.problems for _, decision in found))),
             metrics.STANDBY_DATABASES_BEHIND.row(sum(job.databases_behind for job, _ in found)),
             metrics.STANDBY_LAG_SECONDS.row(max(job.lag_seconds for job, _ in found)),
         ]
 
-    def _verdicts(self) -> Iterator[tuple[Job, Verdict]]:
+    def _decisions(self) -> Iterator[tuple[Job, JobDecision]]:
         has_gap = self._archiving.has_gap
         for job in self._current():
-            verdict = judge(job, self._ages.age)
+            decision = judge(job, self._ages.age)
             if has_gap and job.kind is JobKind.ARCHIVE:
-                verdict = verdict._replace(problems=tuple(p + _LOST for p in verdict.problems))
-            yield job, verdict
+                decision = decision._replace(problems=tuple(p + _LOST for p in decision.problems))
+            yield job, decision
 
     def _current(self) -> list[Job]:
         """The jobs that have not lapsed, and whose databases exist."""

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from msgspec import structs
 
 from rayft.actors.database.databases.standby_reports import Lag, StandbyReport
+from rayft.actors.database.jobs.decision import judge
 from rayft.actors.database.jobs.implied import standby_job
-from rayft.actors.database.jobs.verdict import judge
 from rayft.backup.functions import Trusting
 from rayft.backup.remote_directory import read_directory
 from rayft.backup.standby.database import NotFollowing, Standby

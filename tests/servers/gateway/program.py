@@ -28,7 +28,7 @@ from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.gateway import Gateway
 from rayft.actors.database.rpc.cluster_name import NO_NAME
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.verdicts import Verdicts
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from tests.servers.gateway.pretending import PretendingServer
 from tests.servers.gateway.real_servers import RealServers
 
@@ -78,7 +78,7 @@ async def _serve(parent: Connection, directory: str, settings: dict[str, Any]) -
         server = PretendingServer(gateway.deliver)
         itself = Introduction(handle=server, **description)
         await gateway.introduce([Introduction("server", 1, 1, server), itself])
-        gateway.announcements.of_leader(1, 1, 1, 1, 2, 0, NO_NAME, Verdicts((1, "", 1, "")))
+        gateway.announcements.of_leader(1, 1, 1, 1, 2, 0, NO_NAME, PeerDecisions((1, "", 1, "")))
     await asyncio.get_running_loop().run_in_executor(None, parent.poll, None)
 
 

@@ -15,8 +15,8 @@ from rayft.actors.database.gateway.gateway import Gateway
 from rayft.actors.database.rpc.cluster_name import NO_NAME
 from rayft.actors.database.rpc.codec import decode_requests, encode_replies
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.rpc.replies import Reply
-from rayft.actors.database.rpc.verdicts import Verdicts
 from tests.servers.gateway.pretending import UNANSWERED
 
 sys.path.insert(0, str(Path(__file__).parents[2] / "unit/actors"))
@@ -68,8 +68,8 @@ class RealServers(LittleCluster):
         self._gateway.deliver(encode_replies(list(replies)))
 
     def announced(self, server_id: int, *news: int) -> None:
-        verdicts = Verdicts((server_id, "", 1, ""))
-        self._gateway.announcements.of_leader(server_id, 1, *news, 0, NO_NAME, verdicts)
+        decisions = PeerDecisions((server_id, "", 1, ""))
+        self._gateway.announcements.of_leader(server_id, 1, *news, 0, NO_NAME, decisions)
 
     async def run(self) -> None:
         """Keep them going."""

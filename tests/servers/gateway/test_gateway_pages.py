@@ -88,8 +88,8 @@ def test_metrics(gateway: GatewayProcess) -> None:
             session.run("RETURN 1").consume()
         numbers = dict(re.findall(r"^(rayft_\S+) (\S+)$", get(gateway, "/metrics"), re.M))
     told = {name: float(value) for name, value in numbers.items() if "request" not in name}
-    verdicts = [told.pop(name) for name in list(told) if re.search("_hung|_unhealthy", name)]
-    assert verdicts == [0] * 3 * 8  # for each member, whether it is hung, and seven causes
+    decisions = [told.pop(name) for name in list(told) if re.search("_hung|_unhealthy", name)]
+    assert decisions == [0] * 3 * 8  # for each member, whether it is hung, and seven causes
     assert told == {
         "rayft_bolt_clients": 1,
         'rayft_server_up{server="1"}': 1,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from rayft.actors.database.health import leadership, verdict
+from rayft.actors.database.health import decision, leadership
 from rayft.actors.database.server import health_monitor
 
 __all__ = ["PATCHES"]
@@ -10,12 +10,12 @@ __all__ = ["PATCHES"]
 
 def hung_disks_unnoticed(patch: pytest.MonkeyPatch) -> None:
     """A server that answers heartbeats counts for a majority, although its disk hangs."""
-    patch.setattr(verdict._Case, "hung", lambda case: None)
+    patch.setattr(decision._Case, "hung", lambda case: None)
 
 
 def slow_leaders_stay(patch: pytest.MonkeyPatch) -> None:
     """A leader stays however slow it is."""
-    patch.setattr(verdict._Case, "slow", lambda case: None)
+    patch.setattr(decision._Case, "slow", lambda case: None)
 
 
 def any_successor_will_do(patch: pytest.MonkeyPatch) -> None:
@@ -25,7 +25,7 @@ def any_successor_will_do(patch: pytest.MonkeyPatch) -> None:
         own = situation.evidence.figures[situation.leader.server]
         if own.disk.usual_ms < situation.thresholds.slow_ms or not situation.others:
             return leadership.better_leader(situation)
-        # The monitor takes the reason SLOW only for a leader that the verdict names.
+        # The monitor takes the reason SLOW only for a leader that the decision names.
         return leadership.Move(leadership.ranking(situation)[0].server, leadership.Reason.HUNG)
 
     patch.setattr(health_monitor, "better_leader", better_leader)

@@ -87,10 +87,10 @@ class History:
             self.head = replace(self.head, backup=name, backup_index=self.index)
             self.write(0)
         policy = RetentionPolicy(keep, job, cluster if job.archives_log else "", forget)
-        verdict = decide_retention(self.backups, self.logs, name, policy)
-        for expired in verdict.expired:
+        decision = decide_retention(self.backups, self.logs, name, policy)
+        for expired in decision.expired:
             del (self.backups if expired in self.backups else self.logs)[expired]
-        return verdict.reasons
+        return decision.reasons
 
     def entries(self) -> set[tuple[int, int]]:
         heads = self.logs.values()

@@ -112,7 +112,7 @@ class AppliedLater:
 
     serves = renewal = cut_off = False
     unfit_reason = ""
-    verdicts: ClassVar[dict[int, dict[str, str]]] = {}
+    exit_reasons: ClassVar[dict[int, dict[str, str]]] = {}
 
     def __init__(self, plan: LaunchPlan, nodes: dict[int, str], report: Any, **_: Any) -> None:
         self._report = report

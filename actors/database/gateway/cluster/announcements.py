@@ -12,7 +12,7 @@ from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.hosts.allegiance import Allegiance
 from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.rpc.cluster_name import ClusterName, speaks_for
-from rayft.actors.database.rpc.verdicts import Verdicts
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 
 # The announcements that are kept for a group. Those of ended and refused servers are never due.
 KEPT_MAX = 256
@@ -23,7 +23,7 @@ class _Announcement:
     """One sender's last announcement about one subject."""
 
     name: ClusterName
-    verdicts: Verdicts
+    decisions: PeerDecisions
     pass_on: Callable[[], None]
     is_recorded: bool = False
 
@@ -56,12 +56,12 @@ class Announcements:
         role: int,
         group: int,
         sender: ClusterName,
-        verdicts: Verdicts,
+        decisions: PeerDecisions,
     ) -> None:
         """Record which leader a server has announced."""
         router = self._in_group(group)
         record = partial(router.on_announcement, server_id, term, leader, role, incarnation)
-        self._take(group, (server_id, incarnation), _Announcement(sender, verdicts, record))
+        self._take(group, (server_id, incarnation), _Announcement(sender, decisions, record))
 
     def of_readers(
         self,
@@ -69,11 +69,11 @@ class Announcements:
         readers: tuple[int, ...],
         group: int,
         sender: ClusterName,
-        verdicts: Verdicts,
+        decisions: PeerDecisions,
     ) -> None:
         """Record the members that may answer reads, as the leader has announced them."""
         record = partial(self._in_group(group).view.on_readers, term, readers)
-        self._take(group, ("readers", term), _Announcement(sender, verdicts, record))
+        self._take(group, ("readers", term), _Announcement(sender, decisions, record))
 
     def of_unheard(
         self,
@@ -81,22 +81,24 @@ class Announcements:
         members: tuple[int, ...],
         group: int,
         sender: ClusterName,
-        verdicts: Verdicts,
+        decisions: PeerDecisions,
     ) -> None:
         """Record the members that do not answer the leader, as it has announced them."""
         record = partial(self._in_group(group).view.on_unheard, term, members)
-        self._take(group, ("unheard", term), _Announcement(sender, verdicts, record))
+        self._take(group, ("unheard", term), _Announcement(sender, decisions, record))
 
-    def of_health(self, data: bytes, group: int, sender: ClusterName, verdicts: Verdicts) -> None:
-        """Record the leader's verdict on the members."""
+    def of_health(
+        self, data: bytes, group: int, sender: ClusterName, decisions: PeerDecisions
+    ) -> None:
+        """Record the leader's decision on the members."""
         health = msgpack.decode(data, type=GroupHealth)
         record = partial(self._in_group(group).view.on_health, health)
-        self._take(group, ("health", health.term), _Announcement(sender, verdicts, record))
+        self._take(group, ("health", health.term), _Announcement(sender, decisions, record))
 
     def review(self) -> None:
         """Follow a change of the roster: undo the word of refused servers, and take what is due."""
         for group, kept in self._kept.items():
-            senders = (one.verdicts for one in kept.values() if one.is_recorded)
+            senders = (one.decisions for one in kept.values() if one.is_recorded)
             if any(self._roster.is_refused(group, one.judge) for one in senders):
                 self.start_over(group)
             self._record_due(group)
@@ -109,8 +111,8 @@ class Announcements:
 
     def _take(self, group: int, subject: Hashable, news: _Announcement) -> None:
         kept = self._kept.setdefault(group, FIFOCache(KEPT_MAX))
-        kept[subject, news.verdicts.judge] = news
-        if self._roster.hear(group, news.name, news.verdicts):
+        kept[subject, news.decisions.judge] = news
+        if self._roster.hear(group, news.name, news.decisions):
             self._on_change()
         self._record_due(group)
 
@@ -124,7 +126,7 @@ class Announcements:
     def _is_due(self, group: int, news: _Announcement) -> bool:
         if news.is_recorded:
             return False
-        if not self._roster.believes(group, news.verdicts):
+        if not self._roster.believes(group, news.decisions):
             return False
         self._allegiance.hear(group, news.name)
         return speaks_for(self._allegiance.name(group), news.name)

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.gateway.cluster import nearness
 from rayft.actors.database.health.announcement import GroupHealth
-from rayft.actors.database.health.verdict import Cause
+from rayft.actors.database.health.decision import Cause
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.raft.ready import Role
 
 # The number of recent events that are kept, so that a server that keeps failing cannot fill memory.
 EVENTS_MAX = 100
-_NO_VERDICT = GroupHealth()
+_NO_DECISION = GroupHealth()
 
 
 @dataclass(slots=True, eq=False)
@@ -198,7 +198,7 @@ class ClusterView:
             self._unheard_term, self.unheard = term, frozenset(members)
 
     def on_health(self, health: GroupHealth) -> None:
-        """Record a leader's verdict on the members."""
+        """Record a leader's decision on the members."""
         if health.term >= self._health.term:
             self._health, own = health, health.ailments.get(self.home)
             self._blocked_term = health.term if own and own.cause == Cause.BLOCKED_NETWORK else 0
@@ -207,8 +207,8 @@ class ClusterView:
 
     @property
     def health(self) -> GroupHealth:
-        """The verdict of the newest leader. It is empty if that leader has announced none."""
-        return self._health if self._health.term >= self.term else _NO_VERDICT
+        """The decision of the newest leader. It is empty if that leader has announced none."""
+        return self._health if self._health.term >= self.term else _NO_DECISION
 
     def is_shunned(self, server_id: int) -> bool:
         """Whether a server is ailing, while a healthy one can answer reads in its place."""
@@ -298,7 +298,7 @@ class ClusterView:
 
         The other servers may well have a leader that cannot be seen from here. A host whose network
         is blocked counts, too, unless it leads. A leader says that of itself before it steps down,
-        so the verdict holds into the next term.
+        so the decision holds into the next term.
         """
         if self._blocked_term and self.term <= self._blocked_term + 1 and self.leader != self.home:
             return True

@@ -67,7 +67,7 @@ async def _privileges(context: CommandContext, action: c.ShowPrivilegesFor) -> T
         is_place = privilege == NO_DEFAULT_DATABASE or privilege.action is PrivilegeAction.ACCESS
         if not is_place and privilege not in everybodys:
             by_subject.setdefault(_subject(one), []).append(one)
-    rows = [[subject, *_verdict(found)] for subject, found in by_subject.items()]
+    rows = [[subject, *_effective_privilege(found)] for subject, found in by_subject.items()]
     return ["privilege", "effective", "description"], rows
 
 
@@ -83,7 +83,7 @@ def _subject(held: HeldPrivilege) -> str:
     return f"{kind} :{names}" if names else f"ALL {kind}S"
 
 
-def _verdict(found: list[HeldPrivilege]) -> tuple[str, str]:
+def _effective_privilege(found: list[HeldPrivilege]) -> tuple[str, str]:
     """The effective privilege on one subject, and a description of its sources."""
     sources = (
         f"{'DENIED' if one.privilege.denied else 'GRANTED'} TO {'ROLE' if one.role else 'USER'}"

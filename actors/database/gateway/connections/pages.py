@@ -169,19 +169,19 @@ class Pages:
         view = self._router.in_group(group).view
         if status == OK and path not in ("/health/alive", "/health/server", _STOPPABLE):
             if needs_leader and not view.serving_leader:
-                status, text = _verdict(path, error_texts.NO_LEADER)
+                status, text = _health_response(path, error_texts.NO_LEADER)
             elif view.is_blank:
-                status, text = _verdict(path, _BLANK)
+                status, text = _health_response(path, _BLANK)
         return HttpPage(
             status, error_texts.in_group(group, text) if status == UNAVAILABLE else text
         )
 
     async def _health_of(self, group: int, path: str) -> tuple[int, str]:
         if path in _OF_SERVERS:
-            return _verdict(path, await _OF_SERVERS[path](self._probe(group)))
+            return _health_response(path, await _OF_SERVERS[path](self._probe(group)))
         status, text = health(path, self._router.in_group(group).view)
         if status == OK and path == "/health/writable":
-            return _verdict(path, await self._probe(group).why_writes_are_refused())
+            return _health_response(path, await self._probe(group).why_writes_are_refused())
         return status, text
 
     async def _metrics_page(self, authorization: str, client: str, account: Account) -> HttpPage:
@@ -250,10 +250,10 @@ def health(path: str, view: ClusterView) -> tuple[int, str]:
             "stoppable.\n"
         )
     why = "" if question == "alive" else _why_not(view, writes=question == "writable")
-    return _verdict(path, why)
+    return _health_response(path, why)
 
 
-def _verdict(path: str, why_not: str) -> tuple[int, str]:
+def _health_response(path: str, why_not: str) -> tuple[int, str]:
     if why_not:
         return UNAVAILABLE, f"{why_not}\n"
     return OK, path.removeprefix("/health/") + "\n"

@@ -15,7 +15,7 @@ from prometheus_client.registry import Collector
 from rayft.actors.base import metrics
 from rayft.actors.base.metrics import Metric, MetricKind
 from rayft.actors.base.server_notes import ANSWERING
-from rayft.actors.database.health.verdict import Ailment, Cause
+from rayft.actors.database.health.decision import Ailment, Cause
 
 _VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
 _GROUP_LABELS = ("group", "rayft_group")
@@ -28,7 +28,7 @@ class ServerReport(NamedTuple):
     raft: Sequence[int] | None  # whether it leads, and its term; None if it has not answered
     members: Iterable[Mapping[str, Any]]  # the rows of SHOW SERVERS, if it leads
     largest_databases: Iterable[Sequence[Any]]  # only those that the scraping client may see
-    ailments: Mapping[int, Ailment]  # the leader's verdict
+    ailments: Mapping[int, Ailment]  # the leader's decision
     jobs: Iterable[Mapping[str, Any]]
 
 

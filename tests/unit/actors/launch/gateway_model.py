@@ -79,8 +79,8 @@ class Gateway:
             leader = quorum.leader.folder.server_id if quorum else 0
             role = Role.LEADER if quorum and quorum.leader is host else Role.FOLLOWER
             news = *server.start[::2], host.folder.logs[group].index, leader, role, group
-            verdicts = verdicts_of(world, host) if group else host.verdicts
-            self.announcements.of_leader(*news, host.folder.cluster_in(group), verdicts)
+            decisions = decisions_of(world, host) if group else host.decisions
+            self.announcements.of_leader(*news, host.folder.cluster_in(group), decisions)
 
     def leader_in(self, group):
         """The host to which this gateway sends a group's writes, or None."""
@@ -89,10 +89,10 @@ class Gateway:
         return server and self.reachable[server.introduction.life]
 
 
-def verdicts_of(world, host):
+def decisions_of(world, host):
     """The second group's server judges as the first does, and refuses other logs of its group."""
-    verdicts = host.verdicts
+    decisions = host.decisions
     for other in (one for one in world.connected_to(host) if 1 in one.folder.logs):
         if is_foreign(host.folder.cluster_in(1), other.folder.cluster_in(1)):
-            verdicts = verdicts.refusing(other.process.start)
-    return verdicts
+            decisions = decisions.refusing(other.process.start)
+    return decisions

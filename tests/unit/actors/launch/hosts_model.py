@@ -36,7 +36,7 @@ from rayft.actors.database.hosts.states import State
 from rayft.actors.database.hosts.succession import Offers, Successor, next_change
 from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.verdicts import Verdicts
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.storage.data_directory import ROLLED_BACK_FILE
 from rayft.actors.database.storage.starts_file import Sighting
 from rayft.actors.launch.group_plans import group_plans
@@ -204,7 +204,7 @@ class Machine:
     start: Start | None = None
     folder: Folder | None = None  # the one that it runs
     process: Introduction | None = None
-    verdicts: Verdicts | None = None
+    decisions: PeerDecisions | None = None
     has_had_leader: bool = False
     is_ending: bool = False  # it has been refused, but its peers have yet to notice
     is_blind: bool = False
@@ -287,7 +287,7 @@ class Machine:
         return {0: size} | {plan.group: plan.cluster_size for plan in further}
 
     def accepts(self, other):
-        return other is self or other.process.start in self.verdicts.accepted
+        return other is self or other.process.start in self.decisions.accepted
 
     def switch_off(self):
         self.is_on = False
@@ -543,7 +543,7 @@ class World:
             starts=guard.starts[-8:],
             command=self.new_name(),
         ).with_cluster(folder.cluster)
-        machine.verdicts = Verdicts(machine.process.start, machine.process.command)
+        machine.decisions = PeerDecisions(machine.process.start, machine.process.command)
         if start.sightings:
             self.accuse(machine, [Sighting(*one) for one in start.sightings], 0)
         if machine.is_ending:
@@ -650,14 +650,14 @@ class World:
         names = {machine.folder.cluster_name, theirs.cluster_name} - {""}
         has_other_name = len(names) > 1 and not (log.cluster_id and theirs.cluster.cluster_id)
         if has_other_name or is_foreign(machine.folder.cluster, theirs.cluster):
-            machine.verdicts = machine.verdicts.refusing(start)
+            machine.decisions = machine.decisions.refusing(start)
             return
         if theirs.server_id == machine.folder.server_id:
             return
         _, bound = log.members.get(theirs.server_id, ("", None))
         is_removed = bound is None and theirs.server_id <= log.last_used_id
         if is_removed or bound not in (None, "", theirs.name):
-            machine.verdicts = machine.verdicts.refusing(start)
+            machine.decisions = machine.decisions.refusing(start)
             quorum = self.quorum_of(other, 0)
             if has_voted and (quorum is None or quorum.leader is machine):
                 other.is_ending = True
@@ -668,14 +668,14 @@ class World:
             return
         guard = machine.folder.guard()
         if evidence := guard.meet(*start[:3], other.process.starts):
-            machine.verdicts = machine.verdicts.refusing(start)
+            machine.decisions = machine.decisions.refusing(start)
             own = self.quorum_of(machine, 0)
             quorum = self.quorum_of(other, 0)
             speaker = [guard.own_sighting()] if own and own.leader is machine else []
             leader = quorum.leader.process.server_id if quorum else 0
             self.accuse(other, [*evidence, *speaker], leader)
         else:
-            machine.verdicts = machine.verdicts.accepting(start)
+            machine.decisions = machine.decisions.accepting(start)
             machine.folder.save(guard)
 
     def accuse(self, machine, sightings, leader):

@@ -90,7 +90,7 @@ def _last(index: int, term: int) -> str:
     return f"log ends at {index}/{term}"
 
 
-def _verdict(granted: bool) -> str:
+def _decision(granted: bool) -> str:
     return "yes" if granted else "no"
 
 
@@ -109,7 +109,7 @@ def _content(message: PeerMessage) -> str:
         case TimeoutNow():
             return f"campaign if your log ends at {message.last_index}"
         case PreVoteReply() | VoteReply():
-            return _verdict(message.granted)
+            return _decision(message.granted)
         case Append():
             place = f"{message.previous_index}/{message.previous_term}"
             what = f"then {entries_text(message.entries)}" if message.entries else "probe"

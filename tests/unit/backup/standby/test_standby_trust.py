@@ -182,7 +182,7 @@ def test_later_denials_hold_on_a_standby_with_its_own_users(pair: Pair, capsys: 
 
 def test_a_command_that_has_ended_is_noticed(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     assert not pair.problems()
-    monkeypatch.setattr("rayft.actors.database.jobs.verdict.SILENT_SECONDS", 0.0)
+    monkeypatch.setattr("rayft.actors.database.jobs.decision.SILENT_SECONDS", 0.0)
     assert "has not reported since" in pair.problems()
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from rayft.actors.database.health.decision import Evidence, judge
 from rayft.actors.database.health.figures import Figures, Timing
 from rayft.actors.database.health.leadership import (
     Candidate,
@@ -13,7 +14,6 @@ from rayft.actors.database.health.leadership import (
     majority_distance_ms,
     ranking,
 )
-from rayft.actors.database.health.verdict import Evidence, judge
 
 HUNG, SLOW = {"figures": Figures(disk_wait_ms=3_500)}, {"figures": Figures(Timing(500, 500))}
 NEAR, FAR = {"distance_ms": 1}, {"distance_ms": 80}

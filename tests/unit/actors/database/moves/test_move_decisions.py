@@ -111,10 +111,10 @@ def test_keys_that_stay_behind_are_unknown_and_not_absent(monkeypatch, count):
     ],
 )
 def test_a_database_is_frozen_only_when_little_is_left(seconds, pieces, frozen_after):
-    rounds, verdicts = Rounds(0), []
+    rounds, decisions = Rounds(0), []
     for duration in seconds:
         for _ in range(pieces):
             rounds.add_piece()
-        verdicts.append(rounds.leaves_little(duration))
+        decisions.append(rounds.leaves_little(duration))
         rounds.begin_next(0)
-    assert next((n for n, freezes in enumerate(verdicts, 1) if freezes), None) == frozen_after
+    assert next((n for n, freezes in enumerate(decisions, 1) if freezes), None) == frozen_after

@@ -22,7 +22,7 @@ THEIRS = "cd" * 16
 def give_cluster(server, cluster_id, path=None):
     server._directory = SimpleNamespace(identity=ServerIdentity(2, 1, cluster_id, 1), path=path)
     server._cluster_name = ""
-    server._tell_verdict = lambda *_, **__: None
+    server._tell_decision = lambda *_, **__: None
     server._first_ids = ()
 
 
@@ -74,7 +74,7 @@ def test_only_its_leader_can_refuse_a_server_that_has_one(kind, leader, ends, tm
     core = SimpleNamespace(leader=leader)
     sender = EnvelopeSealer(1, 1, "")
     server._assembly = SimpleNamespace(is_in_majority=bool(leader), core=core, sender=sender)
-    server._end = lambda *verdict: ended.append(verdict)
+    server._end = lambda *decision: ended.append(decision)
     server.refused(2, kind, "why", NO_NAME)
     assert ended == [(kind, "why")] * ends
 

@@ -464,19 +464,19 @@ def test_a_majority_of_the_voters_decides_and_nobody_else() -> None:
     bench = Watch()
     own = bench.take(20, Root.empty())
     other = b"x" * 16
-    assert bench.watch.verdict((1, 2, 3)) is None
+    assert bench.watch.decision((1, 2, 3)) is None
     bench.watch.reported(9, DigestFound(20, own))  # no voter
-    assert bench.watch.verdict((1, 2, 3)) is None
+    assert bench.watch.decision((1, 2, 3)) is None
     bench.watch.reported(2, DigestFound(20, other))
-    assert bench.watch.verdict((1, 2, 3)) is None
+    assert bench.watch.decision((1, 2, 3)) is None
     bench.watch.reported(3, DigestFound(20, other))
-    assert bench.watch.verdict((1, 2, 3)) == DigestAgreed(20, other)
-    assert bench.watch.verdict((1, 2, 3)) is None  # said once; again after a while
+    assert bench.watch.decision((1, 2, 3)) == DigestAgreed(20, other)
+    assert bench.watch.decision((1, 2, 3)) is None  # said once; again after a while
     bench.now += 10.0
-    assert bench.watch.verdict((1, 2, 3)) == DigestAgreed(20, other)
+    assert bench.watch.decision((1, 2, 3)) == DigestAgreed(20, other)
 
 
-def test_a_verdict_may_come_before_the_own_digest() -> None:
+def test_a_decision_may_come_before_the_own_digest() -> None:
     bench = Watch()
     bench.watch.asked(20, Root.empty())
     bench.watch.agreed(DigestAgreed(20, b"x" * 16), 22)
@@ -584,20 +584,20 @@ def test_a_snapshot_that_raft_sends_meanwhile_does_as_well() -> None:
 
 
 def test_an_image_must_reach_the_log_that_is_there() -> None:
-    """The own digest came late: a snapshot was taken, and the log cut, past the verdict."""
+    """The own digest came late: a snapshot was taken, and the log cut, past the decision."""
     cluster = cluster_with_data(log_size_snapshot_threshold=20)
     leader = cluster.leader()
     victim = next(s for s in cluster.servers.values() if s is not leader)
     assert write_until(cluster, lambda: leader.assembly.snapshots.newest() is not None)
-    verdict = mark_of(leader.assembly.snapshots.newest())[0]
+    decision = mark_of(leader.assembly.snapshots.newest())[0]
     leader.assembly.machine_thread._compaction._due = 1 << 40  # no snapshot unless it is asked for
-    assert write_until(cluster, lambda: victim.core.status().first_index > verdict + 5)
+    assert write_until(cluster, lambda: victim.core.status().first_index > decision + 5)
     corrupt(victim)
-    late = Divergence(verdict, verdict, "its digest came late")
+    late = Divergence(decision, decision, "its digest came late")
     victim.machine.watch.divergence = lambda: late
     cluster.pass_time(1.0)
     assert not victim.alive
     victim.start()
-    assert victim.assembly.case.base_index > verdict
+    assert victim.assembly.case.base_index > decision
     heal(cluster, victim)
     assert_equal(cluster)

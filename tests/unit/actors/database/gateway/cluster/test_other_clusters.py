@@ -17,8 +17,8 @@ from rayft.actors.database.gateway.gateway import Gateway
 from rayft.actors.database.rpc.cluster_name import ClusterName, split_named
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.rpc.transport import Transport
-from rayft.actors.database.rpc.verdicts import Verdicts
 from rayft.actors.database.storage.data_directory import ServerIdentity
 from rayft.actors.database.storage.start_records import store_refusal
 from rayft.actors.raft.ready import Role
@@ -67,7 +67,7 @@ class Host:
         return other
 
     def announce(self, leader, term, name, group=0):
-        sender = group, name, Verdicts((leader, "", 1, ""), str(leader))
+        sender = group, name, PeerDecisions((leader, "", 1, ""), str(leader))
         self.gateway.announcements.of_readers(term, (leader,), *sender)
         self.gateway.announcements.of_leader(leader, 1, term, leader, Role.LEADER, *sender)
 

@@ -23,8 +23,8 @@ from rayft.actors.database.gateway.gateway import Gateway
 from rayft.actors.database.rpc import transport
 from rayft.actors.database.rpc.cluster_name import NO_NAME
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.rpc.transport import Transport
-from rayft.actors.database.rpc.verdicts import Verdicts
 from rayft.actors.raft.ready import Role
 
 
@@ -299,11 +299,13 @@ def test_a_restarted_leader_is_known_in_whatever_order_the_news_arrives(monkeypa
     async def test(gateway):
         view, old = gateway._router.view, Introduction("server", 2, 1, Handle(asyncio.Future))
         await gateway.introduce([old])
-        gateway.announcements.of_leader(2, 1, 5, 2, Role.LEADER, 0, NO_NAME, Verdicts(old.start))
+        gateway.announcements.of_leader(
+            2, 1, 5, 2, Role.LEADER, 0, NO_NAME, PeerDecisions(old.start)
+        )
         for news in order:
             if news == "elected":
-                verdicts = Verdicts((2, "", 2, ""))
-                gateway.announcements.of_leader(2, 2, 6, 2, Role.LEADER, 0, NO_NAME, verdicts)
+                decisions = PeerDecisions((2, "", 2, ""))
+                gateway.announcements.of_leader(2, 2, 6, 2, Role.LEADER, 0, NO_NAME, decisions)
             elif news == "ended":
                 gateway._router.lose(old)
             else:

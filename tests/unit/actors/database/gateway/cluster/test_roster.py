@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.verdicts import Verdicts
+from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.storage.starts_file import STARTS_FILE, Sighting, StoredStarts
 from rayft.actors.raft.ready import Role
 from tests.unit.actors.database.gateway.cluster.test_other_clusters import OLD, on_host
@@ -38,10 +38,10 @@ def gateway_of(server, key):
 
 def say(host, judge, leader, term, accepted=(), refused=()):
     starts = (tuple(one.start for one in servers) for servers in (accepted, refused))
-    verdicts = Verdicts(judge.start, judge.command, *starts)
+    decisions = PeerDecisions(judge.start, judge.command, *starts)
     role = Role.LEADER if leader == judge.server_id else Role.FOLLOWER
     news = judge.server_id, judge.incarnation, term, leader, role, judge.group
-    host.gateway.announcements.of_leader(*news, OLD, verdicts)
+    host.gateway.announcements.of_leader(*news, OLD, decisions)
 
 
 async def three_servers(host):

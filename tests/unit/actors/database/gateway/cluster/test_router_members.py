@@ -15,7 +15,7 @@ from rayft.actors.database.gateway.connections.pages import health
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.gateway.session.transaction import GatewayTransaction
 from rayft.actors.database.health.announcement import GroupHealth
-from rayft.actors.database.health.verdict import Ailment, Cause
+from rayft.actors.database.health.decision import Ailment, Cause
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, Begin, Commit
@@ -312,28 +312,28 @@ def test_a_routing_table_does_not_wait_for_a_leader_that_is_long_gone() -> None:
     run(test)
 
 
-def test_tables_reads_and_health_pages_follow_the_verdict():
-    def verdict(*ids, cause=Cause.SLOW_DISK, **fields):
+def test_tables_reads_and_health_pages_follow_the_decision():
+    def decision(*ids, cause=Cause.SLOW_DISK, **fields):
         return GroupHealth(5, dict.fromkeys(ids, Ailment(cause, "its disk")), **fields)
 
     async def test(servers):
         view = servers.router.view
         meet_gateways(servers)
         servers.elect(2, 5)
-        view.on_health(verdict(1))
+        view.on_health(decision(1))
         assert roles(servers)["READ"] == ["host:2", "host:3"]
         assert roles(servers)["ROUTE"] == ["host:2", "host:3", "host:1"]
         assert await reader(servers) != view.home == 1
-        view.on_health(verdict(1, cause=Cause.SLOW_NETWORK))  # which this gateway shares
+        view.on_health(decision(1, cause=Cause.SLOW_NETWORK))  # which this gateway shares
         assert "host:1" not in roles(servers)["READ"] and await reader(servers) == 1
-        view.on_health(verdict(1, 2, 3))
+        view.on_health(decision(1, 2, 3))
         assert roles(servers)["READ"] == ["host:1", "host:3"] and await reader(servers) == 1
         assert health("/health/writable", view)[0] == 200
-        view.on_health(verdict(3, cause=Cause.HUNG_DISK, is_blocked=True))
+        view.on_health(decision(3, cause=Cause.HUNG_DISK, is_blocked=True))
         blocked = 503, "Nothing can be written. Server 3: its disk.\n"
         assert health("/health/writable", view) == blocked
         assert health("/health/ready", view)[0] == 200
-        servers.elect(3, 6)  # the new leader has announced no verdict yet
+        servers.elect(3, 6)  # the new leader has announced no decision yet
         assert not view.health.ailments
 
     run(test)

@@ -16,7 +16,7 @@ from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import FOR
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
-# There are enough documents for strings to be read as codes, and for verdicts to be cached.
+# There are enough documents for strings to be read as codes, and for decisions to be cached.
 DOCUMENTS = """
 UNWIND range(0, 1199) AS i
 CREATE (d:Doc {id: i, team: ['a', 'b', "it's {x}", null][i % 4], level: [1, 2, null][i % 3],

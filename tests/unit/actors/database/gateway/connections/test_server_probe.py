@@ -14,7 +14,7 @@ WELL["address"] = "db:7001"
 DOWN = {"health": "down"}
 
 
-def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) -> list[str]:
+def decisions(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) -> list[str]:
     """Each table is the leader's last index and what differs in server 2's row, or an error."""
     left = list(tables)
 
@@ -50,7 +50,7 @@ def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) ->
     ],
 )
 def test_a_member_with_the_whole_log(monkeypatch: pytest.MonkeyPatch, row: Any) -> None:
-    assert verdicts(monkeypatch, (10, row)) == [""]
+    assert decisions(monkeypatch, (10, row)) == [""]
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,7 @@ def test_a_member_with_the_whole_log(monkeypatch: pytest.MonkeyPatch, row: Any) 
     ],
 )
 def test_why_not(monkeypatch: pytest.MonkeyPatch, table: Any, reason: str) -> None:
-    assert reason in verdicts(monkeypatch, table)[0]
+    assert reason in decisions(monkeypatch, table)[0]
 
 
 def table(*changes: Any) -> list[Any]:
@@ -103,11 +103,11 @@ def test_whether_the_majority_needs_server_2(servers: Any, is_needed: bool) -> N
 def test_under_load_it_is_enough_to_reach_where_the_leader_was(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    assert verdicts(monkeypatch, (15, {}), (30, {"match_index": 15})) == [""]
+    assert decisions(monkeypatch, (15, {}), (30, {"match_index": 15})) == [""]
 
 
 def test_callers_share_one_question_to_the_leader(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert verdicts(monkeypatch, (10, {}), callers=3) == [""] * 3
+    assert decisions(monkeypatch, (10, {}), callers=3) == [""] * 3
 
 
 @pytest.mark.parametrize(
@@ -123,5 +123,5 @@ def test_writable_asks_the_leader_for_its_room(
     probe = server_probe.ServerProbe(
         SimpleNamespace(group=0, view=SimpleNamespace(serving_leader=3))
     )
-    verdict = asyncio.run(probe.why_writes_are_refused())
-    assert reason in verdict and bool(verdict) == bool(reason)
+    decision = asyncio.run(probe.why_writes_are_refused())
+    assert reason in decision and bool(decision) == bool(reason)

@@ -1,9 +1,10 @@
-"""From reports to verdicts, with clocks that the test moves."""
+"""From reports to decisions, with clocks that the test moves."""
 
 import pytest
 from msgspec import json
 
 from rayft.actors.database.jobs.ages import StampAges
+from rayft.actors.database.jobs.decision import has_lapsed, judge
 from rayft.actors.database.jobs.records import Job, updated
 from rayft.actors.database.jobs.reports import (
     JobKind,
@@ -12,7 +13,6 @@ from rayft.actors.database.jobs.reports import (
     decode_report,
     printable,
 )
-from rayft.actors.database.jobs.verdict import has_lapsed, judge
 from rayft.graph.errors import GraphError
 
 MINUTE, HOUR, DAY = 60, 3_600, 86_400
@@ -46,8 +46,8 @@ class Board:
 
     def after(self, seconds: float) -> tuple[str, bool]:
         self.now += seconds
-        verdict = judge(self.job, self.ages.age)
-        return verdict.state, not verdict.problems
+        decision = judge(self.job, self.ages.age)
+        return decision.state, not decision.problems
 
 
 def aged(success_seconds, **fields):
@@ -79,7 +79,7 @@ def aged(success_seconds, **fields):
         ("backup", "running", aged(9_000, period_seconds=HOUR), 0, ("overdue", False)),
     ],
 )
-def test_the_verdict_after_a_report(kind, state, fields, seconds, expected) -> None:
+def test_the_decision_after_a_report(kind, state, fields, seconds, expected) -> None:
     board = Board(JobKind(kind))
     board.report(state, **fields)
     assert board.after(seconds) == expected
@@ -120,7 +120,7 @@ def test_a_backup_by_hand_keeps_the_schedule_and_the_last_error() -> None:
 
 
 @pytest.mark.parametrize("step", [HOUR, -HOUR, YEARS, -YEARS])
-def test_a_step_of_the_clock_changes_no_verdict(step) -> None:
+def test_a_step_of_the_clock_changes_no_decision(step) -> None:
     board = Board()
     board.runs(DAY, DAY)
     board.offset += step

@@ -1,11 +1,11 @@
-"""From measured times to figures, and from figures to the verdict."""
+"""From measured times to figures, and from figures to the decision."""
 
 import pytest
 
+from rayft.actors.database.health.decision import Ailment, Cause, Evidence, judge
 from rayft.actors.database.health.figures import Figures, Link, Timing
 from rayft.actors.database.health.meters import DiskMeter, HostMeter, LinkMeter
 from rayft.actors.database.health.thresholds import THRESHOLDS
-from rayft.actors.database.health.verdict import Ailment, Cause, Evidence, judge
 
 WELL = Figures()
 STALLS = Timing(2, 2, 2_000, True)
@@ -46,14 +46,14 @@ def links(link):
     ],
 )
 def test_causes(figures, causes):
-    verdict = judge(Evidence(dict(enumerate(figures, 1)), {}), {})
-    assert {server: ailment.cause for server, ailment in verdict.items()} == causes
+    decision = judge(Evidence(dict(enumerate(figures, 1)), {}), {})
+    assert {server: ailment.cause for server, ailment in decision.items()} == causes
 
 
 def test_a_follower_without_figures_is_judged_by_its_progress():
-    verdict = judge(Evidence({1: WELL}, {2: 6_000, 3: 4_000}), {})
-    assert verdict.keys() == {2} and verdict[2].is_hung
-    assert "has stored nothing for 6 s. Check its disk" in verdict[2].text
+    decision = judge(Evidence({1: WELL}, {2: 6_000, 3: 4_000}), {})
+    assert decision.keys() == {2} and decision[2].is_hung
+    assert "has stored nothing for 6 s. Check its disk" in decision[2].text
 
 
 NETWORK, LINK = "blocked_network", "blocked_link"
@@ -73,8 +73,8 @@ NETWORK, LINK = "blocked_network", "blocked_link"
 )
 def test_blocked_links(overdue_ms, causes):
     figures = {server: Figures(overdue_ms=overdue_ms.get(server, {})) for server in (1, 2, 3)}
-    verdict = judge(Evidence(figures, {}, leader=1), {})
-    assert {server: ailment.cause for server, ailment in verdict.items()} == causes
+    decision = judge(Evidence(figures, {}, leader=1), {})
+    assert {server: ailment.cause for server, ailment in decision.items()} == causes
 
 
 @pytest.mark.parametrize(
@@ -87,8 +87,8 @@ def test_blocked_links(overdue_ms, causes):
 )
 def test_learners_behind_a_bad_link_unseat_no_voter(senders, receivers, causes):
     overdue = Figures(overdue_ms=dict.fromkeys(receivers, 8_000))
-    verdict = judge(Evidence(dict.fromkeys(senders, overdue), {}, 1, frozenset({4, 5, 6, 7})), {})
-    assert {server: ailment.cause for server, ailment in verdict.items()} == causes
+    decision = judge(Evidence(dict.fromkeys(senders, overdue), {}, 1, frozenset({4, 5, 6, 7})), {})
+    assert {server: ailment.cause for server, ailment in decision.items()} == causes
 
 
 def test_the_last_link_of_a_blocked_server_blames_no_other():
@@ -96,7 +96,7 @@ def test_the_last_link_of_a_blocked_server_blames_no_other():
     assert judge(evidence, {1: Ailment(NETWORK, "")}).keys() == {1}
 
 
-def test_a_verdict_does_not_flap_at_its_threshold():
+def test_a_decision_does_not_flap_at_its_threshold():
     evidence = Evidence({1: syncs(80), 2: WELL}, {})
     assert not judge(evidence, {})
     assert judge(evidence, {1: Ailment(Cause.SLOW_DISK, "")})

@@ -12,26 +12,26 @@ REFUSED_MAX = 32
 StartName = tuple[int, str, int, str]
 
 
-class Verdicts(NamedTuple):
-    """The verdicts of one server's process."""
+class PeerDecisions(NamedTuple):
+    """The decisions of one server's process."""
 
     judge: StartName
     command: str = ""  # see ``Introduction.command``
     accepted: tuple[StartName, ...] = ()  # at most one for each server id
     refused: tuple[StartName, ...] = ()
 
-    def accepting(self, start: StartName) -> Verdicts:
+    def accepting(self, start: StartName) -> PeerDecisions:
         accepted = sorted([start, *(one for one in self.accepted if one[0] != start[0])])
         refused = tuple(one for one in self.refused if one != start)
         return self._replace(accepted=tuple(accepted), refused=refused)
 
-    def refusing(self, start: StartName) -> Verdicts:
+    def refusing(self, start: StartName) -> PeerDecisions:
         if start in self.refused:
             return self
         accepted = tuple(one for one in self.accepted if one != start)
         return self._replace(accepted=accepted, refused=(*self.refused, start)[-REFUSED_MAX:])
 
 
-def verdicts_in(named: tuple[Any, ...]) -> Verdicts:
-    """Return the verdicts in an announcement's ``Named``, without fields of later releases."""
-    return Verdicts(*named[2][: len(Verdicts._fields)])
+def decisions_in(named: tuple[Any, ...]) -> PeerDecisions:
+    """Return the decisions in an announcement's ``Named``, without fields of later releases."""
+    return PeerDecisions(*named[2][: len(PeerDecisions._fields)])

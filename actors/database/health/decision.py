@@ -18,7 +18,7 @@ from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
 
 # A slow server is at least this many times slower than the best other one.
 SLOWER = 4
-# A verdict is kept until its figure has fallen to this fraction of the threshold.
+# A decision is kept until its figure has fallen to this fraction of the threshold.
 RECOVERED_PART = 0.5
 # A server's links lose packets if this fraction of the probes on each of them is late.
 LATE_PART = 0.12
@@ -39,7 +39,7 @@ class Cause(StrEnum):
 
 
 class Ailment(Struct, array_like=True, frozen=True):
-    """The verdict on one server. ``text`` has the cause, the figure and the remedy."""
+    """The decision on one server. ``text`` has the cause, the figure and the remedy."""
 
     cause: str  # a ``Cause``, or a word that a later release has added
     text: str
@@ -104,16 +104,16 @@ def judge(
     before: Mapping[int, Ailment],
     thresholds: Thresholds = THRESHOLDS,
 ) -> dict[int, Ailment]:
-    """The ailing servers by id, each with its gravest ailment. ``before`` is the last verdict."""
+    """The ailing servers by id, each with its gravest ailment. ``before`` is the last decision."""
     links = {server: evidence.best_link(server) for server in evidence.figures}
-    blocked, verdict = _blocked(evidence, before, thresholds), {}
+    blocked, decision = _blocked(evidence, before, thresholds), {}
     for server in sorted({*evidence.figures, *evidence.waits_ms, *blocked}):
         earlier = before[server].cause if server in before else ""
         case = _Case(server, evidence, links, earlier, thresholds)
         found = blocked.get(server) or case.hung()
         if found := found or (case.slow() if server in evidence.figures else None):
-            verdict[server] = found
-    return verdict
+            decision[server] = found
+    return decision
 
 
 def _blocked(
@@ -190,7 +190,7 @@ class _Case(Struct, frozen=True):
     server: int
     evidence: Evidence
     links: Mapping[int, Link]  # each server's ``best_link``
-    earlier: str  # the cause in the last verdict
+    earlier: str  # the cause in the last decision
     thresholds: Thresholds
 
     def hung(self) -> Ailment | None:
@@ -217,7 +217,7 @@ class _Case(Struct, frozen=True):
         return self._slow_host() or self._slow_disk() or self._slow_network()
 
     def _part(self, cause: Cause) -> float:
-        """The factor for the thresholds of a cause, which keeps a verdict from flapping."""
+        """The factor for the thresholds of a cause, which keeps a decision from flapping."""
         return RECOVERED_PART if self.earlier == cause else 1.0
 
     def _stands_out(self, value: float, least: float, others: list[float], cause: Cause) -> bool:

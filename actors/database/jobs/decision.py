@@ -1,4 +1,4 @@
-"""Decides whether a job works. Status, notes, the page and the metrics all show this verdict."""
+"""Decides whether a job works. Status, notes, the page and the metrics all show this decision."""
 
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
@@ -22,7 +22,7 @@ ONE_OFF_SECONDS: Final = 35 * _DAY_SECONDS
 UNNAMED_SECONDS: Final = _DAY_SECONDS
 
 
-class Verdict(NamedTuple):
+class JobDecision(NamedTuple):
     """A job's state as operators see it. The job is healthy if it has no problems."""
 
     state: str  # a ``JobState``, or "silent", "overdue" or "behind"
@@ -37,8 +37,8 @@ def has_lapsed(job: Job, age: Age) -> bool:
     return job.is_one_off and age(job.reported_ms) > ONE_OFF_SECONDS
 
 
-def judge(job: Job, age: Age) -> Verdict:
-    """Return the verdict on a job as of now."""
+def judge(job: Job, age: Age) -> JobDecision:
+    """Return the decision on a job as of now."""
     silence = age(job.reported_ms)
     # An archive without a name sends no reports, so only its lag shows that it has stopped.
     patience = SILENT_SECONDS if job.name else LAG_SECONDS_MAX
@@ -49,15 +49,15 @@ def judge(job: Job, age: Age) -> Verdict:
         lag = job.lag_seconds + (silence if is_silent or job.state.has_ended else 0.0)
     state, predicate = _state_of(job, lag, is_silent=is_silent)
     if job.is_one_off and silence > ONE_OFF_PROBLEM_SECONDS:
-        return Verdict(state, lag)
+        return JobDecision(state, lag)
     if job.kind is JobKind.STANDBY:
         silent = [f"`rayft follow {job.name}` {predicate}"] if is_silent else []
-        return Verdict(state, lag, (*silent, *job.findings))
+        return JobDecision(state, lag, (*silent, *job.findings))
     if not predicate:
-        return Verdict(state, lag)
+        return JobDecision(state, lag)
     if job.kind is JobKind.ARCHIVE and job.success_ms:
         predicate += f": the log is archived only up to {time_text(job.success_ms)}"
-    return Verdict(state, lag, (f"job {job.id} ({job.name or 'rayft backup'}) {predicate}",))
+    return JobDecision(state, lag, (f"job {job.id} ({job.name or 'rayft backup'}) {predicate}",))
 
 
 def _state_of(job: Job, lag: float, *, is_silent: bool) -> tuple[str, str]:
