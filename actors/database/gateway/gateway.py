@@ -63,7 +63,7 @@ from rayft.actors.database.gateway.security.required_logins import (
     are_logins_required,
     store_required_logins,
 )
-from rayft.actors.database.hosts.allegiance import Allegiance
+from rayft.actors.database.hosts.cluster_binding import ClusterBinding
 from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.cluster_name import labelled
@@ -121,12 +121,12 @@ class Gateway:
             connect=self._connect_reader,
         )
         self._view = self._router.view
-        self._allegiance = allegiance = Allegiance(Path(directory), home, self._leave)
+        self._cluster_binding = cluster_binding = ClusterBinding(Path(directory), home, self._leave)
         self._command = command
-        self._roster = Roster(home, command, allegiance, self._is_own_server_answering)
+        self._roster = Roster(home, command, cluster_binding, self._is_own_server_answering)
         self._chosen: dict[Life, Introduction] = {}  # the roster's last choice
         self.announcements = Announcements(
-            self._router.in_group, allegiance, self._roster, self._review
+            self._router.in_group, cluster_binding, self._roster, self._review
         )
         self._frontend = Frontend(self._router, bolt)
         self._sessions = self._frontend.sessions
@@ -232,7 +232,7 @@ class Gateway:
 
     def _origin(self) -> dict[str, Any]:
         """The fields by which others know this gateway's server and cluster."""
-        return {"command": self._command, **self._allegiance.own._asdict()}
+        return {"command": self._command, **self._cluster_binding.own._asdict()}
 
     async def stop(self, drain: bool) -> None:
         """Close the listener and all connections.
@@ -464,7 +464,7 @@ class Gateway:
             channel.close()
 
     def _send(self, server: Introduction, data: bytes) -> None:
-        data = labelled(self._allegiance.cluster_id(server.group), data)
+        data = labelled(self._cluster_binding.cluster_id(server.group), data)
         self._channels[server.group, server.server_id][1].send(data)
 
     async def _watch(self, other: Introduction) -> None:
@@ -576,8 +576,8 @@ class Gateway:
         """Make a router for each group of the host's catalog, even if none of its servers runs."""
         catalog = stored_catalog(Path(self._directory))
         self._router.on_catalog(catalog)
-        self._allegiance.read(catalog)
-        self._roster.set_own_groups(self._allegiance.own_groups, self._stored_starts)
+        self._cluster_binding.read(catalog)
+        self._roster.set_own_groups(self._cluster_binding.own_groups, self._stored_starts)
 
     def _stored_starts(self, group: int) -> list[StartName]:
         directory = group_directory(Path(self._directory), group)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 
 from rayft.actors.base import formats
-from rayft.actors.database.hosts.allegiance import Allegiance
+from rayft.actors.database.hosts.cluster_binding import ClusterBinding
 from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction, Life
 from rayft.actors.database.rpc.peer_decisions import PeerDecisions, StartName
@@ -38,7 +38,7 @@ class _Group:
 
 
 class Roster:
-    """The processes that the gateway of server ``home`` may use. Only ``allegiance`` does I/O.
+    """The processes that the gateway of server ``home`` may use. Only ``cluster_binding`` does I/O.
 
     Args:
         command: the gateway's ``Introduction.command``, by which it knows its own server.
@@ -46,11 +46,15 @@ class Roster:
     """
 
     def __init__(
-        self, home: int, command: str, allegiance: Allegiance, is_answering: Callable[[int], bool]
+        self,
+        home: int,
+        command: str,
+        cluster_binding: ClusterBinding,
+        is_answering: Callable[[int], bool],
     ) -> None:
         self._home = home
         self._command = command
-        self._allegiance = allegiance
+        self._cluster_binding = cluster_binding
         self._is_answering = is_answering
         self._candidates: dict[Life, Introduction] = {}
         self._groups: defaultdict[int, _Group] = defaultdict(_Group)
@@ -113,7 +117,7 @@ class Roster:
         servers = [one for one in self._candidates.values() if one.kind == "server"]
         accepted = list(filter(self._is_accepted, servers))
         for one in accepted:
-            self._allegiance.hear(one.group, self._name_of(one))
+            self._cluster_binding.hear(one.group, self._name_of(one))
         ours = sorted((one for one in accepted if not self._is_foreign(one)), key=self._rank)
         best = {(one.group, one.server_id): one for one in ours}
         for group, known in self._groups.items():
@@ -201,14 +205,14 @@ class Roster:
             for (server_id, directory), (name, word) in known.others.items()
             if server_id != self._home and word.judge not in refused
             if directory == listed.get(server_id, word.judge)[1]
-            if not is_foreign(self._allegiance.name(group), name)
+            if not is_foreign(self._cluster_binding.name(group), name)
         ]
 
     def _is_own(self, server_id: int, command: str) -> bool:
         return server_id == self._home and command == self._command
 
     def _is_foreign(self, other: Introduction) -> bool:
-        return is_foreign(self._allegiance.name(other.group), self._name_of(other))
+        return is_foreign(self._cluster_binding.name(other.group), self._name_of(other))
 
     def _name_of(self, other: Introduction) -> ClusterName:
         """A process's cluster, which it may have got since it was introduced."""

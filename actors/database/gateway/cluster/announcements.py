@@ -9,7 +9,7 @@ from msgspec import msgpack
 
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.health.announcement import GroupHealth
-from rayft.actors.database.hosts.allegiance import Allegiance
+from rayft.actors.database.hosts.cluster_binding import ClusterBinding
 from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.rpc.cluster_name import ClusterName, speaks_for
 from rayft.actors.database.rpc.peer_decisions import PeerDecisions
@@ -37,12 +37,12 @@ class Announcements:
     def __init__(
         self,
         in_group: Callable[[int], Router],
-        allegiance: Allegiance,
+        cluster_binding: ClusterBinding,
         roster: Roster,
         on_change: Callable[[], None],
     ) -> None:
         self._in_group = in_group
-        self._allegiance = allegiance
+        self._cluster_binding = cluster_binding
         self._roster = roster
         self._on_change = on_change
         self._kept: dict[int, FIFOCache[Hashable, _Announcement]] = {}  # by group
@@ -128,5 +128,5 @@ class Announcements:
             return False
         if not self._roster.believes(group, news.decisions):
             return False
-        self._allegiance.hear(group, news.name)
-        return speaks_for(self._allegiance.name(group), news.name)
+        self._cluster_binding.hear(group, news.name)
+        return speaks_for(self._cluster_binding.name(group), news.name)

@@ -5,13 +5,13 @@ from types import SimpleNamespace
 
 from rayft.actors.database.gateway.cluster.announcements import Announcements
 from rayft.actors.database.gateway.cluster.view import ClusterView
-from rayft.actors.database.hosts.allegiance import Allegiance
+from rayft.actors.database.hosts.cluster_binding import ClusterBinding
 from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.rpc.cluster_name import NO_NAME, is_foreign
 from rayft.actors.raft.ready import Role
 
 
-class FolderAllegiance(Allegiance):
+class FolderClusterBinding(ClusterBinding):
     """Reads a model's folder in place of a directory."""
 
     def __init__(self, folder, on_left):
@@ -33,18 +33,18 @@ class Gateway:
         self.machine = machine
         self.views = views = [ClusterView(home, lambda: 0.0) for _ in range(2)]
         routers = [SimpleNamespace(view=one, on_announcement=one.on_announcement) for one in views]
-        self.allegiance = FolderAllegiance(
+        self.cluster_binding = FolderClusterBinding(
             machine.folder, lambda group: self.announcements.start_over(group)
         )
         self.roster = Roster(
             home,
             machine.process.command,
-            self.allegiance,
+            self.cluster_binding,
             lambda group: home in views[group].responsive,
         )
         self.stored = [seen[:4] for seen in machine.folder.guard().sightings()]
         self.announcements = Announcements(
-            routers.__getitem__, self.allegiance, self.roster, self.review
+            routers.__getitem__, self.cluster_binding, self.roster, self.review
         )
         self.reachable = {}  # the host of each server's life
 
@@ -61,8 +61,8 @@ class Gateway:
 
     def observe(self, world):
         """Meet the servers in reach, and hear them. The gateway's own ones are heard last."""
-        self.allegiance.read(self.machine.folder.catalog)
-        self.roster.set_own_groups(self.allegiance.own_groups, lambda _: self.stored)
+        self.cluster_binding.read(self.machine.folder.catalog)
+        self.roster.set_own_groups(self.cluster_binding.own_groups, lambda _: self.stored)
         hosts = [*world.connected_to(self.machine), self.machine]
         servers = [
             (host, replace(host.process, group=1, cluster_id="") if group else host.process)

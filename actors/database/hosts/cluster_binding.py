@@ -17,7 +17,7 @@ from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.start_records import stored_refusal
 
 
-class Allegiance:
+class ClusterBinding:
     """The clusters of the gateway beside ``directory``, the first one of server ``home``.
 
     ``on_left`` is called with a group in which the gateway has left one cluster for another.
