@@ -676,7 +676,7 @@ def _as_decided(server: ServerPlan, listing: Listing | None, start: Start | None
     if start is None:
         return server
     return replace(
-        server, bootstraps=start.bootstraps, withheld=start.withheld, sightings=start.sightings
+        server, bootstraps=start.bootstraps, withheld=start.withheld, last_seen=start.last_seen
     )
 
 
@@ -689,14 +689,14 @@ def _founded_once(servers: Sequence[ServerPlan], root: Path) -> tuple[ServerPlan
         message = f"{held[0].path} has a cluster's data, but none of the servers to start has any"
         remedy = "put their directories back, or name a new directory to begin a new cluster"
         refuse_flag("--durability_directory", message, remedy)
-    sightings = [seen for one in directories for seen in one.sightings]
+    last_seen = [seen for one in directories for seen in one.last_seen]
 
     def completed(server: ServerPlan) -> ServerPlan:
         own = server.member.server_id
         # A server that began alone may elect itself before it meets those that know better.
         is_hasty = DataDirectory.began_alone(server.directory)
-        seen = tuple(one for one in sightings if one[0] == own and is_hasty)
-        return replace(server, bootstraps=may_bootstrap(own, directories), sightings=seen)
+        seen = tuple(one for one in last_seen if one[0] == own and is_hasty)
+        return replace(server, bootstraps=may_bootstrap(own, directories), last_seen=seen)
 
     return tuple(map(completed, servers))
 

@@ -28,4 +28,4 @@ class ServerPlan:
     withheld: tuple[int, ...] = ()  # the further groups whose directories here must not start
     # For a successor, the number of voters up to which its group's leader may add it; else 0.
     cluster_size: int = 0
-    sightings: tuple[tuple[int, str, int, str, int], ...] = ()  # as in ``ServerSettings``
+    last_seen: tuple[tuple[int, str, int, str, int], ...] = ()  # as in ``ServerSettings``

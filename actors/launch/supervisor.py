@@ -455,7 +455,7 @@ class Supervisor:
             bolt_files=(self._plan.bolt.certificate_file, self._plan.bolt.key_file),
             cluster_size=plan.cluster_size,
             cluster_name=self._plan.cluster_name,
-            sightings=plan.sightings,
+            last_seen=plan.last_seen,
             command=self._command,
         )
         actor: Any = ray.remote(concurrency_groups=_SERVER_GROUPS)(ServerActor)  # type: ignore[call-overload]

@@ -75,7 +75,7 @@ from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.database.storage.starts_file import stored_sightings
+from rayft.actors.database.storage.starts_file import stored_last_seen
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 
 DRAIN_POLL_SECONDS = 0.02
@@ -581,7 +581,7 @@ class Gateway:
 
     def _stored_starts(self, group: int) -> list[StartName]:
         directory = group_directory(Path(self._directory), group)
-        return [seen[:4] for seen in stored_sightings(directory)]
+        return [seen[:4] for seen in stored_last_seen(directory)]
 
     async def _housekeeping(self) -> None:
         assert self._listener is not None

@@ -24,7 +24,7 @@ from rayft.actors.database.storage.data_directory import (
     is_rolled_back,
 )
 from rayft.actors.database.storage.start_records import stored_name, stored_refusal
-from rayft.actors.database.storage.starts_file import stored_sightings
+from rayft.actors.database.storage.starts_file import stored_last_seen
 
 # The beginning of a waiting host's line, for which ``rayft start`` waits if it cannot get ready.
 WAITS = "warning: this host waits"
@@ -98,7 +98,7 @@ def _read_directory(path: Path, server_id: int) -> Directory:
     paths = {0: path} | group_directories(path)
     identities = {0: first} | further
     refusals = {one: stored_refusal(paths[one], identities[one].cluster_id) for one in identities}
-    sightings = [seen for one in paths.values() for seen in stored_sightings(one)]
+    last_seen = [seen for one in paths.values() for seen in stored_last_seen(one)]
     return Directory(
         server_id,
         str(path),
@@ -113,7 +113,7 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         cluster_name=stored_name(path),
         refusals={group: reason for group, reason in refusals.items() if reason},
         members=members,
-        sightings=tuple(seen[:] for seen in sightings),
+        last_seen=tuple(seen[:] for seen in last_seen),
     )
 
 

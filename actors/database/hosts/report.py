@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from msgspec import Struct, json, structs
+from msgspec import Struct, field, json, structs
 
 from rayft.actors.database.hosts.states import State
 
-# The fields of a ``Sighting``, as they travel between hosts (``rollbacks.py``).
+# The fields of a ``LastSeen``, as they travel between hosts (``rollbacks.py``).
 type Seen = tuple[int, str, int, str, int]
 
 # A term's first command is sought among this many entries. The leader's empty entry precedes it,
@@ -85,7 +85,7 @@ class HostReport(Struct, frozen=True):
     endpoint: str = ""  # where it was asked, if that is known
     holders: tuple[str, ...] = ()  # the endpoints at which it has found data while it was empty
     cluster_name: str = ""
-    sightings: tuple[Seen, ...] = ()
+    last_seen: tuple[Seen, ...] = field(default=(), name="sightings")
     cluster_id: str = ""
     recovered_from: tuple[str, ...] = ()  # of all its groups
     members: dict[int, str] = {}  # the first group's host:rpc_port by id; "" if not yet recorded
@@ -118,7 +118,7 @@ class Replica(NamedTuple):
 
 def encode_reports(reports: Iterable[HostReport]) -> str:
     """The reports as JSON for ``rayft status``, without what only starting hosts need."""
-    shown = [structs.replace(one, sightings=(), directories={}, holders=()) for one in reports]
+    shown = [structs.replace(one, last_seen=(), directories={}, holders=()) for one in reports]
     return json.encode(shown).decode()
 
 

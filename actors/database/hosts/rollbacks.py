@@ -3,25 +3,27 @@
 Such a server has forgotten entries that it acknowledged, so its vote can elect a leader without
 them. Its directory has the right id, and restarts raise its incarnation. So each directory lists
 its *starts*, each with a random id and the end of the log that it found. Each server keeps a
-*sighting* of every peer: the last start that it met, and a committed index that was durable there.
-A directory was rolled back if it does not have the start that was sighted, or if its next start
+*last-seen record* of every peer: the last start that it met, and a committed index that was durable
+there. A directory was rolled back if it does not have the start that was seen, or if its next start
 found a shorter log.
 
 No crash can cause either. A start is durable before a peer hears of it, and a committed entry is
 never truncated. A start that finds entries lost to damage is exempt, since its floor protects them.
 
 A peer ignores a suspect, which keeps that vote out of all of the peer's majorities. It also sends
-the suspect the sighting. One of two things follows:
+the suspect the last-seen record. One of two things follows:
 
 * The suspect has had no leader since the rollback. It has then nothing that others lack, and
   retires its directory, before it can form a majority with servers that know nothing.
 * It has *gone on* with a majority, which may have acknowledged writes. Then it stays, and the
   histories have forked. A leader sends its ``History`` to the members that do not follow it. One
   that ignores this leader, or has committed other entries, is in the minority, and retires. So
-  does a suspect that has gone on, once it has no leader but the one that sends the sighting.
-  The only voter of an old log has elected itself, which shows no majority, so it never stays.
+  does a suspect that has gone on, once it has no leader but the one that sends the last-seen
+  record. The only voter of an old log has elected itself, which shows no majority, so it never
+  stays.
 
-A starting host collects its peers' sightings, and its server hears them before it can elect itself.
+A starting host collects its peers' last-seen records, and its server hears them before it can elect
+itself.
 """
 
 import threading
@@ -39,13 +41,13 @@ from rayft.actors.database.storage.data_directory import (
     rolled_back_text,
 )
 from rayft.actors.database.storage.disk import Disk
-from rayft.actors.database.storage.starts_file import STARTS_FILE, Sighting, Start, StoredStarts
+from rayft.actors.database.storage.starts_file import STARTS_FILE, LastSeen, Start, StoredStarts
 from rayft.actors.raft.log import UNKNOWN_TERM, RaftLog
 
 # The starts that a directory lists. All of them travel in each introduction.
 STARTS_MAX = 256
 # The peers that are remembered. Ids are never reused, so the least recently met are forgotten.
-SIGHTINGS_MAX = 256
+LAST_SEEN_MAX = 256
 # The starts of each peer that are remembered, to tell a suspect since when it differs.
 PEER_STARTS_MAX = 32
 # The terms in a ``History``. A member that is further behind is not compared.
@@ -54,7 +56,7 @@ TERMS_MAX = 32
 SAVE_SECONDS = 2.0
 
 
-def _contradicts(seen: Sighting, incarnation: int, starts: Sequence[Start]) -> bool:
+def _contradicts(seen: LastSeen, incarnation: int, starts: Sequence[Start]) -> bool:
     """Whether a directory with these starts cannot be the continuation of what was seen."""
     if incarnation < seen.incarnation:
         return True
@@ -70,7 +72,7 @@ def _start_id(starts: Sequence[Start], incarnation: int) -> str:
     return next((start_id for number, start_id, _ in starts if number == incarnation), "")
 
 
-def _found_after_rollback(seen: Sighting, starts: Sequence[Start]) -> int | None:
+def _found_after_rollback(seen: LastSeen, starts: Sequence[Start]) -> int | None:
     """The last index at the first start that is certainly after the rollback in ``seen``."""
     is_shared = _start_id(starts, seen.incarnation) == seen.start_id
     first = seen.incarnation + 1 if is_shared else seen.incarnation
@@ -100,15 +102,15 @@ def _has_other_commits(raft_log: RaftLog, history: History) -> bool:
 
 
 class RollbackGuard:
-    """One server's starts and its sightings of others. Any thread may call its methods."""
+    """One server's starts and its last-seen records of others. Any thread may call its methods."""
 
     def __init__(self, disk: Disk, identity: ServerIdentity) -> None:
         self._disk = disk
         self._identity = identity
         stored = _read(disk, identity.directory)
         self.starts = tuple(stored.starts)
-        self._sightings = {seen.server_id: seen for seen in stored.sightings}
-        self._saved = dict(self._sightings)
+        self._last_seen = {seen.server_id: seen for seen in stored.last_seen}
+        self._saved = dict(self._last_seen)
         self._save_at = 0.0
         self._peer_starts = dict(stored.peer_starts)
         self.has_had_leader = False  # in this process; the server loop sets it
@@ -127,12 +129,12 @@ class RollbackGuard:
 
     def meet(
         self, server_id: int, directory: str, incarnation: int, starts: Sequence[Start]
-    ) -> tuple[Sighting, ...]:
-        """Record a peer's introduction, or return the sightings that contradict it."""
+    ) -> tuple[LastSeen, ...]:
+        """Record a peer's introduction, or return the last-seen records that contradict it."""
         with self._lock:
-            seen = self._sightings.get(server_id)
+            seen = self._last_seen.get(server_id)
             if seen is None or seen.directory != directory:
-                seen = Sighting(server_id, directory, 0, "", 0)
+                seen = LastSeen(server_id, directory, 0, "", 0)
                 self._peer_starts.pop(server_id, None)
             if _contradicts(seen, incarnation, starts):
                 if incarnation >= seen.incarnation:
@@ -142,76 +144,76 @@ class RollbackGuard:
             if incarnation > seen.incarnation:
                 self._suspects.pop(server_id, None)
                 self._ignored.pop(server_id, None)
-                self._sightings.pop(server_id, None)
+                self._last_seen.pop(server_id, None)
                 start_id = _start_id(starts, incarnation)
-                self._sightings[server_id] = seen._replace(
+                self._last_seen[server_id] = seen._replace(
                     incarnation=incarnation, start_id=start_id
                 )
                 self._save_at = 0.0
-            for oldest in list(self._sightings)[:-SIGHTINGS_MAX]:
-                del self._sightings[oldest]
+            for oldest in list(self._last_seen)[:-LAST_SEEN_MAX]:
+                del self._last_seen[oldest]
                 self._peer_starts.pop(oldest, None)
             return ()
 
     def _ignore(
-        self, seen: Sighting, incarnation: int, starts: Sequence[Start]
-    ) -> tuple[Sighting, ...]:
+        self, seen: LastSeen, incarnation: int, starts: Sequence[Start]
+    ) -> tuple[LastSeen, ...]:
         """Return the evidence against a peer: the first start that it has lost, and ``seen``."""
         known = self._peer_starts.get(seen.server_id, ())
         start_id = _start_id(starts, incarnation)
         if incarnation >= seen.incarnation or start_id != _start_id(known, incarnation):
             self._ignored[seen.server_id] = incarnation, start_id
-        earlier = (Sighting(seen.server_id, seen.directory, *start[:2], 0) for start in known)
+        earlier = (LastSeen(seen.server_id, seen.directory, *start[:2], 0) for start in known)
         lost = [one for one in earlier if _contradicts(one, incarnation, starts)]
         return *lost[:1], seen
 
-    def is_certain(self, seen: Sighting, incarnation: int, starts: Sequence[Start]) -> bool:
-        """Whether an introduction that contradicts a sighting cannot just be an outdated one."""
+    def is_certain(self, seen: LastSeen, incarnation: int, starts: Sequence[Start]) -> bool:
+        """Whether an introduction that contradicts a last-seen record cannot just be an outdated one."""
         known = _start_id(self._peer_starts.get(seen.server_id, ()), incarnation)
         return incarnation >= seen.incarnation or known not in ("", _start_id(starts, incarnation))
 
     def admits(self, server_id: int, directory: str, incarnation: int) -> bool:
         """Whether to take a peer's messages. A new start must be introduced first."""
-        seen = self._sightings.get(server_id)
+        seen = self._last_seen.get(server_id)
         if seen is None or seen.directory != directory:
             return True
         return incarnation == seen.incarnation != self._suspects.get(server_id)
 
-    def observe(self, durable: Mapping[int, int]) -> tuple[Sighting, ...]:
-        """Take a leader's committed and durable index of each member; return their sightings."""
+    def observe(self, durable: Mapping[int, int]) -> tuple[LastSeen, ...]:
+        """Take a leader's committed and durable index of each member; return their last-seen records."""
         with self._lock:
-            peers = sorted(durable.keys() & self._sightings.keys())
+            peers = sorted(durable.keys() & self._last_seen.keys())
             for peer in peers:
-                self._raise(self._sightings[peer]._replace(stored_index=durable[peer]))
-            sightings = [self._sightings[peer] for peer in peers]
-        return *sightings, self.own_sighting(durable[self._identity.server_id])
+                self._raise(self._last_seen[peer]._replace(stored_index=durable[peer]))
+            last_seen = [self._last_seen[peer] for peer in peers]
+        return *last_seen, self.own_last_seen(durable[self._identity.server_id])
 
-    def sightings(self) -> list[Sighting]:
+    def last_seen(self) -> list[LastSeen]:
         """The newest accepted start of each peer."""
         with self._lock:
-            return list(self._sightings.values())
+            return list(self._last_seen.values())
 
-    def own_sighting(self, stored_index: int = 0) -> Sighting:
+    def own_last_seen(self, stored_index: int = 0) -> LastSeen:
         own = self._identity
         start_id = _start_id(self.starts, own.incarnation)
-        return Sighting(own.server_id, own.directory, own.incarnation, start_id, stored_index)
+        return LastSeen(own.server_id, own.directory, own.incarnation, start_id, stored_index)
 
     def hear(
-        self, sightings: Sequence[Sighting], last_index: int, leader: int, *, is_only_voter: bool
+        self, last_seen: Sequence[LastSeen], last_index: int, leader: int, *, is_only_voter: bool
     ) -> None:
-        """Take a peer's sightings, given the end of this server's log, and its leader or 0.
+        """Take a peer's last-seen records, given the end of this server's log, and its leader or 0.
 
         Raises ``RolledBack`` if one contradicts this directory, unless the server has gone on with
-        others. A leader ends its sightings with its own, and speaks for a majority.
+        others. A leader ends its last-seen records with its own, and speaks for a majority.
         """
         own = self._identity
         with self._lock:
-            for seen in sightings:
+            for seen in last_seen:
                 self._pardon(seen)
                 self._raise(seen)
         against = [
             seen
-            for seen in sightings
+            for seen in last_seen
             if (seen.server_id, seen.directory) == (own.server_id, own.directory)
             and _contradicts(seen, own.incarnation, self.starts)
         ]
@@ -219,7 +221,7 @@ class RollbackGuard:
             return
         found = {_found_after_rollback(seen, self.starts) for seen in against}
         has_gone_on = self.has_had_leader or found - {None, last_index}
-        speaker = sightings[-1].server_id
+        speaker = last_seen[-1].server_id
         is_outvoted = speaker != own.server_id and leader in (0, speaker)
         if has_gone_on and not (is_outvoted or is_only_voter):
             log.warning("a peer has seen another state of this directory", seen=against)
@@ -233,7 +235,7 @@ class RollbackGuard:
         ``leader`` is the one that this server follows or is, or 0.
         """
         sender = history.leader
-        if history.receiver._replace(stored_index=0) != self.own_sighting():
+        if history.receiver._replace(stored_index=0) != self.own_last_seen():
             return
         if self._ignored.get(sender.server_id) == (sender.incarnation, sender.start_id):
             has_forked = not leader
@@ -249,9 +251,9 @@ class RollbackGuard:
         self._disk.replace(ROLLED_BACK_FILE, f"{text}\n".encode())
         raise RolledBack(text)
 
-    def _pardon(self, seen: Sighting) -> None:
+    def _pardon(self, seen: LastSeen) -> None:
         """Admit a suspect again, if the leader says that it has stored all that it had lost."""
-        known = self._sightings.get(seen.server_id)
+        known = self._last_seen.get(seen.server_id)
         if (
             known
             and self._ignored.get(seen.server_id) == (seen.incarnation, seen.start_id)
@@ -259,44 +261,44 @@ class RollbackGuard:
             and seen.incarnation >= known.incarnation
             and seen.stored_index >= max(known.stored_index, 1)
         ):
-            self._sightings[seen.server_id] = seen
+            self._last_seen[seen.server_id] = seen
             del self._ignored[seen.server_id]
             self._suspects.pop(seen.server_id, None)
 
-    def _raise(self, seen: Sighting) -> None:
-        """Raise the index of a sighting, if ``seen`` is of the same start."""
-        known = self._sightings.get(seen.server_id)
+    def _raise(self, seen: LastSeen) -> None:
+        """Raise the index of a last-seen record, if ``seen`` is of the same start."""
+        known = self._last_seen.get(seen.server_id)
         if (
             known
             and known.stored_index < seen.stored_index
             and known._replace(stored_index=seen.stored_index) == seen
         ):
-            self._sightings[seen.server_id] = seen
+            self._last_seen[seen.server_id] = seen
 
     def claim_save(self, now: float) -> bool:
         """Whether the caller should have ``save`` run now."""
         with self._lock:
-            if now < self._save_at or self._saved == self._sightings or self._writing.locked():
+            if now < self._save_at or self._saved == self._last_seen or self._writing.locked():
                 return False
             self._save_at = now + SAVE_SECONDS
             return True
 
     def save(self) -> None:
-        """Save new sightings. Older ones are still true, so a failure only delays this."""
-        if self._saved != self._sightings:
+        """Save new last-seen records. Older ones are still true, so a failure only delays this."""
+        if self._saved != self._last_seen:
             with suppress(DiskFailure):
                 self._write()
 
     def _write(self) -> None:
         with self._writing:
             with self._lock:
-                sightings = dict(self._sightings)
+                last_seen = dict(self._last_seen)
                 peer_starts = dict(self._peer_starts)
             stored = StoredStarts(
-                self._identity.directory, list(self.starts), list(sightings.values()), peer_starts
+                self._identity.directory, list(self.starts), list(last_seen.values()), peer_starts
             )
             self._disk.replace(STARTS_FILE, stored.encode())
-            self._saved = sightings
+            self._saved = last_seen
 
 
 def _read(disk: Disk, directory: str) -> StoredStarts:

@@ -51,12 +51,12 @@ class Directory(Struct, frozen=True):
     cluster_name: str = ""
     refusals: dict[int, str] = {}  # the recorded ones, by group
     members: dict[int, str] = {}  # host:rpc_port by id, when it last ran; empty if not known
-    sightings: tuple[Seen, ...] = ()  # of all its groups
+    last_seen: tuple[Seen, ...] = ()  # of all its groups
 
     @property
     def is_alone(self) -> bool:
         """Whether it knows of no other member."""
-        return len(self.members) == 1 if self.members else not self.sightings
+        return len(self.members) == 1 if self.members else not self.last_seen
 
     @property
     def has_data(self) -> bool:
@@ -95,7 +95,7 @@ class Start(Struct, frozen=True):
     bootstraps: bool = False
     withheld: tuple[int, ...] = ()  # the further groups whose directories must not start
     note: str = ""  # for the operator
-    sightings: tuple[Seen, ...] = ()  # by which the server judges whether it was rolled back
+    last_seen: tuple[Seen, ...] = ()  # by which the server judges whether it was rolled back
     refusals: dict[int, str] = {}  # to be recorded, by group
 
 
@@ -189,7 +189,7 @@ def own_report(host: Host, decision: Decision | None = None) -> HostReport:
         cluster_id=directory.cluster_id,
         recovered_from=directory.recovered_from,
         cluster_name=directory.cluster_name or host.cluster_name,
-        sightings=directory.sightings,
+        last_seen=directory.last_seen,
         members=directory.members,
     )
 
@@ -283,7 +283,7 @@ def _as_member(
         bootstraps=may_bootstrap(directory.server_id, host.directories),
         withheld=tuple(sorted(refusals)),
         note=" ".join(refusals.values()),
-        sightings=_sightings_of(directory, peers),
+        last_seen=_last_seen_of(directory, peers),
         refusals=refusals,
     )
 
@@ -297,9 +297,9 @@ def _listens_first(directory: Directory) -> bool:
     return directory.is_alone
 
 
-def _sightings_of(directory: Directory, peers: Sequence[HostReport]) -> tuple[Seen, ...]:
-    """A sighting names the id of a directory, so one of another cluster says nothing."""
-    seen = {one for peer in peers for one in peer.sightings if one[0] == directory.server_id}
+def _last_seen_of(directory: Directory, peers: Sequence[HostReport]) -> tuple[Seen, ...]:
+    """A last-seen record names the id of a directory, so one of another cluster says nothing."""
+    seen = {one for peer in peers for one in peer.last_seen if one[0] == directory.server_id}
     return tuple(sorted(seen))
 
 

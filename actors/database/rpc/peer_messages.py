@@ -16,7 +16,7 @@ identifies its type::
     0xDB repair        MessagePack (``repair_messages.py``)
     0xDC views wanted  of each view: database i64, index u64
     0xDD health        MessagePack (``health/figures.py``)
-    0xDE sightings     MessagePack (``hosts/rollbacks.py``)
+    0xDE last seen     MessagePack (``hosts/rollbacks.py``)
     0xDF parts         MessagePack (``part_notes.py``)
     0xE0 history       MessagePack (``hosts/rollbacks.py``)
 
@@ -32,11 +32,11 @@ from msgspec import DecodeError, Struct, msgpack, structs
 from rayft.actors.database.health.figures import HealthNote, Probe, ProbeReply
 from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
-from rayft.actors.database.storage.starts_file import Sighting
+from rayft.actors.database.storage.starts_file import LastSeen
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC
-_HEALTH, _SIGHTINGS, _PARTS, _HISTORY = range(0xDD, 0xE1)
+_HEALTH, _LAST_SEEN, _PARTS, _HISTORY = range(0xDD, 0xE1)
 _PACKED_DECODERS: dict[int, msgpack.Decoder[Any]] = {
     _REPAIR: msgpack.Decoder(RepairNote),
     _HEALTH: msgpack.Decoder(HealthNote),
@@ -140,10 +140,10 @@ class ViewsWanted(Struct, frozen=True):
     views: tuple[tuple[int, int], ...]  # (database number, log index) pairs
 
 
-class Sightings(Struct, frozen=True):
+class LastSeenRecords(Struct, frozen=True):
     """A note with what the sender has seen of servers, which may include the receiver."""
 
-    servers: tuple[Sighting, ...]
+    servers: tuple[LastSeen, ...]
 
 
 class History(Struct, frozen=True):
@@ -152,8 +152,8 @@ class History(Struct, frozen=True):
     ``terms`` has the first index and the term of the last runs of entries, the newest first.
     """
 
-    leader: Sighting
-    receiver: Sighting
+    leader: LastSeen
+    receiver: LastSeen
     commit_index: int
     terms: tuple[tuple[int, int], ...]
 
@@ -170,7 +170,7 @@ Note = (
     | Connected
     | KindWanted
     | ViewsWanted
-    | Sightings
+    | LastSeenRecords
     | History
     | RepairNote
     | PartNote
@@ -206,7 +206,7 @@ def is_note(data: bytes) -> bool:
 
 def is_about_directories(data: bytes) -> bool:
     """Whether this is one of the notes that may come without an envelope, as to a suspect."""
-    return data[0] in (_SIGHTINGS, _HISTORY) if data else False
+    return data[0] in (_LAST_SEEN, _HISTORY) if data else False
 
 
 def encode_note(note: Note) -> bytes:
@@ -221,8 +221,8 @@ def encode_note(note: Note) -> bytes:
             return bytes((_PARTS,)) + msgpack.encode(note)
         case Probe() | ProbeReply():
             return bytes((_HEALTH,)) + msgpack.encode(note)
-        case Sightings():
-            return bytes((_SIGHTINGS,)) + msgpack.encode(note.servers)
+        case LastSeenRecords():
+            return bytes((_LAST_SEEN,)) + msgpack.encode(note.servers)
         case History():
             return bytes((_HISTORY,)) + msgpack.encode(note)
         case Connected():
@@ -252,8 +252,8 @@ def decode_note(data: bytes) -> Note:
             return ImageChunk(index, term, offset, total, data[_CHUNK_FORM.size :])
         if data[0] == _VIEWS:
             return ViewsWanted(tuple(_VIEW_FORM.iter_unpack(data[1:])))
-        if data[0] == _SIGHTINGS:
-            return Sightings(msgpack.decode(data[1:], type=tuple[Sighting, ...]))
+        if data[0] == _LAST_SEEN:
+            return LastSeenRecords(msgpack.decode(data[1:], type=tuple[LastSeen, ...]))
         if data[0] == _HISTORY:
             return msgpack.decode(data[1:], type=History)
         if data[0] in _PACKED_DECODERS:

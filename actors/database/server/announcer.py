@@ -10,8 +10,8 @@ from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import (
     Connected,
     History,
+    LastSeenRecords,
     Note,
-    Sightings,
 )
 from rayft.actors.database.server.administration_server import (
     Administrator,
@@ -21,7 +21,7 @@ from rayft.actors.database.server.environment import (
     ServerLinks,
 )
 from rayft.actors.database.server.health_monitor import HealthMonitor
-from rayft.actors.database.storage.starts_file import Sighting
+from rayft.actors.database.storage.starts_file import LastSeen
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
 
@@ -53,7 +53,8 @@ class Announcer:
         # The arguments last passed to each announcing function.
         self._told: dict[Callable[..., None], tuple[Any, ...]] = {}
         self._unheard_due = False  # set once per sweep, because finding silent members takes time
-        self._membership = core.membership  # as of the last sightings that it has sent as leader
+        # As of the last last-seen records that it has sent as leader.
+        self._membership = core.membership
 
     @confined_to(LOOP)
     def announce(self) -> None:
@@ -94,24 +95,24 @@ class Announcer:
         stored = {one.peer: one.match_index for one in status.progress}
         stored[self._server_id] = status.persisted_index
         durable = {server: min(index, status.commit_index) for server, index in stored.items()}
-        sightings = self._rollbacks.observe(durable)
-        self._tell(self._send_sightings, sightings)
+        last_seen = self._rollbacks.observe(durable)
+        self._tell(self._send_last_seen, last_seen)
         behind = {peer for peer, index in durable.items() if index < status.commit_index}
-        self._send_history(sightings, behind)
+        self._send_history(last_seen, behind)
 
-    def _send_history(self, sightings: tuple[Sighting, ...], behind: set[int]) -> None:
+    def _send_history(self, last_seen: tuple[LastSeen, ...], behind: set[int]) -> None:
         """Tell the members that are behind what a majority has committed under this leader."""
         core = self._core
-        *peers, own = sightings
+        *peers, own = last_seen
         if core.log.term_at(core.commit_index) == core.term:
             for seen in (seen for seen in peers if seen.server_id in behind):
                 history = History(own, seen, core.commit_index, committed_terms(core.log))
                 self._send(seen.server_id, history)
 
-    def _send_sightings(self, sightings: tuple[Sighting, ...]) -> None:
-        for seen in sightings:
+    def _send_last_seen(self, last_seen: tuple[LastSeen, ...]) -> None:
+        for seen in last_seen:
             if seen.server_id != self._server_id:
-                self._send(seen.server_id, Sightings(sightings))
+                self._send(seen.server_id, LastSeenRecords(last_seen))
 
     def _tell_connected(self) -> None:
         """Report to the leader which peers this server reaches, and its unapplied entries."""

@@ -27,7 +27,7 @@ from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import (
     History,
     ImageWanted,
-    Sightings,
+    LastSeenRecords,
     encode_note,
 )
 from rayft.actors.database.rpc.repair_messages import DamageReport
@@ -370,10 +370,10 @@ class Assembly:
         if self.rollbacks.is_certain(evidence[-1], incarnation, starts):
             self.mailbox.post(PeerRefused(server_id, rolled_back_text(server_id)))
         if self.replica.leading_term:
-            evidence = *evidence, self.rollbacks.own_sighting()
-        return encode_note(Sightings(evidence))
+            evidence = *evidence, self.rollbacks.own_last_seen()
+        return encode_note(LastSeenRecords(evidence))
 
-    def _hear_evidence(self, note: Sightings | History) -> None:
+    def _hear_evidence(self, note: LastSeenRecords | History) -> None:
         core = self.core
         if core.leader:
             self.rollbacks.has_had_leader = True
@@ -475,4 +475,4 @@ class Assembly:
         self.mailbox.requests.submit(self.mailbox.skip_missing)
         self.announcer.sweep()
         if self.rollbacks.claim_save(self._around.clock()):
-            self._around.spawn("sightings", self.rollbacks.save)
+            self._around.spawn("last-seen", self.rollbacks.save)

@@ -27,9 +27,9 @@ from rayft.actors.database.rpc.peer_messages import (
     FreshnessTold,
     History,
     KindWanted,
+    LastSeenRecords,
     Note,
     SendNote,
-    Sightings,
     decode_note,
     encode_note,
     is_about_directories,
@@ -193,7 +193,7 @@ class RaftServer:
         dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
         on_parts: Callable[[PartNote], None] = lambda note: None,
-        on_evidence: Callable[[Sightings | History], None] = lambda note: None,
+        on_evidence: Callable[[LastSeenRecords | History], None] = lambda note: None,
         on_membership: Callable[[], object] = lambda: None,
         post: Callable[[Sequence[Entry]], None] = lambda entries: None,
     ) -> None:
@@ -349,7 +349,7 @@ class RaftServer:
             self._on_parts(note)
         elif isinstance(note, HealthNote):
             self._administrator.health.on_note(sender, note, self._now_ms)
-        elif isinstance(note, Sightings | History):
+        elif isinstance(note, LastSeenRecords | History):
             self._on_evidence(note)
         elif isinstance(note, Connected):
             self._administrator.connected(sender, note)

@@ -82,7 +82,7 @@ def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str
         "found_address": assembly.found_address,
         "connected": assembly.connected(),
         "directories": assembly.sender.known_directories,
-        "sightings": list(map(tuple, assembly.rollbacks.sightings())),
+        "sightings": list(map(tuple, assembly.rollbacks.last_seen())),
         "dropped": status.dropped,
         "health": assembly.machine.health or "ok",
     }

@@ -26,7 +26,7 @@ from rayft.actors.database.state_machine.without_graph.quarantine import (
 from rayft.actors.database.state_machine.without_graph.witness import WitnessReplica
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.snapshots import SnapshotMeta
-from rayft.actors.database.storage.starts_file import Sighting
+from rayft.actors.database.storage.starts_file import LastSeen
 from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.database.storage.wal_reader import Recovered, StoredLog
 from rayft.actors.raft.config import CoreConfig
@@ -145,9 +145,9 @@ class OpenedState:
             is_whole = (self.core.log.last_term, last_index) >= recovered.floor
             start_id = self._around.new_cluster_id()[:16]
             rollbacks.record_start(start_id, last_index if is_whole else None)
-        sightings = [Sighting(*one) for one in self.settings.sightings]
+        last_seen = [LastSeen(*one) for one in self.settings.last_seen]
         is_alone = self.core.membership.voters == (self.settings.server_id,)
-        rollbacks.hear(sightings, last_index, 0, is_only_voter=is_alone)
+        rollbacks.hear(last_seen, last_index, 0, is_only_voter=is_alone)
 
     def _load_state(self) -> tuple[SnapshotMark, Membership | None]:
         """Load the newest snapshot, and return the mark and membership at which the log begins."""

@@ -112,7 +112,7 @@ from rayft.actors.database.storage.start_records import (
     store_refusal,
     stored_name,
 )
-from rayft.actors.database.storage.starts_file import stored_sightings
+from rayft.actors.database.storage.starts_file import stored_last_seen
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 from rayft.actors.platform.process_memory import RealMemory, machine_bytes
 from rayft.actors.raft.messages import PeerDown, TransferLeadership
@@ -280,7 +280,7 @@ class ServerProcess:
         self._secrets_watch = SecretsWatch(self._settings.bolt_files)
         self._secrets = self._secrets_watch.report(time.time())
         self._query_threads.start()
-        judge = self._assembly.rollbacks.own_sighting()[:4]
+        judge = self._assembly.rollbacks.own_last_seen()[:4]
         self._transport.decisions = PeerDecisions(judge, self._settings.command)
         self._transport.start()
         self._actor = ray.get_runtime_context().current_actor
@@ -655,7 +655,7 @@ class ServerProcess:
         status["needs_restart"] = is_due or bool(self._host_report.get("wants_restart"))
         status[FOREIGN_SERVERS] = self._foreign_servers()
         status[CLUSTER_NAME] = self._cluster_name
-        status["sightings"] += self._sightings_in_further_groups()
+        status["sightings"] += self._last_seen_in_further_groups()
         status["log"] = to_builtins(self._log_report())
         status["is_witness"] = self._assembly.is_witness
         status[BUILDING_INDEX] = BUILDING_INDEX in dict(self._progress_items())
@@ -677,10 +677,10 @@ class ServerProcess:
         )
         return with_log(report, self._assembly.core.log)
 
-    def _sightings_in_further_groups(self) -> list[tuple[Any, ...]]:
+    def _last_seen_in_further_groups(self) -> list[tuple[Any, ...]]:
         """What this host's other servers have seen, since a starting host asks only this one."""
         further = {} if self._settings.group else group_directories(self._directory.path)
-        return [tuple(seen) for one in further.values() for seen in stored_sightings(one)]
+        return [tuple(seen) for one in further.values() for seen in stored_last_seen(one)]
 
     def _start_problem(self) -> str:
         return self._secrets.start_problem or self._host_report.get(START_PROBLEM, "")

@@ -42,5 +42,5 @@ class ServerSettings:
     cluster_size: int = 0  # unless 0, the server is a successor (``succession.py``)
     cluster_name: str = ""  # see ``--cluster_name``
     # What the peers that answered this host's start have seen of this server (``rollbacks.py``).
-    sightings: tuple[tuple[int, str, int, str, int], ...] = ()
+    last_seen: tuple[tuple[int, str, int, str, int], ...] = ()
     command: str = ""  # see ``Introduction.command``

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from msgspec import DecodeError, Struct, msgpack
+from msgspec import DecodeError, Struct, field, msgpack
 
 STARTS_FILE = "starts"
 _CHECKSUM_BYTES = 4
@@ -17,7 +17,7 @@ _CHECKSUM_BYTES = 4
 Start = tuple[int, str, int | None]
 
 
-class Sighting(NamedTuple):
+class LastSeen(NamedTuple):
     """A start of a data directory, and a committed index that was durable there by then."""
 
     server_id: int
@@ -32,7 +32,7 @@ class StoredStarts(Struct):
 
     directory: str  # the file is void in a directory with another id
     starts: list[Start] = []
-    sightings: list[Sighting] = []
+    last_seen: list[LastSeen] = field(default_factory=list, name="sightings")
     peer_starts: dict[int, Sequence[Start]] = {}
 
     def encode(self) -> bytes:
@@ -50,13 +50,13 @@ class StoredStarts(Struct):
             return None
 
 
-def stored_sightings(directory: Path) -> tuple[Sighting, ...]:
-    """The sightings in a data directory; none if its file is missing or damaged."""
+def stored_last_seen(directory: Path) -> tuple[LastSeen, ...]:
+    """The last-seen records in a data directory; none if its file is missing or damaged."""
     try:
         stored = StoredStarts.decode((directory / STARTS_FILE).read_bytes())
     except OSError:
         return ()
-    return tuple(stored.sightings) if stored else ()
+    return tuple(stored.last_seen) if stored else ()
 
 
 def _checksum(data: bytes) -> bytes:

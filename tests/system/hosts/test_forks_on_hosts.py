@@ -194,7 +194,9 @@ def test_the_newest_snapshot_steps_aside(database):
     for _ in range(2):
         saved = starts.read_bytes()
         wait_for_write(database, 3)
-        eventually(lambda old=saved: starts.read_bytes() != old, "server 3 saves its sightings")
+        eventually(
+            lambda old=saved: starts.read_bytes() != old, "server 3 saves its last-seen records"
+        )
     for host in rig.hosts:
         host.cut_power()
     for server in (1, 2):

@@ -127,11 +127,11 @@ def files_of(directory):
 def wait_until_seen(operator, host, times):
     """Write, and go on until a host has saved that the others have stored those writes."""
     operator.write(host, times)
-    sightings = data(operator.rig[host]) / f"server_{host}/starts"
+    last_seen = data(operator.rig[host]) / f"server_{host}/starts"
     for _ in range(2):
-        before = sightings.read_bytes()
+        before = last_seen.read_bytes()
         eventually(
-            lambda: operator.write(host, 1) and sightings.read_bytes() != before,  # noqa: B023
+            lambda: operator.write(host, 1) and last_seen.read_bytes() != before,  # noqa: B023
             f"host {host} saves what it has seen",
             START_SECONDS,
         )

@@ -42,7 +42,7 @@ class Gateway:
             self.cluster_binding,
             lambda group: home in views[group].responsive,
         )
-        self.stored = [seen[:4] for seen in machine.folder.guard().sightings()]
+        self.stored = [seen[:4] for seen in machine.folder.guard().last_seen()]
         self.announcements = Announcements(
             routers.__getitem__, self.cluster_binding, self.roster, self.review
         )

@@ -38,7 +38,7 @@ from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.storage.data_directory import ROLLED_BACK_FILE
-from rayft.actors.database.storage.starts_file import Sighting
+from rayft.actors.database.storage.starts_file import LastSeen
 from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
@@ -121,7 +121,7 @@ class Folder:
     catalog: Catalog = NO_GROUPS
     incarnation: int = 0
     files: Files = field(default_factory=Files)
-    sightings: tuple = ()  # as in ``files``
+    last_seen: tuple = ()  # as in ``files``
     cluster_name: str = ""
     refusals: dict[int, tuple[str, str]] = field(default_factory=dict)  # the id and the reason
     is_removed: bool = False
@@ -151,7 +151,7 @@ class Folder:
 
     def save(self, guard):
         guard.save()
-        self.sightings = tuple(guard.sightings())
+        self.last_seen = tuple(guard.last_seen())
 
     def described(self):
         return Directory(
@@ -172,7 +172,7 @@ class Folder:
                 if cluster_id == self.logs[group].cluster_id
             },
             members=self.logs[0].places,
-            sightings=self.sightings,
+            last_seen=self.last_seen,
         )
 
 
@@ -437,7 +437,7 @@ class World:
             endpoint=endpoint,
             holders=() if log.index else other.visible.holders,
             cluster_name=folder.cluster_name,
-            sightings=folder.sightings,
+            last_seen=folder.last_seen,
             cluster_id=log.cluster_id,
             recovered_from=folder.described().recovered_from,
             term=log.index,
@@ -544,8 +544,8 @@ class World:
             command=self.new_name(),
         ).with_cluster(folder.cluster)
         machine.decisions = PeerDecisions(machine.process.start, machine.process.command)
-        if start.sightings:
-            self.accuse(machine, [Sighting(*one) for one in start.sightings], 0)
+        if start.last_seen:
+            self.accuse(machine, [LastSeen(*one) for one in start.last_seen], 0)
         if machine.is_ending:
             machine.end()
         machine.has_had_leader = folder.logs[0].members.keys() == {folder.server_id}
@@ -671,19 +671,19 @@ class World:
             machine.decisions = machine.decisions.refusing(start)
             own = self.quorum_of(machine, 0)
             quorum = self.quorum_of(other, 0)
-            speaker = [guard.own_sighting()] if own and own.leader is machine else []
+            speaker = [guard.own_last_seen()] if own and own.leader is machine else []
             leader = quorum.leader.process.server_id if quorum else 0
             self.accuse(other, [*evidence, *speaker], leader)
         else:
             machine.decisions = machine.decisions.accepting(start)
             machine.folder.save(guard)
 
-    def accuse(self, machine, sightings, leader):
+    def accuse(self, machine, last_seen, leader):
         guard = machine.folder.guard()
         guard.has_had_leader = machine.has_had_leader
         log = machine.folder.logs[0]
         try:
-            guard.hear(sightings, log.index, leader, is_only_voter=len(log.members) == 1)
+            guard.hear(last_seen, log.index, leader, is_only_voter=len(log.members) == 1)
         except RolledBack:
             machine.is_ending = True
 
@@ -845,7 +845,7 @@ class World:
         )
         if not group:
             folder.files.clear()
-            folder.sightings = ()
+            folder.last_seen = ()
             folder.is_removed = False
             for one in self.folders:
                 one.witnessed.pop(folder.name, None)

@@ -588,7 +588,7 @@ def always(*_):
 AS_IN_0_12_0 = {
     "a gateway judges for itself": ({"_is_accepted": always, "is_refused": nothing}, 2),
     "a server that is alone starts at once": ({"_listens_first": nothing}, 1),
-    "a server hears sightings only when it runs": ({"_sightings_of": nothing}, 1),
+    "a server hears last-seen records only when it runs": ({"_last_seen_of": nothing}, 1),
     "a refusal is forgotten": ({"_recorded_refusals": lambda _: {}}, 1),
     "an empty host forgets who has had data": ({"holders_after": nothing}, 1),
     "a host with another token is absent": ({"_closed": nothing, "holders_after": nothing}, 1),

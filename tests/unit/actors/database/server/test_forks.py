@@ -8,7 +8,7 @@ from little_cluster import LittleCluster, Server
 from test_witness import two_and_a_witness
 
 from rayft.actors.base.errors import RolledBack
-from rayft.actors.database.rpc.peer_messages import Sightings, encode_note
+from rayft.actors.database.rpc.peer_messages import LastSeenRecords, encode_note
 from rayft.actors.database.rpc.replies import Status
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -115,7 +115,7 @@ def test_two_of_five_step_aside():
 
 
 @pytest.mark.parametrize("writes", [0, 9])
-def test_other_commits_show_a_fork_that_no_sighting_shows(writes):
+def test_other_commits_show_a_fork_that_no_last_seen_record_shows(writes):
     cluster = new_cluster()
     restore_all(cluster, [1, 2])
     cluster.servers[3].disk.remove("starts")
@@ -176,9 +176,9 @@ def test_a_copy_of_a_peer_retires_nobody_who_works():
     cluster = new_cluster()
     leader = cluster.leader()
     for server in cluster.servers.values():
-        seen = server.assembly.rollbacks.own_sighting()
+        seen = server.assembly.rollbacks.own_last_seen()
         later = seen._replace(incarnation=seen.incarnation + 1, start_id="copy")
-        server.inbox.deliver(encode_note(Sightings((later,))))
+        server.inbox.deliver(encode_note(LastSeenRecords((later,))))
     write(cluster, "New")
     assert retired(cluster) == []
     assert leader.leads

@@ -7,7 +7,7 @@ import pytest
 
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.peer_decisions import PeerDecisions
-from rayft.actors.database.storage.starts_file import STARTS_FILE, Sighting, StoredStarts
+from rayft.actors.database.storage.starts_file import STARTS_FILE, LastSeen, StoredStarts
 from rayft.actors.raft.ready import Role
 from tests.unit.actors.database.gateway.cluster.test_other_clusters import OLD, on_host
 from tests.unit.actors.database.gateway.cluster.test_out_of_sight import Handle
@@ -144,7 +144,7 @@ async def test_the_term_of_a_refused_server_is_forgotten(host):
 async def test_a_gateway_that_starts_without_its_server_reads_the_list(host):
     leader = server(2)
     stored = StoredStarts(
-        "d1", sightings=[Sighting(*leader.start, 0), Sighting(3, "d3", 1, "a", 0)]
+        "d1", last_seen=[LastSeen(*leader.start, 0), LastSeen(3, "d3", 1, "a", 0)]
     )
     (host.directory / STARTS_FILE).write_bytes(stored.encode())
     host.join(OLD)
