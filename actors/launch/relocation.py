@@ -1,9 +1,9 @@
 """Keeps a directory that starts at a new address away from the cluster that it was copied from.
 
 A copy of a directory cannot be told from the directory itself. If it called the addresses in its
-log, the servers there would take it for a newer start of the original, and drop the original. So a
-directory that has *moved* calls only the hosts of its coordination file, and those that it has met
-at its new address. Servers that have stayed learn that address from the log, and call it.
+log, the servers there would take it for a newer incarnation of the original, and drop the original.
+So a directory that has *moved* calls only the hosts of its coordination file, and those that it has
+met at its new address. Servers that have stayed learn that address from the log, and call it.
 """
 
 from collections.abc import Mapping

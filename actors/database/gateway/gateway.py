@@ -69,13 +69,13 @@ from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.cluster_name import labelled
 from rayft.actors.database.rpc.codec import decode_replies
 from rayft.actors.database.rpc.introduction import Introduction, Life
-from rayft.actors.database.rpc.peer_decisions import StartName
+from rayft.actors.database.rpc.peer_decisions import IncarnationName
 from rayft.actors.database.rpc.pulse import PulseReader
 from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.database.storage.starts_file import stored_last_seen
+from rayft.actors.database.storage.incarnations_file import stored_last_seen
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 
 DRAIN_POLL_SECONDS = 0.02
@@ -577,9 +577,9 @@ class Gateway:
         catalog = stored_catalog(Path(self._directory))
         self._router.on_catalog(catalog)
         self._cluster_binding.read(catalog)
-        self._roster.set_own_groups(self._cluster_binding.own_groups, self._stored_starts)
+        self._roster.set_own_groups(self._cluster_binding.own_groups, self._stored_incarnations)
 
-    def _stored_starts(self, group: int) -> list[StartName]:
+    def _stored_incarnations(self, group: int) -> list[IncarnationName]:
         directory = group_directory(Path(self._directory), group)
         return [seen[:4] for seen in stored_last_seen(directory)]
 

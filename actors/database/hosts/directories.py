@@ -23,8 +23,8 @@ from rayft.actors.database.storage.data_directory import (
     is_forked,
     is_rolled_back,
 )
+from rayft.actors.database.storage.incarnations_file import stored_last_seen
 from rayft.actors.database.storage.start_records import stored_name, stored_refusal
-from rayft.actors.database.storage.starts_file import stored_last_seen
 
 # The beginning of a waiting host's line, for which ``rayft start`` waits if it cannot get ready.
 WAITS = "warning: this host waits"

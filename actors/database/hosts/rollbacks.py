@@ -2,13 +2,14 @@
 
 Such a server has forgotten entries that it acknowledged, so its vote can elect a leader without
 them. Its directory has the right id, and restarts raise its incarnation. So each directory lists
-its *starts*, each with a random id and the end of the log that it found. Each server keeps a
-*last-seen record* of every peer: the last start that it met, and a committed index that was durable
-there. A directory was rolled back if it does not have the start that was seen, or if its next start
-found a shorter log.
+its *incarnations*, each with a random id and the end of the log that it found. Each server keeps a
+*last-seen record* of every peer: the last incarnation that it met, and a committed index that was
+durable there. A directory was rolled back if it does not have the incarnation that was seen, or if
+its next incarnation found a shorter log.
 
-No crash can cause either. A start is durable before a peer hears of it, and a committed entry is
-never truncated. A start that finds entries lost to damage is exempt, since its floor protects them.
+No crash can cause either. An incarnation is durable before a peer hears of it, and a committed
+entry is never truncated. An incarnation that finds entries lost to damage is exempt, since its
+floor protects them.
 
 A peer ignores a suspect, which keeps that vote out of all of the peer's majorities. It also sends
 the suspect the last-seen record. One of two things follows:
@@ -41,43 +42,54 @@ from rayft.actors.database.storage.data_directory import (
     rolled_back_text,
 )
 from rayft.actors.database.storage.disk import Disk
-from rayft.actors.database.storage.starts_file import STARTS_FILE, LastSeen, Start, StoredStarts
+from rayft.actors.database.storage.incarnations_file import (
+    INCARNATIONS_FILE,
+    IncarnationRecord,
+    LastSeen,
+    StoredIncarnations,
+)
 from rayft.actors.raft.log import UNKNOWN_TERM, RaftLog
 
-# The starts that a directory lists. All of them travel in each introduction.
-STARTS_MAX = 256
+# The incarnations that a directory lists. All of them travel in each introduction.
+INCARNATIONS_MAX = 256
 # The peers that are remembered. Ids are never reused, so the least recently met are forgotten.
 LAST_SEEN_MAX = 256
-# The starts of each peer that are remembered, to tell a suspect since when it differs.
-PEER_STARTS_MAX = 32
+# The incarnations of each peer that are remembered, to tell a suspect since when it differs.
+PEER_INCARNATIONS_MAX = 32
 # The terms in a ``History``. A member that is further behind is not compared.
 TERMS_MAX = 32
-# Growing indexes are saved at this interval, and a new start of a peer with the next sweep.
+# Growing indexes are saved at this interval, and a new incarnation of a peer with the next sweep.
 SAVE_SECONDS = 2.0
 
 
-def _contradicts(seen: LastSeen, incarnation: int, starts: Sequence[Start]) -> bool:
-    """Whether a directory with these starts cannot be the continuation of what was seen."""
+def _contradicts(
+    seen: LastSeen, incarnation: int, incarnations: Sequence[IncarnationRecord]
+) -> bool:
+    """Whether a directory with these incarnations cannot be the continuation of what was seen."""
     if incarnation < seen.incarnation:
         return True
-    is_covered = seen.start_id and starts and starts[0][0] <= seen.incarnation
-    if is_covered and _start_id(starts, seen.incarnation) != seen.start_id:
+    is_covered = seen.incarnation_id and incarnations and incarnations[0][0] <= seen.incarnation
+    if is_covered and _incarnation_id(incarnations, seen.incarnation) != seen.incarnation_id:
         return True
-    next_index = next((index for number, _, index in starts if number > seen.incarnation), None)
+    next_index = next(
+        (index for number, _, index in incarnations if number > seen.incarnation), None
+    )
     return next_index is not None and next_index < seen.stored_index
 
 
-def _start_id(starts: Sequence[Start], incarnation: int) -> str:
-    """The id of a start; empty if the server was alone then, or of a release without such ids."""
-    return next((start_id for number, start_id, _ in starts if number == incarnation), "")
+def _incarnation_id(incarnations: Sequence[IncarnationRecord], incarnation: int) -> str:
+    """The id of an incarnation; empty if the server was alone then, or of a release without such ids."""
+    return next(
+        (incarnation_id for number, incarnation_id, _ in incarnations if number == incarnation), ""
+    )
 
 
-def _found_after_rollback(seen: LastSeen, starts: Sequence[Start]) -> int | None:
-    """The last index at the first start that is certainly after the rollback in ``seen``."""
-    is_shared = _start_id(starts, seen.incarnation) == seen.start_id
+def _found_after_rollback(seen: LastSeen, incarnations: Sequence[IncarnationRecord]) -> int | None:
+    """The last index at the first incarnation that is certainly after the rollback in ``seen``."""
+    is_shared = _incarnation_id(incarnations, seen.incarnation) == seen.incarnation_id
     first = seen.incarnation + 1 if is_shared else seen.incarnation
-    found = [index for number, _, index in starts if number >= first]
-    return next(iter(found or [index for _, _, index in starts[-1:]]), None)
+    found = [index for number, _, index in incarnations if number >= first]
+    return next(iter(found or [index for _, _, index in incarnations[-1:]]), None)
 
 
 def committed_terms(raft_log: RaftLog) -> tuple[tuple[int, int], ...]:
@@ -102,78 +114,90 @@ def _has_other_commits(raft_log: RaftLog, history: History) -> bool:
 
 
 class RollbackGuard:
-    """One server's starts and its last-seen records of others. Any thread may call its methods."""
+    """One server's incarnations and its last-seen records of others. Any thread may call its methods."""
 
     def __init__(self, disk: Disk, identity: ServerIdentity) -> None:
         self._disk = disk
         self._identity = identity
         stored = _read(disk, identity.directory)
-        self.starts = tuple(stored.starts)
+        self.incarnations = tuple(stored.incarnations)
         self._last_seen = {seen.server_id: seen for seen in stored.last_seen}
         self._saved = dict(self._last_seen)
         self._save_at = 0.0
-        self._peer_starts = dict(stored.peer_starts)
+        self._peer_incarnations = dict(stored.peer_incarnations)
         self.has_had_leader = False  # in this process; the server loop sets it
-        # The incarnation and start id of each ignored peer, unless that start is a past one.
+        # The incarnation and incarnation id of each ignored peer, unless that incarnation is a past
+        # one.
         self._ignored: dict[int, tuple[int, str]] = {}
         self._suspects: dict[int, int] = {}  # the incarnation that was refused last, by server id
         self._lock = threading.Lock()
         self._writing = threading.Lock()
 
-    def record_start(self, start_id: str, last_index: int | None) -> None:
-        """Make this start durable. Call this before the server is introduced."""
+    def record_incarnation(self, incarnation_id: str, last_index: int | None) -> None:
+        """Make this incarnation durable. Call this before the server is introduced."""
         incarnation = self._identity.incarnation
-        earlier = [start for start in self.starts if start[0] < incarnation]
-        self.starts = (*earlier, (incarnation, start_id, last_index))[-STARTS_MAX:]
+        earlier = [record for record in self.incarnations if record[0] < incarnation]
+        self.incarnations = (*earlier, (incarnation, incarnation_id, last_index))[
+            -INCARNATIONS_MAX:
+        ]
         self._write()
 
     def meet(
-        self, server_id: int, directory: str, incarnation: int, starts: Sequence[Start]
+        self,
+        server_id: int,
+        directory: str,
+        incarnation: int,
+        incarnations: Sequence[IncarnationRecord],
     ) -> tuple[LastSeen, ...]:
         """Record a peer's introduction, or return the last-seen records that contradict it."""
         with self._lock:
             seen = self._last_seen.get(server_id)
             if seen is None or seen.directory != directory:
                 seen = LastSeen(server_id, directory, 0, "", 0)
-                self._peer_starts.pop(server_id, None)
-            if _contradicts(seen, incarnation, starts):
+                self._peer_incarnations.pop(server_id, None)
+            if _contradicts(seen, incarnation, incarnations):
                 if incarnation >= seen.incarnation:
                     self._suspects[server_id] = incarnation
-                return self._ignore(seen, incarnation, starts)
-            self._peer_starts[server_id] = starts[-PEER_STARTS_MAX:]
+                return self._ignore(seen, incarnation, incarnations)
+            self._peer_incarnations[server_id] = incarnations[-PEER_INCARNATIONS_MAX:]
             if incarnation > seen.incarnation:
                 self._suspects.pop(server_id, None)
                 self._ignored.pop(server_id, None)
                 self._last_seen.pop(server_id, None)
-                start_id = _start_id(starts, incarnation)
+                incarnation_id = _incarnation_id(incarnations, incarnation)
                 self._last_seen[server_id] = seen._replace(
-                    incarnation=incarnation, start_id=start_id
+                    incarnation=incarnation, incarnation_id=incarnation_id
                 )
                 self._save_at = 0.0
             for oldest in list(self._last_seen)[:-LAST_SEEN_MAX]:
                 del self._last_seen[oldest]
-                self._peer_starts.pop(oldest, None)
+                self._peer_incarnations.pop(oldest, None)
             return ()
 
     def _ignore(
-        self, seen: LastSeen, incarnation: int, starts: Sequence[Start]
+        self, seen: LastSeen, incarnation: int, incarnations: Sequence[IncarnationRecord]
     ) -> tuple[LastSeen, ...]:
-        """Return the evidence against a peer: the first start that it has lost, and ``seen``."""
-        known = self._peer_starts.get(seen.server_id, ())
-        start_id = _start_id(starts, incarnation)
-        if incarnation >= seen.incarnation or start_id != _start_id(known, incarnation):
-            self._ignored[seen.server_id] = incarnation, start_id
-        earlier = (LastSeen(seen.server_id, seen.directory, *start[:2], 0) for start in known)
-        lost = [one for one in earlier if _contradicts(one, incarnation, starts)]
+        """Return the evidence against a peer: the first incarnation that it has lost, and ``seen``."""
+        known = self._peer_incarnations.get(seen.server_id, ())
+        incarnation_id = _incarnation_id(incarnations, incarnation)
+        if incarnation >= seen.incarnation or incarnation_id != _incarnation_id(known, incarnation):
+            self._ignored[seen.server_id] = incarnation, incarnation_id
+        earlier = (LastSeen(seen.server_id, seen.directory, *record[:2], 0) for record in known)
+        lost = [one for one in earlier if _contradicts(one, incarnation, incarnations)]
         return *lost[:1], seen
 
-    def is_certain(self, seen: LastSeen, incarnation: int, starts: Sequence[Start]) -> bool:
+    def is_certain(
+        self, seen: LastSeen, incarnation: int, incarnations: Sequence[IncarnationRecord]
+    ) -> bool:
         """Whether an introduction that contradicts a last-seen record cannot just be an outdated one."""
-        known = _start_id(self._peer_starts.get(seen.server_id, ()), incarnation)
-        return incarnation >= seen.incarnation or known not in ("", _start_id(starts, incarnation))
+        known = _incarnation_id(self._peer_incarnations.get(seen.server_id, ()), incarnation)
+        return incarnation >= seen.incarnation or known not in (
+            "",
+            _incarnation_id(incarnations, incarnation),
+        )
 
     def admits(self, server_id: int, directory: str, incarnation: int) -> bool:
-        """Whether to take a peer's messages. A new start must be introduced first."""
+        """Whether to take a peer's messages. A new incarnation must be introduced first."""
         seen = self._last_seen.get(server_id)
         if seen is None or seen.directory != directory:
             return True
@@ -189,14 +213,14 @@ class RollbackGuard:
         return *last_seen, self.own_last_seen(durable[self._identity.server_id])
 
     def last_seen(self) -> list[LastSeen]:
-        """The newest accepted start of each peer."""
+        """The newest accepted incarnation of each peer."""
         with self._lock:
             return list(self._last_seen.values())
 
     def own_last_seen(self, stored_index: int = 0) -> LastSeen:
         own = self._identity
-        start_id = _start_id(self.starts, own.incarnation)
-        return LastSeen(own.server_id, own.directory, own.incarnation, start_id, stored_index)
+        incarnation_id = _incarnation_id(self.incarnations, own.incarnation)
+        return LastSeen(own.server_id, own.directory, own.incarnation, incarnation_id, stored_index)
 
     def hear(
         self, last_seen: Sequence[LastSeen], last_index: int, leader: int, *, is_only_voter: bool
@@ -215,18 +239,18 @@ class RollbackGuard:
             seen
             for seen in last_seen
             if (seen.server_id, seen.directory) == (own.server_id, own.directory)
-            and _contradicts(seen, own.incarnation, self.starts)
+            and _contradicts(seen, own.incarnation, self.incarnations)
         ]
         if not against:
             return
-        found = {_found_after_rollback(seen, self.starts) for seen in against}
+        found = {_found_after_rollback(seen, self.incarnations) for seen in against}
         has_gone_on = self.has_had_leader or found - {None, last_index}
         speaker = last_seen[-1].server_id
         is_outvoted = speaker != own.server_id and leader in (0, speaker)
         if has_gone_on and not (is_outvoted or is_only_voter):
             log.warning("a peer has seen another state of this directory", seen=against)
             return
-        log.error("the directory was rolled back", seen=against, start=self.starts[-1:])
+        log.error("the directory was rolled back", seen=against, incarnation=self.incarnations[-1:])
         self._retire(rolled_back_text(own.server_id))
 
     def hear_history(self, history: History, raft_log: RaftLog, leader: int) -> None:
@@ -237,7 +261,7 @@ class RollbackGuard:
         sender = history.leader
         if history.receiver._replace(stored_index=0) != self.own_last_seen():
             return
-        if self._ignored.get(sender.server_id) == (sender.incarnation, sender.start_id):
+        if self._ignored.get(sender.server_id) == (sender.incarnation, sender.incarnation_id):
             has_forked = not leader
         else:
             is_admitted = self.admits(sender.server_id, sender.directory, sender.incarnation)
@@ -256,7 +280,7 @@ class RollbackGuard:
         known = self._last_seen.get(seen.server_id)
         if (
             known
-            and self._ignored.get(seen.server_id) == (seen.incarnation, seen.start_id)
+            and self._ignored.get(seen.server_id) == (seen.incarnation, seen.incarnation_id)
             and seen.directory == known.directory
             and seen.incarnation >= known.incarnation
             and seen.stored_index >= max(known.stored_index, 1)
@@ -266,7 +290,7 @@ class RollbackGuard:
             self._suspects.pop(seen.server_id, None)
 
     def _raise(self, seen: LastSeen) -> None:
-        """Raise the index of a last-seen record, if ``seen`` is of the same start."""
+        """Raise the index of a last-seen record, if ``seen`` is of the same incarnation."""
         known = self._last_seen.get(seen.server_id)
         if (
             known
@@ -293,20 +317,23 @@ class RollbackGuard:
         with self._writing:
             with self._lock:
                 last_seen = dict(self._last_seen)
-                peer_starts = dict(self._peer_starts)
-            stored = StoredStarts(
-                self._identity.directory, list(self.starts), list(last_seen.values()), peer_starts
+                peer_incarnations = dict(self._peer_incarnations)
+            stored = StoredIncarnations(
+                self._identity.directory,
+                list(self.incarnations),
+                list(last_seen.values()),
+                peer_incarnations,
             )
-            self._disk.replace(STARTS_FILE, stored.encode())
+            self._disk.replace(INCARNATIONS_FILE, stored.encode())
             self._saved = last_seen
 
 
-def _read(disk: Disk, directory: str) -> StoredStarts:
+def _read(disk: Disk, directory: str) -> StoredIncarnations:
     """Read the file. A damaged one counts as empty, because it must not accuse anybody."""
     with suppress(FileNotFoundError):
-        stored = StoredStarts.decode(disk.read(STARTS_FILE))
+        stored = StoredIncarnations.decode(disk.read(INCARNATIONS_FILE))
         if stored is None:
-            log.warning("the list of starts is damaged, and begins anew")
+            log.warning("the list of incarnations is damaged, and begins anew")
         elif stored.directory == directory:
             return stored
-    return StoredStarts(directory)
+    return StoredIncarnations(directory)

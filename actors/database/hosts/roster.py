@@ -1,7 +1,7 @@
 """Which of the introduced servers and gateways a gateway works with.
 
-A gateway judges no directory, rollback or membership. It works with the starts of servers that its
-own server has accepted, and with the gateways that the same commands have started.
+A gateway judges no directory, rollback or membership. It works with the incarnations of servers
+that its own server has accepted, and with the gateways that the same commands have started.
 
 It keeps that list while its server is down or hangs. A server that restarts meanwhile counts once
 another one has accepted it. In a group in which the host has no server, and for an id that the list
@@ -16,7 +16,7 @@ from rayft.actors.base import formats
 from rayft.actors.database.hosts.cluster_binding import ClusterBinding
 from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction, Life
-from rayft.actors.database.rpc.peer_decisions import PeerDecisions, StartName
+from rayft.actors.database.rpc.peer_decisions import IncarnationName, PeerDecisions
 
 # The introductions that are kept for one server id or gateway process. Nobody watches those that
 # are not accepted, so their ends go unnoticed.
@@ -28,10 +28,10 @@ class _Group:
     """What the servers of one group have said."""
 
     own: PeerDecisions | None = None  # the last word of the gateway's own server
-    # By server id: what that server has accepted in any of its starts, and what the gateway has
-    # taken on the word of others since.
-    accepted: dict[int, StartName] = field(default_factory=dict)
-    borrowed: dict[int, StartName] = field(default_factory=dict)
+    # By server id: what that server has accepted in any of its incarnations, and what the gateway
+    # has taken on the word of others since.
+    accepted: dict[int, IncarnationName] = field(default_factory=dict)
+    borrowed: dict[int, IncarnationName] = field(default_factory=dict)
     # The last words of the others, by server id and directory.
     others: dict[tuple[int, str], tuple[ClusterName, PeerDecisions]] = field(default_factory=dict)
     chosen: dict[int, Introduction] = field(default_factory=dict)  # the last choice for each id
@@ -63,7 +63,7 @@ class Roster:
     # --- incoming events
 
     def set_own_groups(
-        self, groups: Collection[int], stored: Callable[[int], Iterable[StartName]]
+        self, groups: Collection[int], stored: Callable[[int], Iterable[IncarnationName]]
     ) -> None:
         """Take the groups in which the host has a server.
 
@@ -72,7 +72,7 @@ class Roster:
         self._own_groups = groups
         for group in groups:
             if (known := self._groups[group]).own is None:
-                known.accepted = {start[0]: start for start in stored(group)}
+                known.accepted = {incarnation[0]: incarnation for incarnation in stored(group)}
 
     def introduce(self, newcomer: Introduction) -> None:
         if newcomer.format < formats.OLDEST_PEER:
@@ -88,8 +88,10 @@ class Roster:
         self._candidates.pop(ended.life, None)
         if ended.kind == "server":
             others = self._groups[ended.group].others
-            if (word := others.get(ended.start[:2])) and word[1].judge == ended.start:
-                del others[ended.start[:2]]
+            if (word := others.get(ended.incarnation_name[:2])) and word[
+                1
+            ].judge == ended.incarnation_name:
+                del others[ended.incarnation_name[:2]]
 
     def hear(self, group: int, name: ClusterName, decisions: PeerDecisions) -> bool:
         """Take a server's decisions and its cluster; return whether they are new."""
@@ -101,10 +103,10 @@ class Roster:
         if decisions == known.own:
             return False
         known.own = decisions
-        for start in decisions.accepted:
-            if known.accepted.get(start[0]) != start:
-                known.accepted[start[0]] = start
-                known.borrowed.pop(start[0], None)
+        for incarnation in decisions.accepted:
+            if known.accepted.get(incarnation[0]) != incarnation:
+                known.accepted[incarnation[0]] = incarnation
+                known.borrowed.pop(incarnation[0], None)
         known.borrowed = {
             server: one for server, one in known.borrowed.items() if one not in decisions.refused
         }
@@ -124,13 +126,13 @@ class Roster:
             known.chosen = {
                 server: one
                 for server, one in known.chosen.items()
-                if not self.is_refused(group, one.start) and not self._is_foreign(one)
+                if not self.is_refused(group, one.incarnation_name) and not self._is_foreign(one)
             }
         for (group, server_id), one in best.items():
             known = self._groups[group]
             known.chosen[server_id] = one
-            if one.start != known.accepted.get(server_id):
-                known.borrowed[server_id] = one.start
+            if one.incarnation_name != known.accepted.get(server_id):
+                known.borrowed[server_id] = one.incarnation_name
         # If a clock was set back, the process that has ended is chosen until that is noticed.
         gateways = (one for one in self._candidates.values() if one.kind == "gateway")
         in_use = sorted(filter(self._is_in_use, gateways), key=lambda one: one.incarnation)
@@ -141,41 +143,47 @@ class Roster:
         """Whether to take an announcement that has come with these decisions."""
         server_id = decisions.judge[0]
         chosen = self._groups[group].chosen.get(server_id)
-        is_chosen = chosen is not None and chosen.start == decisions.judge
+        is_chosen = chosen is not None and chosen.incarnation_name == decisions.judge
         return is_chosen or self._is_own(server_id, decisions.command)
 
-    def is_refused(self, group: int, start: StartName) -> bool:
-        """Whether the gateway's own server refuses a start, or else the others agree on that."""
+    def is_refused(self, group: int, incarnation: IncarnationName) -> bool:
+        """Whether the gateway's own server refuses an incarnation, or else the others agree on that."""
         known = self._groups[group]
-        if known.own is not None and start in known.own.refused:
+        if known.own is not None and incarnation in known.own.refused:
             return True
-        if self._has_judge(group) or start[0] == self._home or self._is_vouched(group, start):
+        if (
+            self._has_judge(group)
+            or incarnation[0] == self._home
+            or self._is_vouched(group, incarnation)
+        ):
             return False
-        is_listed = start == self._own_list(group).get(start[0])
-        return not is_listed and any(start in one.refused for one in self._words(group))
+        is_listed = incarnation == self._own_list(group).get(incarnation[0])
+        return not is_listed and any(incarnation in one.refused for one in self._words(group))
 
     def _is_accepted(self, server: Introduction) -> bool:
         group = server.group
-        start = server.start
+        incarnation = server.incarnation_name
         if server.server_id == self._home:
             return server.command == self._command
-        if self.is_refused(group, start):
+        if self.is_refused(group, incarnation):
             return False
         known = self._groups[group]
-        if start in (known.accepted.get(start[0]), known.borrowed.get(start[0])):
+        if incarnation in (known.accepted.get(incarnation[0]), known.borrowed.get(incarnation[0])):
             return True
         if self._has_judge(group):
             return False
-        return start[0] not in self._own_list(group) or self._is_vouched(group, start)
+        return incarnation[0] not in self._own_list(group) or self._is_vouched(group, incarnation)
 
     def _rank(self, server: Introduction) -> tuple[bool, int]:
-        """Of several accepted starts of one id, the others have ended, if not yet visibly."""
+        """Of several accepted incarnations of one id, the others have ended, if not yet visibly."""
         known = self._groups[server.group]
         if server.server_id == self._home:
             return True, server.incarnation
         if self._has_judge(server.group):
-            return server.start == known.borrowed.get(server.server_id), server.incarnation
-        return self._is_vouched(server.group, server.start), server.incarnation
+            return server.incarnation_name == known.borrowed.get(
+                server.server_id
+            ), server.incarnation
+        return self._is_vouched(server.group, server.incarnation_name), server.incarnation
 
     def _is_in_use(self, other: Introduction) -> bool:
         """Whether a server was chosen, or a gateway's command has a chosen server."""
@@ -189,11 +197,11 @@ class Roster:
     def _has_judge(self, group: int) -> bool:
         return self._groups[group].own is not None and self._is_answering(group)
 
-    def _own_list(self, group: int) -> dict[int, StartName]:
+    def _own_list(self, group: int) -> dict[int, IncarnationName]:
         return self._groups[group].accepted if group in self._own_groups else {}
 
-    def _is_vouched(self, group: int, start: StartName) -> bool:
-        return any(start in one.accepted for one in self._words(group))
+    def _is_vouched(self, group: int, incarnation: IncarnationName) -> bool:
+        return any(incarnation in one.accepted for one in self._words(group))
 
     def _words(self, group: int) -> list[PeerDecisions]:
         """The decisions of other servers, except for directories that the own one would not take."""
@@ -216,5 +224,5 @@ class Roster:
 
     def _name_of(self, other: Introduction) -> ClusterName:
         """A process's cluster, which it may have got since it was introduced."""
-        word = self._groups[other.group].others.get(other.start[:2])
-        return word[0] if word and word[1].judge == other.start else other.cluster
+        word = self._groups[other.group].others.get(other.incarnation_name[:2])
+        return word[0] if word and word[1].judge == other.incarnation_name else other.cluster

@@ -9,17 +9,21 @@ from typing import Any
 
 from rayft.actors.base import formats
 from rayft.actors.database.rpc.cluster_name import ClusterName
-from rayft.actors.database.rpc.peer_decisions import StartName
+from rayft.actors.database.rpc.peer_decisions import IncarnationName
 
 # The kind, group, server id and process number, the directory or address, the incarnation, and
-# the start's random id, without which a restored snapshot could pass for its original.
+# its random id, without which a restored snapshot could pass for its original.
 Life = tuple[str, int, int, int, str, int, str]
 
 
 @formats.appendable
 @dataclass(frozen=True, slots=True)
 class Introduction:
-    """One incarnation of a server or gateway, and how to reach it."""
+    """One incarnation of a server or gateway, and how to reach it.
+
+    Processes of other releases read the fields by name (``describe``) and by position (pickle).
+    So a field is never renamed, moved or removed.
+    """
 
     kind: str  # "server" or "gateway"
     server_id: int  # the server's id; for a gateway, that of its server
@@ -48,7 +52,8 @@ class Introduction:
     group: int = 0  # server: the number of its Raft group
     zone: str = ""  # server: see ``base/zones.py``
     installation: dict[str, str] = field(default_factory=dict, compare=False)  # server: versions
-    starts: tuple[tuple[int, str, int | None], ...] = ()  # server: see ``hosts/rollbacks.py``
+    # Server: the incarnations of its data directory (``hosts/rollbacks.py``).
+    starts: tuple[tuple[int, str, int | None], ...] = ()
     cluster_size: int = 0  # server: unless 0, it is a successor (``hosts/succession.py``)
     recovered_from: tuple[str, ...] = ()
     family: tuple[str, ...] = ()
@@ -70,10 +75,10 @@ class Introduction:
         """What tells this incarnation from all others, of any cluster."""
         place = self.directory or self.address
         who = self.kind, self.group, self.server_id, self.process
-        return *who, place, self.incarnation, self.start[-1]
+        return *who, place, self.incarnation, self.incarnation_name[-1]
 
     @property
-    def start(self) -> StartName:
+    def incarnation_name(self) -> IncarnationName:
         """The name by which the decisions of other servers refer to a server."""
         ids = (one for number, one, _ in self.starts[-1:] if number == self.incarnation)
         return self.server_id, self.directory, self.incarnation, next(ids, "")

@@ -1,35 +1,39 @@
-"""Which starts of its peers a server has accepted or refused. Its announcements carry this.
+"""Which incarnations of its peers a server has accepted or refused. Its announcements carry this.
 
 Only servers judge one another. A gateway takes their word (``hosts/roster.py``).
 """
 
 from typing import Any, NamedTuple
 
-# The refused starts that a server reports. One that keeps restarting must not fill the messages.
+# The refused incarnations that a server reports. One that keeps restarting must not fill the
+# messages.
 REFUSED_MAX = 32
 
-# One start of a server: its id, its directory's id, its incarnation, and the start's random id.
-StartName = tuple[int, str, int, str]
+# One incarnation of a server: its id, its directory's id, its incarnation, and the incarnation's
+# random id.
+IncarnationName = tuple[int, str, int, str]
 
 
 class PeerDecisions(NamedTuple):
     """The decisions of one server's process."""
 
-    judge: StartName
+    judge: IncarnationName
     command: str = ""  # see ``Introduction.command``
-    accepted: tuple[StartName, ...] = ()  # at most one for each server id
-    refused: tuple[StartName, ...] = ()
+    accepted: tuple[IncarnationName, ...] = ()  # at most one for each server id
+    refused: tuple[IncarnationName, ...] = ()
 
-    def accepting(self, start: StartName) -> PeerDecisions:
-        accepted = sorted([start, *(one for one in self.accepted if one[0] != start[0])])
-        refused = tuple(one for one in self.refused if one != start)
+    def accepting(self, incarnation: IncarnationName) -> PeerDecisions:
+        accepted = sorted(
+            [incarnation, *(one for one in self.accepted if one[0] != incarnation[0])]
+        )
+        refused = tuple(one for one in self.refused if one != incarnation)
         return self._replace(accepted=tuple(accepted), refused=refused)
 
-    def refusing(self, start: StartName) -> PeerDecisions:
-        if start in self.refused:
+    def refusing(self, incarnation: IncarnationName) -> PeerDecisions:
+        if incarnation in self.refused:
             return self
-        accepted = tuple(one for one in self.accepted if one != start)
-        return self._replace(accepted=accepted, refused=(*self.refused, start)[-REFUSED_MAX:])
+        accepted = tuple(one for one in self.accepted if one != incarnation)
+        return self._replace(accepted=accepted, refused=(*self.refused, incarnation)[-REFUSED_MAX:])
 
 
 def decisions_in(named: tuple[Any, ...]) -> PeerDecisions:

@@ -32,7 +32,7 @@ from msgspec import DecodeError, Struct, msgpack, structs
 from rayft.actors.database.health.figures import HealthNote, Probe, ProbeReply
 from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
-from rayft.actors.database.storage.starts_file import LastSeen
+from rayft.actors.database.storage.incarnations_file import LastSeen
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC

@@ -21,7 +21,7 @@ from rayft.actors.database.server.environment import (
     ServerLinks,
 )
 from rayft.actors.database.server.health_monitor import HealthMonitor
-from rayft.actors.database.storage.starts_file import LastSeen
+from rayft.actors.database.storage.incarnations_file import LastSeen
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
 

@@ -68,7 +68,7 @@ from rayft.actors.database.state_machine.without_graph.waiting import WaitingMac
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.data_directory import rolled_back_text
 from rayft.actors.database.storage.disk_probe import DiskProbe
-from rayft.actors.database.storage.starts_file import Start
+from rayft.actors.database.storage.incarnations_file import IncarnationRecord
 from rayft.actors.raft.log import RaftLog
 
 
@@ -353,8 +353,12 @@ class Assembly:
         self.log_thread.close()
         self.rollbacks.save()
 
-    def check_start(
-        self, server_id: int, directory: str, incarnation: int, starts: Sequence[Start]
+    def check_incarnation(
+        self,
+        server_id: int,
+        directory: str,
+        incarnation: int,
+        incarnations: Sequence[IncarnationRecord],
     ) -> bytes:
         """Check a peer's introduction for a rollback, before anything is sent to that peer.
 
@@ -363,11 +367,11 @@ class Assembly:
         """
         if self.sender.is_stranger(server_id, directory):
             return b""  # it is refused for that reason
-        evidence = self.rollbacks.meet(server_id, directory, incarnation, starts)
+        evidence = self.rollbacks.meet(server_id, directory, incarnation, incarnations)
         self.sender.check_again()
         if not evidence:
             return b""
-        if self.rollbacks.is_certain(evidence[-1], incarnation, starts):
+        if self.rollbacks.is_certain(evidence[-1], incarnation, incarnations):
             self.mailbox.post(PeerRefused(server_id, rolled_back_text(server_id)))
         if self.replica.leading_term:
             evidence = *evidence, self.rollbacks.own_last_seen()

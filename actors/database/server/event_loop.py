@@ -317,7 +317,7 @@ class RaftServer:
 
     def _from_peer(self, data: bytes) -> None:
         sender = self._sender.sender_of(data)
-        if not sender:  # see ``Assembly.check_start``
+        if not sender:  # see ``Assembly.check_incarnation``
             if is_about_directories(evidence := self._sender.without_label(data)):
                 self._on_peer_note(sender, evidence)
             return

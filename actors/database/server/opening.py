@@ -25,8 +25,8 @@ from rayft.actors.database.state_machine.without_graph.quarantine import (
 )
 from rayft.actors.database.state_machine.without_graph.witness import WitnessReplica
 from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.incarnations_file import LastSeen
 from rayft.actors.database.storage.snapshots import SnapshotMeta
-from rayft.actors.database.storage.starts_file import LastSeen
 from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.database.storage.wal_reader import Recovered, StoredLog
 from rayft.actors.raft.config import CoreConfig
@@ -100,7 +100,7 @@ class OpenedState:
         floor = recovered.floor.index, recovered.floor.term
         # The index and term of the newest entry that this server is known to have stored.
         self.found_in_log = max([(mark.index, mark.term), floor, *ends])
-        self._record_start(rollbacks, recovered)
+        self._record_incarnation(rollbacks, recovered)
         log.info(
             "opened",
             directory=self.settings.directory,
@@ -137,14 +137,15 @@ class OpenedState:
         log.error("the log was damaged", reason=recovered.damage, outcome=outcome)
         return f"{recovered.damage}. {outcome}; test that disk"
 
-    def _record_start(self, rollbacks: RollbackGuard, recovered: Recovered) -> None:
-        """List this start. Raises ``RolledBack`` if a peer has seen a later state."""
+    def _record_incarnation(self, rollbacks: RollbackGuard, recovered: Recovered) -> None:
+        """Record this incarnation. Raises ``RolledBack`` if a peer has seen a later state."""
         last_index = self.core.last_index
-        # A server that is alone lists its starts, too: it may be a snapshot of a grown cluster.
+        # A server that is alone lists its incarnations, too: it may be a snapshot of a grown
+        # cluster.
         if not self._around.is_in_process:
             is_whole = (self.core.log.last_term, last_index) >= recovered.floor
-            start_id = self._around.new_cluster_id()[:16]
-            rollbacks.record_start(start_id, last_index if is_whole else None)
+            incarnation_id = self._around.new_cluster_id()[:16]
+            rollbacks.record_incarnation(incarnation_id, last_index if is_whole else None)
         last_seen = [LastSeen(*one) for one in self.settings.last_seen]
         is_alone = self.core.membership.voters == (self.settings.server_id,)
         rollbacks.hear(last_seen, last_index, 0, is_only_voter=is_alone)

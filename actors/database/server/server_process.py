@@ -106,13 +106,13 @@ from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.state_machine.without_graph.quarantine import repetition_text
 from rayft.actors.database.storage.catalog_file import CatalogFile, stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
+from rayft.actors.database.storage.incarnations_file import stored_last_seen
 from rayft.actors.database.storage.start_records import (
     given_up_text,
     store_name,
     store_refusal,
     stored_name,
 )
-from rayft.actors.database.storage.starts_file import stored_last_seen
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 from rayft.actors.platform.process_memory import RealMemory, machine_bytes
 from rayft.actors.raft.messages import PeerDown, TransferLeadership
@@ -429,7 +429,11 @@ class ServerProcess:
     def _tell_decision(self, server: Introduction, *, is_accepted: bool) -> None:
         """Tell the gateways whether they may use a server. Runs in the gatekeeper's thread."""
         before = self._transport.decisions
-        decisions = before.accepting(server.start) if is_accepted else before.refusing(server.start)
+        decisions = (
+            before.accepting(server.incarnation_name)
+            if is_accepted
+            else before.refusing(server.incarnation_name)
+        )
         if decisions != before:
             self._transport.decisions = decisions
             self._announce_again()
@@ -511,7 +515,7 @@ class ServerProcess:
             self._refuse(newcomer, OUTDATED, text)
             return False
         incarnation, directory = newcomer.incarnation, newcomer.directory
-        if evidence := self._assembly.check_start(
+        if evidence := self._assembly.check_incarnation(
             server_id, directory, incarnation, newcomer.starts
         ):
             self._suspects[server_id] = newcomer
@@ -610,7 +614,7 @@ class ServerProcess:
             "pulse": self._pulse.path,
             "group": self._settings.group,
             "zone": self._settings.zone,
-            "starts": self._assembly.rollbacks.starts,
+            "starts": self._assembly.rollbacks.incarnations,
             "installation": installation(),
             "cluster_size": self._settings.cluster_size,
             "command": self._settings.command,

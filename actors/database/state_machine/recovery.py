@@ -53,10 +53,10 @@ from rayft.actors.database.storage.data_directory import (
     check_in_place,
 )
 from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.database.storage.incarnations_file import INCARNATIONS_FILE
 from rayft.actors.database.storage.overlay_disk import OverlayDisk
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.database.storage.start_records import NAME_FILE, REFUSAL_FILE
-from rayft.actors.database.storage.starts_file import STARTS_FILE
 from rayft.actors.database.storage.wal import Recovered, WriteAheadLog
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import Entry, EntryKind
@@ -338,7 +338,7 @@ class Recovery:
         )
         disk.replace(_IDENTITY, identity.encode())
         note_failed_index(disk, 0)  # the new log uses the indexes of discarded entries again
-        outdated = [STARTS_FILE, ROLLED_BACK_FILE, REFUSAL_FILE]
+        outdated = [INCARNATIONS_FILE, ROLLED_BACK_FILE, REFUSAL_FILE]
         if COPY_MARK in plan.folder:
             outdated.append(NAME_FILE)
         for name in filter(root.exists, outdated):

@@ -453,8 +453,8 @@ class Process:
         peer_format = other.assembly.settings.newest_format
         if assembly.sender.is_outdated(peer_format):
             raise SimulationFailure("correctness", "Format", f"server {server_id} is outdated")
-        starts = other.assembly.rollbacks.starts
-        if evidence := assembly.check_start(server_id, directory, life, starts):
+        starts = other.assembly.rollbacks.incarnations
+        if evidence := assembly.check_incarnation(server_id, directory, life, starts):
             self.world.network.carry(self.host.id, server_id, partial(other.deliver, evidence))
             return
         objection = assembly.sender.objection(server_id, life, directory, identity.cluster_id)

@@ -78,7 +78,7 @@ class Gateway:
             quorum = world.quorum_of(host, group)
             leader = quorum.leader.folder.server_id if quorum else 0
             role = Role.LEADER if quorum and quorum.leader is host else Role.FOLLOWER
-            news = *server.start[::2], host.folder.logs[group].index, leader, role, group
+            news = *server.incarnation_name[::2], host.folder.logs[group].index, leader, role, group
             decisions = decisions_of(world, host) if group else host.decisions
             self.announcements.of_leader(*news, host.folder.cluster_in(group), decisions)
 
@@ -94,5 +94,5 @@ def decisions_of(world, host):
     decisions = host.decisions
     for other in (one for one in world.connected_to(host) if 1 in one.folder.logs):
         if is_foreign(host.folder.cluster_in(1), other.folder.cluster_in(1)):
-            decisions = decisions.refusing(other.process.start)
+            decisions = decisions.refusing(other.process.incarnation_name)
     return decisions

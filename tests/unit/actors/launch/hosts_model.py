@@ -38,7 +38,7 @@ from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.storage.data_directory import ROLLED_BACK_FILE
-from rayft.actors.database.storage.starts_file import LastSeen
+from rayft.actors.database.storage.incarnations_file import LastSeen
 from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
@@ -287,7 +287,7 @@ class Machine:
         return {0: size} | {plan.group: plan.cluster_size for plan in further}
 
     def accepts(self, other):
-        return other is self or other.process.start in self.decisions.accepted
+        return other is self or other.process.incarnation_name in self.decisions.accepted
 
     def switch_off(self):
         self.is_on = False
@@ -529,7 +529,7 @@ class World:
         folder.cluster_name = machine.cluster_name or folder.cluster_name
         folder.incarnation += 1
         guard = folder.guard()
-        guard.record_start(self.new_name(), folder.logs[0].index)
+        guard.record_incarnation(self.new_name(), folder.logs[0].index)
         machine.knows_volume = machine.is_mounted
         machine.start = start
         machine.folder = folder
@@ -540,10 +540,10 @@ class World:
             folder.incarnation,
             None,
             directory=folder.name,
-            starts=guard.starts[-8:],
+            starts=guard.incarnations[-8:],
             command=self.new_name(),
         ).with_cluster(folder.cluster)
-        machine.decisions = PeerDecisions(machine.process.start, machine.process.command)
+        machine.decisions = PeerDecisions(machine.process.incarnation_name, machine.process.command)
         if start.last_seen:
             self.accuse(machine, [LastSeen(*one) for one in start.last_seen], 0)
         if machine.is_ending:
@@ -646,7 +646,7 @@ class World:
         """Have a server judge another, as ``ServerProcess`` does. A refusal loses the race."""
         log = machine.folder.logs[0]
         theirs = other.folder
-        start = other.process.start
+        start = other.process.incarnation_name
         names = {machine.folder.cluster_name, theirs.cluster_name} - {""}
         has_other_name = len(names) > 1 and not (log.cluster_id and theirs.cluster.cluster_id)
         if has_other_name or is_foreign(machine.folder.cluster, theirs.cluster):

@@ -30,8 +30,8 @@ from rayft.actors.database.hosts.states import State
 from rayft.actors.database.hosts.survey import ask, ask_hosts
 from rayft.actors.database.rpc.bridge import RemoteActor, bridge_secrets
 from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.incarnations_file import LastSeen, StoredIncarnations
 from rayft.actors.database.storage.start_records import store_name, store_refusal
-from rayft.actors.database.storage.starts_file import LastSeen, StoredStarts
 from rayft.actors.launch import host_start, ray_node
 from rayft.actors.launch.host_start import HostStart
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, plan_launch, read_options
@@ -480,7 +480,7 @@ def test_the_last_release_can_read_an_answer(hosts):
     """It copies these fields from a dict, and puts the last-seen records into a set."""
     hosts.give_data(1, OLD)
     last_seen = LastSeen(2, "0" * 16, 1, "start", 5)
-    (hosts.root / "1/server_1/starts").write_bytes(StoredStarts("", [], [last_seen]).encode())
+    (hosts.root / "1/server_1/starts").write_bytes(StoredIncarnations("", [], [last_seen]).encode())
     remember_members(hosts.root / "1/server_1", {1: "db-1:7001"})
     hosts.start(1)._listen()
     answer = ask(f"tcp:127.0.0.1:{hosts.ports[1]}", "").vacant.result(120)

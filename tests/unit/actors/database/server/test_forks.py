@@ -20,8 +20,10 @@ def check_introductions(monkeypatch):
 
     def checked(self, other):
         own = other.identity
-        starts = other.assembly.rollbacks.starts
-        if evidence := self.assembly.check_start(other.id, own.directory, own.incarnation, starts):
+        starts = other.assembly.rollbacks.incarnations
+        if evidence := self.assembly.check_incarnation(
+            other.id, own.directory, own.incarnation, starts
+        ):
             other.inbox.deliver(evidence)
         else:
             meet(self, other)
@@ -177,7 +179,7 @@ def test_a_copy_of_a_peer_retires_nobody_who_works():
     leader = cluster.leader()
     for server in cluster.servers.values():
         seen = server.assembly.rollbacks.own_last_seen()
-        later = seen._replace(incarnation=seen.incarnation + 1, start_id="copy")
+        later = seen._replace(incarnation=seen.incarnation + 1, incarnation_id="copy")
         server.inbox.deliver(encode_note(LastSeenRecords((later,))))
     write(cluster, "New")
     assert retired(cluster) == []

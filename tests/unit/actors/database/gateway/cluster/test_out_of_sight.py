@@ -300,7 +300,7 @@ def test_a_restarted_leader_is_known_in_whatever_order_the_news_arrives(monkeypa
         view, old = gateway._router.view, Introduction("server", 2, 1, Handle(asyncio.Future))
         await gateway.introduce([old])
         gateway.announcements.of_leader(
-            2, 1, 5, 2, Role.LEADER, 0, NO_NAME, PeerDecisions(old.start)
+            2, 1, 5, 2, Role.LEADER, 0, NO_NAME, PeerDecisions(old.incarnation_name)
         )
         for news in order:
             if news == "elected":

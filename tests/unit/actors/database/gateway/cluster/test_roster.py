@@ -7,7 +7,11 @@ import pytest
 
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.peer_decisions import PeerDecisions
-from rayft.actors.database.storage.starts_file import STARTS_FILE, LastSeen, StoredStarts
+from rayft.actors.database.storage.incarnations_file import (
+    INCARNATIONS_FILE,
+    LastSeen,
+    StoredIncarnations,
+)
 from rayft.actors.raft.ready import Role
 from tests.unit.actors.database.gateway.cluster.test_other_clusters import OLD, on_host
 from tests.unit.actors.database.gateway.cluster.test_out_of_sight import Handle
@@ -37,8 +41,8 @@ def gateway_of(server, key):
 
 
 def say(host, judge, leader, term, accepted=(), refused=()):
-    starts = (tuple(one.start for one in servers) for servers in (accepted, refused))
-    decisions = PeerDecisions(judge.start, judge.command, *starts)
+    starts = (tuple(one.incarnation_name for one in servers) for servers in (accepted, refused))
+    decisions = PeerDecisions(judge.incarnation_name, judge.command, *starts)
     role = Role.LEADER if leader == judge.server_id else Role.FOLLOWER
     news = judge.server_id, judge.incarnation, term, leader, role, judge.group
     host.gateway.announcements.of_leader(*news, OLD, decisions)
@@ -143,10 +147,10 @@ async def test_the_term_of_a_refused_server_is_forgotten(host):
 @on_host
 async def test_a_gateway_that_starts_without_its_server_reads_the_list(host):
     leader = server(2)
-    stored = StoredStarts(
-        "d1", last_seen=[LastSeen(*leader.start, 0), LastSeen(3, "d3", 1, "a", 0)]
+    stored = StoredIncarnations(
+        "d1", last_seen=[LastSeen(*leader.incarnation_name, 0), LastSeen(3, "d3", 1, "a", 0)]
     )
-    (host.directory / STARTS_FILE).write_bytes(stored.encode())
+    (host.directory / INCARNATIONS_FILE).write_bytes(stored.encode())
     host.join(OLD)
     restored = server(3, 2, command="restored")
     await host.gateway.introduce([leader, restored])

@@ -1,6 +1,7 @@
-"""The file in which a server lists its own starts, and those of its peers that it has accepted.
+"""The file in which a server lists its own incarnations, and those of its peers that it has accepted.
 
-The server writes it (``hosts/rollbacks.py``). The host's gateway and its next start read it, too.
+The server writes it (``hosts/rollbacks.py``). The host's gateway and the next incarnation read it,
+too.
 """
 
 import zlib
@@ -10,42 +11,44 @@ from typing import NamedTuple
 
 from msgspec import DecodeError, Struct, field, msgpack
 
-STARTS_FILE = "starts"
+INCARNATIONS_FILE = "starts"
 _CHECKSUM_BYTES = 4
 
 # An incarnation, its random id, and the last index that it found; None if entries were damaged.
-Start = tuple[int, str, int | None]
+IncarnationRecord = tuple[int, str, int | None]
 
 
 class LastSeen(NamedTuple):
-    """A start of a data directory, and a committed index that was durable there by then."""
+    """An incarnation of a data directory, and a committed index that was durable there by then."""
 
     server_id: int
     directory: str
     incarnation: int
-    start_id: str
+    incarnation_id: str
     stored_index: int
 
 
-class StoredStarts(Struct):
+class StoredIncarnations(Struct):
     """The contents of the file."""
 
     directory: str  # the file is void in a directory with another id
-    starts: list[Start] = []
+    incarnations: list[IncarnationRecord] = field(default_factory=list, name="starts")
     last_seen: list[LastSeen] = field(default_factory=list, name="sightings")
-    peer_starts: dict[int, Sequence[Start]] = {}
+    peer_incarnations: dict[int, Sequence[IncarnationRecord]] = field(
+        default_factory=dict, name="peer_starts"
+    )
 
     def encode(self) -> bytes:
         data = msgpack.encode(self)
         return _checksum(data) + data
 
     @staticmethod
-    def decode(data: bytes) -> StoredStarts | None:
+    def decode(data: bytes) -> StoredIncarnations | None:
         """The contents of a file; None if it is damaged."""
         if data[:_CHECKSUM_BYTES] != _checksum(data[_CHECKSUM_BYTES:]):
             return None
         try:
-            return msgpack.decode(data[_CHECKSUM_BYTES:], type=StoredStarts)
+            return msgpack.decode(data[_CHECKSUM_BYTES:], type=StoredIncarnations)
         except DecodeError:
             return None
 
@@ -53,7 +56,7 @@ class StoredStarts(Struct):
 def stored_last_seen(directory: Path) -> tuple[LastSeen, ...]:
     """The last-seen records in a data directory; none if its file is missing or damaged."""
     try:
-        stored = StoredStarts.decode((directory / STARTS_FILE).read_bytes())
+        stored = StoredIncarnations.decode((directory / INCARNATIONS_FILE).read_bytes())
     except OSError:
         return ()
     return tuple(stored.last_seen) if stored else ()
