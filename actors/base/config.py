@@ -41,8 +41,8 @@ SERVERS_MAX = 9
 
 # The maximum number of hosts, over all Raft groups. Every gateway watches every server.
 HOSTS_MAX = 256
-# Marks a host that joins later instead of founding the first Raft group. It is the fourth element
-# of the host's entry in the coordination file: [4, "10.0.0.4", 7001, "join"].
+# Marks a host that joins later instead of bootstrapping the first Raft group. It is the fourth
+# element of the host's entry in the coordination file: [4, "10.0.0.4", 7001, "join"].
 JOIN = "join"
 
 # The highest server id. Ids are never reused. This limit allows a server to be replaced every day
@@ -225,14 +225,14 @@ class Coordination:
     joining: frozenset[int] = frozenset()  # the ids of the entries that end with ``JOIN``
 
     @property
-    def founders(self) -> tuple[int, ...]:
+    def initial_voters(self) -> tuple[int, ...]:
         """The ids of the servers with which a new cluster begins."""
         return tuple(m.server_id for m in self.members if m.server_id not in self.joining)
 
     @property
     def is_changed(self) -> bool:
         """Whether the ids show that servers were removed, so that no new cluster can have them."""
-        return sorted(self.founders) != list(range(1, len(self.founders) + 1))
+        return sorted(self.initial_voters) != list(range(1, len(self.initial_voters) + 1))
 
     def validate(self, file: str = "coordination") -> None:
         """Check every entry, then all of them together. Raises :class:`ConfigurationError`."""
@@ -257,9 +257,9 @@ class Coordination:
         missing = ", ".join(str(i) for i in range(1, size + 1) if i not in first_use)
         for position, member in enumerate(self.members, 1):
             if member.server_id in self.joining and not self.gaps:
-                if not max(self.founders) < member.server_id <= SERVER_ID_MAX:
+                if not max(self.initial_voters) < member.server_id <= SERVER_ID_MAX:
                     message = f"a host that joins cannot have the id {member.server_id}"
-                    higher = f"give it one from {max(self.founders) + 1} to {SERVER_ID_MAX}"
+                    higher = f"give it one from {max(self.initial_voters) + 1} to {SERVER_ID_MAX}"
                     raise ConfigurationError(file, _member_entry(position, member), message, higher)
             elif not 1 <= member.server_id <= highest:
                 message = f"the server id {shown(member.server_id)} is not from 1 to {highest}"
@@ -297,7 +297,7 @@ class Coordination:
     def warnings(self) -> tuple[str, ...]:
         """Warnings about settings that are legal but probably unintended."""
         found = []
-        size = len(self.founders)
+        size = len(self.initial_voters)
         # With gaps, the Raft log defines the membership, so the number of entries means nothing.
         if size == 1 and not self.gaps:
             found.append(

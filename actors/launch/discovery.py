@@ -100,7 +100,8 @@ class Discovery:
         Ray still lists the actors of a host that has lost power and come back with another Ray.
         """
         there = {introduction.server_id for introduction in self._ours()}
-        # A host without a server notes who has data, and then founds no cluster (``vacancy.py``).
+        # A host without a server notes who has data, and then bootstraps no cluster
+        # (``vacancy.py``).
         caller = self._endpoint if self._has_data() else ""
         asked = {}
         for server_id in set(members) - there:

@@ -26,10 +26,10 @@ def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
             directory=group_directory(first.directory, group.number),
             address=first.address or catalog.addresses[host],
             channel_port=first.channel_port and _port(first.channel_port, group.number),
-            # Once the group has started, even its founders only join. A founder that has lost its
-            # directory must not bootstrap a second log.
-            joins=group.started or host not in group.founders,
-            founders=group.founders,
+            # Once the group has started, even its initial voters only join. An initial voter that
+            # has lost its directory must not bootstrap a second log.
+            joins=group.started or host not in group.initial_voters,
+            initial_voters=group.initial_voters,
             usual_leader=group.servers[0],
             bootstraps=True,
             cluster_size=_size_for_successor(first, group, catalog),

@@ -23,8 +23,8 @@ with ``--join``. The file then needs to list only that server and the one with t
 server's directory belongs to a cluster, it needs no ``--join``, and its file may have any ids.
 
 A cluster of ``rayft.open``, or of ``--servers`` other than three, begins with server 1 alone, whose
-directory records that. All other servers join that cluster. If they were founders, two of them with
-empty logs could elect their own leader.
+directory records that. All other servers join that cluster. If they were initial voters, two of
+them with empty logs could elect their own leader.
 """
 
 import os
@@ -571,7 +571,7 @@ def plan_launch(options: LaunchOptions, start: Start | None = None) -> LaunchPla
     if listing is not None:
         options, coordination = _as_successor(options, listing, start)
     if mode != "one" and coordination.all_loopback and _begins_alone(options):
-        if mode == "all" and len(coordination.founders) > 1:
+        if mode == "all" and len(coordination.initial_voters) > 1:
             warnings.append(_BEGAN_ALONE)
         first, *others = coordination.members
         kept = (member for member in others if member.server_id in coordination.joining)
@@ -588,7 +588,7 @@ def plan_launch(options: LaunchOptions, start: Start | None = None) -> LaunchPla
     removed: tuple[int, ...] = ()
     if mode != "one" and coordination.all_loopback:
         servers, removed = _as_the_directories_say(servers, options)
-        servers = _founded_once(servers, options.durability_directory)
+        servers = _bootstrapped_once(servers, options.durability_directory)
     elif mode == "one":
         servers = (_as_decided(servers[0], listing, start),)
     servers += _new_servers(servers, removed, options)
@@ -680,8 +680,8 @@ def _as_decided(server: ServerPlan, listing: Listing | None, start: Start | None
     )
 
 
-def _founded_once(servers: Sequence[ServerPlan], root: Path) -> tuple[ServerPlan, ...]:
-    """Keep the empty servers of one machine from founding a cluster beside a member's directory."""
+def _bootstrapped_once(servers: Sequence[ServerPlan], root: Path) -> tuple[ServerPlan, ...]:
+    """Keep the empty servers of one machine from bootstrapping a cluster beside a member's directory."""
     directories = read_directories(root)
     planned = {server.member.server_id for server in servers}
     held = [one for one in directories if one.has_data]
@@ -725,7 +725,7 @@ def _cluster(
 
 
 def _begins_alone(options: LaunchOptions) -> bool:
-    """Whether server 1 is the only founder of the cluster in the data directory."""
+    """Whether server 1 is the only initial voter of the cluster in the data directory."""
     root = options.durability_directory
     _check_directory(first := _directory_of(root, 1))
     is_new = not any(root.glob("server_*/raft"))

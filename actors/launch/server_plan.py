@@ -13,17 +13,18 @@ class ServerPlan:
     member: Member
     directory: Path  # an absolute path on the server's own host, shared with no other server
     bolt_port: int
-    # The server is not a founding member. It waits until the log makes it a member.
+    # The server is not an initial voter. It waits until the log makes it a member.
     joins: bool = False
     address: str = ""  # the advertised host:rpc_port; empty keeps the address that peers know
     process: int = 0  # for a gateway with several processes: which one to start
     channel_port: int = 0  # the port for other hosts; 0 if the cluster is on one machine
-    # For a server outside the first Raft group: its group's number, founding voters and the server
+    # For a server outside the first Raft group: its group's number, initial voters and the server
     # that leads it if the groups are balanced.
     group: int = 0
-    founders: tuple[int, ...] = ()
+    initial_voters: tuple[int, ...] = ()
     usual_leader: int = 0
-    # False for an empty server of a cluster that exists already. It must not found a second one.
+    # False for an empty server of a cluster that exists already. It must not bootstrap a second
+    # one.
     bootstraps: bool = True
     withheld: tuple[int, ...] = ()  # the further groups whose directories here must not start
     # For a successor, the number of voters up to which its group's leader may add it; else 0.

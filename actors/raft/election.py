@@ -7,7 +7,8 @@ term, the second time with a shorter log and the first time's votes.
 
 The newest membership in a server's own log defines the voters. Servers answer requests of anyone: a
 candidate may know a newer membership than they do (dissertation, 4.2.2). But a server without
-voters waits for a cluster that exists, so it helps no candidate with an empty log to found another.
+voters waits for a cluster that exists, so it helps no candidate with an empty log to bootstrap
+another.
 
 A server that has lost entries to damage may have acknowledged them. It records an upper bound on
 where its log ended, its *floor*, and votes for no candidate whose log ends below that, not even for

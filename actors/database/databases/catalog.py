@@ -6,7 +6,7 @@ See ``groups/DESIGN.md``.
 from collections.abc import Container
 from typing import Final
 
-from msgspec import Struct, json, structs
+from msgspec import Struct, field, json, structs
 
 FIRST_GROUP: Final = 0
 # The log has 32 bits for the number of a database. Each group gives out a range of them.

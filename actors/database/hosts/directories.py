@@ -38,7 +38,7 @@ class Listing:
 
     coordination: Coordination
     entry: Member
-    joins: bool  # the entry is no founder
+    joins: bool  # the entry is no initial voter
 
 
 def is_member(directory: Path, server_id: int) -> bool:

@@ -5,8 +5,8 @@ next start and the test with a randomized operator call the same function, ``dec
 
 * A host with a member's directory starts it, unless the directory or a peer shows that it is
   outdated. A silent peer never keeps it from starting.
-* An empty host cannot know by itself whether its cluster is new, or its disk. It founds a cluster
-  only if nothing hints at an earlier one. Otherwise it waits to be called, or with
+* An empty host cannot know by itself whether its cluster is new, or its disk. It bootstraps a
+  cluster only if nothing hints at an earlier one. Otherwise it waits to be called, or with
   ``--replace_if_empty`` asks the leader for a new id (``succession.py``).
 * What a host has learnt stays: a refusal of its directory, and which hosts have had data.
 """
@@ -23,7 +23,7 @@ from rayft.actors.database.hosts.states import RULES, Outlook, State
 from rayft.actors.database.rpc.cluster_name import ClusterName, speaks_for
 from rayft.actors.database.storage.start_records import given_up_text
 
-# How long a host listens before it founds a cluster, or starts as its cluster's only server.
+# How long a host listens before it bootstraps a cluster, or starts as its cluster's only server.
 # Members call a missing one every few seconds (``supervisor.py``), and every 10 s at worst. An
 # empty host whose file lists nobody else has no other evidence, so it waits for longer.
 LISTEN_SECONDS = 7.0
@@ -70,7 +70,7 @@ class Host(Struct, frozen=True):
     listed: Coordination  # the coordination file
     entry: Member  # the entry that ``--server_id`` names
     directories: tuple[Directory, ...] = ()
-    joins: bool = False  # the entry is no founder
+    joins: bool = False  # the entry is no initial voter
     replaces: bool = False  # ``--replace_if_empty``
     missing_volume: str = ""  # names the volume that has its newest data, if not mounted
     # In a rehearsal, the name of the directory that the running server has opened, or "".
@@ -85,7 +85,7 @@ class Host(Struct, frozen=True):
     @property
     def cluster_size(self) -> int:
         """The number of voters up to which a successor here may be added, if it replaces nobody."""
-        return 1 if self.joins else len(self.listed.founders)
+        return 1 if self.joins else len(self.listed.initial_voters)
 
 
 class Start(Struct, frozen=True):
@@ -147,7 +147,7 @@ def decide(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> 
     peers = _namesakes(host, peers)
     if host.replaces:
         return _as_successor(host, peers, listened_seconds)
-    return _as_founder(host, peers, listened_seconds)
+    return _as_initial_voter(host, peers, listened_seconds)
 
 
 def _is_hidden(host: Host, directory: Directory | None) -> bool:
@@ -235,7 +235,7 @@ def _own(host: Host) -> list[Directory]:
 
 
 def may_bootstrap(server_id: int, directories: Sequence[Directory]) -> bool:
-    """Whether a server may take the coordination file's founders for its cluster's voters."""
+    """Whether a server may take the coordination file's initial voters for its cluster's voters."""
     is_member = any(one.server_id == server_id and one.cluster_id for one in directories)
     return is_member or not any(one.has_data for one in directories)
 
@@ -425,14 +425,14 @@ def _namesakes(host: Host, peers: Sequence[HostReport]) -> Sequence[HostReport]:
     return [one for one in peers if one not in others and one.cluster_id not in foreign]
 
 
-def _as_founder(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
+def _as_initial_voter(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
     if host.joins:
         return Start(host.entry.server_id)
     found = diagnose(peers)
     if doubt := _doubt(host, peers, found):
         return Wait(doubt)
     if evidence := _exchanged_text(host, peers) or _earlier_cluster(host, found):
-        note = f"this host founds no cluster, and waits for its leader, because {evidence}"
+        note = f"this host bootstraps no cluster, and waits for its leader, because {evidence}"
         return Start(host.entry.server_id, note=note)
     return _found(host, listened_seconds)
 
@@ -524,7 +524,7 @@ def _with_leader(host: Host, peer: HostReport) -> Decision:
 
 
 def _earlier_cluster(host: Host, found: Diagnosis) -> str:
-    """The evidence that a cluster has been founded already, or ""."""
+    """The evidence that a cluster has been bootstrapped already, or ""."""
     if beside := _member_directories(host):
         return f"there is another server's data in {', '.join(beside)}"
     if holders := _holders(found):

@@ -25,7 +25,7 @@ OFFER_SECONDS = 120.0
 
 
 class Successor(Struct, frozen=True):
-    """An empty server. ``cluster_size`` is the number of founders in its coordination file."""
+    """An empty server. ``cluster_size`` is the number of initial voters in its coordination file."""
 
     server_id: int
     address: str
@@ -130,7 +130,7 @@ class Offers:
         """
         listed = membership.get(asker.server_id)
         if listed is not None and not listed.address:
-            return asker.server_id  # a founder that starts late: no leader has met it yet
+            return asker.server_id  # an initial voter that starts late: no leader has met it yet
         if asker.cluster_size and isinstance(reason := next_change(membership, silent, asker), str):
             return reason
         with self._lock:

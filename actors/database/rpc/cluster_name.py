@@ -41,8 +41,8 @@ def split_named(named: Named) -> tuple[int, ClusterName]:
 def is_foreign(ours: ClusterName, theirs: ClusterName) -> bool:
     """Whether two processes belong to different clusters. Both names are about the same group.
 
-    A process that belongs to no cluster yet is foreign to none. It may still join or found one, so
-    it is judged again with each message (``gatekeeper.py``).
+    A process that belongs to no cluster yet is foreign to none. It may still join or bootstrap one,
+    so it is judged again with each message (``gatekeeper.py``).
     """
     if ours.cluster_id and theirs.cluster_id:
         return ours.cluster_id != theirs.cluster_id

@@ -131,7 +131,7 @@ def cluster_yaml(
     if name:
         start += f"\n    --cluster_name={name}"
     if coordination.is_changed:
-        start += "\n    --join"  # so a host with an empty disk never founds a second cluster
+        start += "\n    --join"  # so a host with an empty disk never bootstraps a second cluster
     install = _INSTALL.format(
         replacing=shlex.join(REPLACING_SOURCE),
         version=PYTHON_VERSION,

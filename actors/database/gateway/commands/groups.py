@@ -52,9 +52,10 @@ async def _create(context: CommandContext, action: c.CreateGroup) -> Table:
         one for one in running if not one.witness and one.server_id not in caller.view.unheard
     )
     hosts = {one.server_id: one.address for one in usable}
-    # A new log begins in the format of its first leader, which would shut out an older founder.
-    founders = hosts.keys() & (action.servers or hosts)
-    if known := [one.format for one in running if one.server_id in founders]:
+    # A new log begins in the format of its first leader, which would shut out an older initial
+    # voter.
+    initial_voters = hosts.keys() & (action.servers or hosts)
+    if known := [one.format for one in running if one.server_id in initial_voters]:
         formats.require(max(known), min(known), "A further group")
     zones = {one.server_id: one.zone for one in running}
     change = CreateGroup(secrets.token_hex(16), hosts, action.servers, zones)

@@ -345,7 +345,7 @@ class Quorum:
 
 class World:
     # Rules of the servers that the model repeats, so that a test can take them out.
-    votes_for_any_founder = False
+    votes_in_any_bootstrap = False
     ends_given_up = True
     reports_refusals = True
 
@@ -358,7 +358,7 @@ class World:
         self.groups_of_writes = {}
         self.true_ids = {}  # each group's cluster: the first one, or the last recovered one
         self.is_forked = False  # there are clusters between which only the operator can choose
-        self.interrupts_founding = False  # the power fails before all founders know the id
+        self.interrupts_bootstrap = False  # the power fails before all initial voters know the id
 
     def __iter__(self):
         return iter(self.machines.values())
@@ -751,7 +751,7 @@ class World:
             _, name = members.get(one.folder.server_id, ("", None))
             is_ours = own.cluster_id in ("", log.cluster_id) and own.index <= log.index
             is_met = one.accepts(candidate) and candidate.accepts(one)
-            is_willing = log.index or one.start.bootstraps or self.votes_for_any_founder
+            is_willing = log.index or one.start.bootstraps or self.votes_in_any_bootstrap
             return is_met and is_ours and is_willing and name in ("", one.folder.name)
 
         by_id = {one.folder.server_id: one for one in reversed(peers) if one in free and votes(one)}
@@ -764,8 +764,8 @@ class World:
                 self.is_forked |= self.true_ids.setdefault(group, cluster_id) != cluster_id
             for one in voters:
                 one.knows_better |= bool(one.visible.known_data)
-            founded = Log(cluster_id, (), 1, frozenset(), members, max(members))
-            candidate.folder.logs[group] = founded
+            bootstrapped = Log(cluster_id, (), 1, frozenset(), members, max(members))
+            candidate.folder.logs[group] = bootstrapped
         return voters
 
     def lead(self, quorum):
@@ -774,8 +774,8 @@ class World:
             *(one.folder.logs[quorum.group] for one in quorum.machines)
         ).runs
         quorum.commit(members=quorum.log.members | met, runs=runs)
-        if self.interrupts_founding:
-            self.interrupts_founding = False
+        if self.interrupts_bootstrap:
+            self.interrupts_bootstrap = False
             for machine in quorum.machines[1:]:
                 machine.folder.logs[0] = Log()
             for machine in self:

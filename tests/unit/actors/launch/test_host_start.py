@@ -102,7 +102,7 @@ def test_empty_hosts_found_a_cluster(hosts):
     assert first.confirm(start) == start
 
 
-def test_a_host_whose_server_does_not_run_yet_prevents_a_second_founding(hosts):
+def test_a_host_whose_server_does_not_run_yet_prevents_a_second_bootstrap(hosts):
     hosts.give_data(3, OLD)
     assert hosts.start(3).wait().bootstraps
     assert not hosts.start(1).wait().bootstraps
@@ -121,7 +121,7 @@ def test_a_host_that_lists_only_itself_hears_its_callers(hosts, caller):
     assert alone.confirm(start).bootstraps == (caller == "an empty host")
 
 
-def test_no_cluster_is_founded_beside_a_members_directory(hosts):
+def test_no_cluster_is_bootstrapped_beside_a_members_directory(hosts):
     hosts.give_data(1, OLD, server_id=4)
     start = hosts.start(1, [1]).wait()
     assert not start.bootstraps
@@ -209,7 +209,7 @@ def test_a_host_with_another_token_is_not_absent(hosts, monkeypatch, listed):
     assert "has another token" in decision_of(empty).reason
 
 
-def test_another_program_at_the_default_port_delays_a_founding_only_until_its_host_answers(
+def test_another_program_at_the_default_port_delays_a_bootstrap_only_until_its_host_answers(
     hosts, monkeypatch
 ):
     """Such a program is the usual reason for ``--channel_port``. Both ports are then tried."""

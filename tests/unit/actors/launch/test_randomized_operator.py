@@ -56,7 +56,7 @@ class Operator:
         self.world = World([*machines, self.spare])
         for machine in self.world:
             machine.cluster_name = self.name
-        self.world.interrupts_founding = not self.begins_alone and rng.random() < 0.1
+        self.world.interrupts_bootstrap = not self.begins_alone and rng.random() < 0.1
         self.shelf = {one.number: [] for one in self.world}  # the volumes that were taken out
         self.snapshots = {one.number: [] for one in self.world}
         self.lent = {}  # what each host of the second cluster has had before
@@ -595,18 +595,21 @@ AS_IN_0_12_0 = {
     "names are ignored": ({"_name_mismatch": nothing, "_namesakes": lambda _, peers: peers}, 4),
 }
 OTHERS = {
-    "a host that lists only itself founds at once": ({"LISTEN_ALONE_SECONDS": 0}, 1),
-    "a host without the flag founds at once": ({"LISTEN_SECONDS": 0}, 1),
-    "a host founds beside a member's directory": ({"_member_directories": nothing}, 1),
+    "a host that lists only itself bootstraps at once": ({"LISTEN_ALONE_SECONDS": 0}, 1),
+    "a host without the flag bootstraps at once": ({"LISTEN_SECONDS": 0}, 1),
+    "a host bootstraps beside a member's directory": ({"_member_directories": nothing}, 1),
     "a directory starts beside its recovered cluster": ({"_is_recovered": nothing}, 1),
     "an empty host follows the highest term of any cluster": ({"_is_forked": nothing}, 1),
     "an unmounted volume counts as lost": ({"_awaits_volume": lambda _: False}, 2),
     "the rehearsal checks another directory": ({"_is_hidden": nothing}, 3),
     "only the first group replaces a member": ({"_size_for_successor": lambda *_: 0}, 2),
-    "a host founds beside a peer with data": ({"_holders": nothing}, 1),
+    "a host bootstraps beside a peer with data": ({"_holders": nothing}, 1),
     "a silent host counts as empty": ({"_silent": nothing}, 1),
     "a replaced directory starts": ({"_is_succeeded": nothing}, 1),
-    "a host that waits for a leader votes for a founder": ({"votes_for_any_founder": True}, 1),
+    "a host that waits for a leader votes for an initial voter": (
+        {"votes_in_any_bootstrap": True},
+        1,
+    ),
     "a leaderless server stays beside its recovered cluster": ({"ends_given_up": False}, 1),
     "a copy starts beside its original": ({"_is_copy": nothing}, 2),
     "an admitted directory counts as empty": ({"_admitted_id": nothing}, 2),
@@ -615,10 +618,10 @@ MUTATIONS = AS_IN_0_12_0 | OTHERS
 # These are tried first, only to save time.
 RARE_SEEDS = {
     "an empty host forgets who has had data": [101],
-    "a host founds beside a member's directory": [236],
+    "a host bootstraps beside a member's directory": [236],
     "the rehearsal checks another directory": [109],
     "an admitted directory counts as empty": [106],
-    "a host that waits for a leader votes for a founder": [272],
+    "a host that waits for a leader votes for an initial voter": [272],
     "a leaderless server stays beside its recovered cluster": [176],
 }
 

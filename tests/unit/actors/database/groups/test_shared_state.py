@@ -240,7 +240,7 @@ def test_a_group_that_has_lost_its_log_does_not_begin_again():
 
 
 @pytest.mark.parametrize("started", [False, True])
-def test_a_host_founds_a_group_only_until_that_has_started(started):
+def test_a_host_bootstraps_a_group_only_until_that_has_started(started):
     catalog = Group(CREATE, CREATE, g.ChangeHosts(1, started=started)).directory.catalog
     host = ServerPlan(Member(4, "10.0.0.4", 7001), Path("data/server_4"), 7687, channel_port=17001)
     (plan,) = group_plans(host, catalog)
@@ -251,7 +251,7 @@ def test_a_host_founds_a_group_only_until_that_has_started(started):
 def test_groups_leaders_and_databases_are_spread():
     first = Group(*[CREATE] * 5)
     further = first.directory.catalog.further
-    assert [one.founders for one in further[:3]] == [(4, 5, 6), (1, 2, 3), (4, 5, 6)]
+    assert [one.initial_voters for one in further[:3]] == [(4, 5, 6), (1, 2, 3), (4, 5, 6)]
     assert sorted(one.servers[0] for one in further) == [2, 3, 4, 5, 6]
     first.run(*(d.CreateDatabase(f"db{number}", reachable=(1, 3)) for number in range(5)))
     assert [record.group for record in first.directory] == [0, 1, 3, 0, 1, 3]
@@ -283,7 +283,7 @@ def test_refusals(change, told):
 
 
 @pytest.mark.parametrize(
-    ("zones", "founders"),
+    ("zones", "initial_voters"),
     [
         ("      ", [(4, 5, 6), (1, 2, 3)]),
         ("abcabc", [(4, 5, 6), (1, 2, 3)]),
@@ -291,10 +291,10 @@ def test_refusals(change, told):
         ("aaabbb", [(1, 4, 5), (2, 3, 6)]),
     ],
 )
-def test_new_groups_take_the_least_loaded_hosts_of_different_zones(zones, founders):
+def test_new_groups_take_the_least_loaded_hosts_of_different_zones(zones, initial_voters):
     by_host = {host: zone.strip() for host, zone in zip(HOSTS, zones, strict=True)}
     first = Group(*(g.CreateGroup(uuid, HOSTS, zones=by_host) for uuid in "ab"))
-    assert [group.founders for group in first.directory.catalog.further] == founders
+    assert [group.initial_voters for group in first.directory.catalog.further] == initial_voters
 
 
 def test_a_group_that_is_far_behind_gets_the_whole_state():

@@ -35,15 +35,15 @@ def answer(other, name):
     other.handle.looks.pop().set_result(description)
 
 
-def test_a_server_that_founds_another_cluster_is_dropped():
+def test_a_server_that_bootstraps_another_cluster_is_dropped():
     keeper = Keeper(OLD)
-    founder = keeper.meet(3, NO_NAME)
+    initial_voter = keeper.meet(3, NO_NAME)
     assert not keeper.admitted, "its introduction may be outdated"
-    answer(founder, NO_NAME)
+    answer(initial_voter, NO_NAME)
     assert keeper.admitted == {3}, "it may be waiting to be added"
     keeper.sweep()
-    answer(founder, UNRELATED)
-    keeper.introduce(founder)
+    answer(initial_voter, UNRELATED)
+    keeper.introduce(initial_voter)
     assert not keeper.admitted
 
 

@@ -1,4 +1,4 @@
-"""With ``--replace_if_empty``: which server a host starts, and when it founds a cluster."""
+"""With ``--replace_if_empty``: which server a host starts, and when it bootstraps a cluster."""
 
 import json
 

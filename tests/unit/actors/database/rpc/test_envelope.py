@@ -65,7 +65,7 @@ def test_a_server_without_a_cluster_keeps_to_the_first_that_writes_to_it() -> No
     assert opened(newcomer, member.seal([b"x"])) == [b"x"]
     assert opened(newcomer, EnvelopeSealer(3, 1, OTHER).seal([b"x"])) == []
     assert newcomer.cluster_id == ""
-    assert opened(member, newcomer.seal([b"y"])) == [], "it may be founding another cluster"
+    assert opened(member, newcomer.seal([b"y"])) == [], "it may be bootstrapping another cluster"
     member.set_members({1: "", 2: ""})
     assert opened(member, newcomer.seal([b"y"])) == [b"y"]
     newcomer.join(ONE)

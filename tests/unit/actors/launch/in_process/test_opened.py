@@ -326,7 +326,7 @@ def test_changes_of_servers_name_the_way_up(statement: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("is_opened", "flags", "founders", "joining"),
+    ("is_opened", "flags", "initial_voters", "joining"),
     [
         (True, [], [1], []),
         (True, ["--servers=3"], [1], [2, 3]),
@@ -341,13 +341,13 @@ def test_changes_of_servers_name_the_way_up(statement: str) -> None:
         (False, ["--servers=5"], [1], [2, 3, 4, 5]),
     ],
 )
-def test_the_command_never_founds_a_second_cluster(
-    tmp_path: Path, is_opened: bool, flags: list[str], founders: list[int], joining: list[int]
+def test_the_command_never_bootstraps_a_second_cluster(
+    tmp_path: Path, is_opened: bool, flags: list[str], initial_voters: list[int], joining: list[int]
 ) -> None:
     if is_opened:
         rayft.open(tmp_path).close()
     plan = plan_launch(parse([f"--durability_directory={tmp_path}", *flags]))
-    assert [member.server_id for member in plan.coordination.members] == founders
+    assert [member.server_id for member in plan.coordination.members] == initial_voters
     assert [server.member.server_id for server in plan.servers if server.joins] == joining
 
 
