@@ -15,8 +15,8 @@ PORT_DISTANCE = 100
 def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
     """Return a plan for each additional Raft group that has a server on a host.
 
-    ``first`` is the plan of that host's server in the first group. A successor also runs a server
-    in each group of its predecessor, whose leader then replaces that one (``succession.py``).
+    ``first`` is the plan of that host's server in the first group. A replacement also runs a server
+    in each group of its predecessor, whose leader then replaces that one (``replacement.py``).
     """
     host = first.member.server_id
     return [
@@ -32,16 +32,16 @@ def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
             initial_voters=group.initial_voters,
             usual_leader=group.servers[0],
             bootstraps=True,
-            cluster_size=_size_for_successor(first, group, catalog),
+            cluster_size=_size_for_replacement(first, group, catalog),
         )
         for group in catalog.further
-        if host in group.servers or _size_for_successor(first, group, catalog)
+        if host in group.servers or _size_for_replacement(first, group, catalog)
         if group.number not in first.withheld
     ]
 
 
-def _size_for_successor(first: ServerPlan, group: GroupRecord, catalog: Catalog) -> int:
-    """The number of a group's hosts if it lists an earlier id at a successor's address, else 0."""
+def _size_for_replacement(first: ServerPlan, group: GroupRecord, catalog: Catalog) -> int:
+    """The number of a group's hosts if it lists an earlier id at a replacement's address, else 0."""
     places = {one: catalog.addresses.get(one, "") for one in group.servers}
     earlier = [place for one, place in places.items() if one < first.member.server_id]
     return len(set(places.values())) if first.cluster_size and first.address in earlier else 0

@@ -282,7 +282,7 @@ class HostRay:
 
     def note_members(self, places: dict[int, str]) -> None:
         """Record the members for the next start, and the token with which they were reached."""
-        if self._plan.listing is not None:  # a successor is not in the older part of its log
+        if self._plan.listing is not None:  # a replacement is not in the older part of its log
             places = {self._member.server_id: self._server.address} | places
         remember_members(self._server.directory, places)
         if not self._has_kept_token and is_member(self._server.directory, self._member.server_id):

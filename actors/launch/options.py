@@ -214,7 +214,7 @@ class LaunchPlan:
 
     @property
     def listed_id(self) -> int:
-        """The value of ``--server_id``, which a successor keeps although it has another id."""
+        """The value of ``--server_id``, which a replacement keeps although it has another id."""
         return (self.listing.entry if self.listing else self.servers[0].member).server_id
 
     def read_host(self) -> Host:
@@ -569,7 +569,7 @@ def plan_launch(options: LaunchOptions, start: Start | None = None) -> LaunchPla
     mode, coordination, raft = _cluster(options, listing)
     warnings = [] if mode == "local-default" else list(coordination.warnings)
     if listing is not None:
-        options, coordination = _as_successor(options, listing, start)
+        options, coordination = _as_replacement(options, listing, start)
     if mode != "one" and coordination.all_loopback and _begins_alone(options):
         if mode == "all" and len(coordination.initial_voters) > 1:
             warnings.append(_BEGAN_ALONE)
@@ -637,7 +637,7 @@ def _listing(options: LaunchOptions) -> Listing | None:
     return Listing(listed, entry, joins=options.join or entry.server_id in listed.joining)
 
 
-def _as_successor(
+def _as_replacement(
     options: LaunchOptions, listing: Listing, start: Start | None
 ) -> tuple[LaunchOptions, Coordination]:
     """Put the ids that the servers have now into the options and the coordination file."""
@@ -651,7 +651,7 @@ def _as_successor(
         options = replace(options, zones=Zones(zone))
     coordination = with_current_ids(listing.coordination, own, known)
     if own != listing.entry and not is_member(_directory_of(root, server_id), server_id):
-        # A new successor must call the members, since they look for another id at its address.
+        # A new replacement must call the members, since they look for another id at its address.
         coordination = with_unlisted(coordination, known)
     return options, coordination
 

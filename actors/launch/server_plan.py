@@ -27,6 +27,6 @@ class ServerPlan:
     # one.
     bootstraps: bool = True
     withheld: tuple[int, ...] = ()  # the further groups whose directories here must not start
-    # For a successor, the number of voters up to which its group's leader may add it; else 0.
+    # For a replacement, the number of voters up to which its group's leader may add it; else 0.
     cluster_size: int = 0
     last_seen: tuple[tuple[int, str, int, str, int], ...] = ()  # as in ``ServerSettings``

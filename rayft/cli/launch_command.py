@@ -384,7 +384,7 @@ def _run_host(
             nodes = {member.server_id: node.node_id}
             end = _supervise(plan, nodes, shutdown, node, host, start_check)
         is_first = member == plan.coordination.members[0]
-        is_first = is_first and plan.listing is None  # such a host is to come back as a successor
+        is_first = is_first and plan.listing is None  # such a host is to come back as a replacement
         if is_first and node.is_head and end is End.STOPPED and not stopped.is_set():
             end = _stay_as_head(member.server_id, node, shutdown)
     except RayftError as error:

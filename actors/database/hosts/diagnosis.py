@@ -64,7 +64,7 @@ class Diagnosis(Struct, frozen=True):
     holders: tuple[HostReport, ...]  # the hosts that have data of any cluster, or have had
     silent: tuple[HostReport, ...]  # the hosts that have given no answer
     replicas: tuple[Replica, ...]  # the logs of this cluster
-    successors: tuple[Replica, ...]  # the logs of clusters that were recovered from it
+    recovered_logs: tuple[Replica, ...]  # the logs of clusters that were recovered from it
     members: tuple[MemberState, ...]
 
     @property
@@ -79,7 +79,7 @@ class Diagnosis(Struct, frozen=True):
 
     @property
     def last_used_id(self) -> int:
-        logs = (one.log for one in (*self.replicas, *self.successors))
+        logs = (one.log for one in (*self.replicas, *self.recovered_logs))
         used = (max(log.last_used_id, log.server_id) for log in logs)
         return max([0, *used, *(one.server_id for one in self.members)])
 
@@ -92,7 +92,7 @@ class Diagnosis(Struct, frozen=True):
 
     def newer_than(self, log: LogReport) -> list[NewerData]:
         """The replicas with entries that ``log`` lacks, beginning with the one that has most."""
-        return _newer_than(log, (*self.replicas, *self.successors))
+        return _newer_than(log, (*self.replicas, *self.recovered_logs))
 
     @property
     def newest(self) -> Replica | None:
@@ -122,7 +122,7 @@ def diagnose(reports: Sequence[HostReport], cluster_id: str = "", group: int = 0
         holders=tuple(one for one in reports if one.has_data),
         silent=tuple(one for one in reports if one.is_silent),
         replicas=tuple(replicas),
-        successors=tuple(one for one in logs if cluster_id in one.log.recovered_from),
+        recovered_logs=tuple(one for one in logs if cluster_id in one.log.recovered_from),
         members=tuple(_member_state(one, replicas, nameless, reports) for one in members),
     )
 

@@ -130,17 +130,17 @@ def with_current_ids(listed: Coordination, own: Member, known: Iterable[Member])
     newest = {place: one for place, one in newest.items() if one != own.server_id}
     newest[_place(own)] = own.server_id
     ids = {one: newest.get(_place(one), one.server_id) for one in listed.members}
-    # A file that has grown may list a new host under the id that a successor has got.
-    successors = {now for one, now in ids.items() if now != one.server_id}
+    # A file that has grown may list a new host under the id that a replacement has got.
+    replacements = {now for one, now in ids.items() if now != one.server_id}
     members = [
         replace(one, server_id=now)
         for one, now in ids.items()
-        if _place(one) in newest or now not in successors
+        if _place(one) in newest or now not in replacements
     ]
-    if not successors:
+    if not replacements:
         return listed
     members.sort(key=lambda one: one.server_id)
-    return Coordination(tuple(members), gaps=True, joining=listed.joining - successors)
+    return Coordination(tuple(members), gaps=True, joining=listed.joining - replacements)
 
 
 def with_unlisted(listed: Coordination, known: Iterable[Member]) -> Coordination:

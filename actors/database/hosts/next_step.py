@@ -49,7 +49,7 @@ class Step(Struct, frozen=True):
 
 def next_step(found: Diagnosis) -> Step | None:
     """The next step for a group; None if all its members run, and one of them leads."""
-    if found.successors and not found.leaders and (step := _follow_recovery(found)):
+    if found.recovered_logs and not found.leaders and (step := _follow_recovery(found)):
         return step
     if step := _save_newer_data(found):
         return step
@@ -96,30 +96,32 @@ def recovery_command(replica: Replica) -> Command:
 
 def _follow_recovery(found: Diagnosis) -> Step | None:
     """Start the recovered cluster, or move a host of the old one into it."""
-    usable = [one for one in found.successors if RULES[one.log.state].outlook is not Outlook.LOST]
+    usable = [
+        one for one in found.recovered_logs if RULES[one.log.state].outlook is not Outlook.LOST
+    ]
     if not usable:
         return None
-    successor = min(usable, key=lambda one: (not one.log.leader, one.log.server_id))
-    explanation = f"This cluster was recovered, and goes on with {_named(successor)}."
+    recovered = min(usable, key=lambda one: (not one.log.leader, one.log.server_id))
+    explanation = f"This cluster was recovered, and goes on with {_named(recovered)}."
     explanation += _left_out_text(found, usable)
-    rule = RULES[successor.log.state]
+    rule = RULES[recovered.log.state]
     if rule.outlook is not Outlook.VOTES:
-        return Step(f"{explanation} {rule.remedy}", _on(successor.host, rule.command))
-    joined = {successor.host.address, *(one.address for one in successor.log.members)}
+        return Step(f"{explanation} {rule.remedy}", _on(recovered.host, rule.command))
+    joined = {recovered.host.address, *(one.address for one in recovered.log.members)}
     left = found.members_with(Outlook.LOST, Outlook.VOTES)
     old = next((one for one in left if one.member.address not in joined), None)
-    if old is None or not successor.log.leader:
-        return Step(explanation, _on(successor.host, STATUS), can_wait=True)
-    if successor.host.address not in old.host.seeds:  # once empty, it would not find that server
+    if old is None or not recovered.log.leader:
+        return Step(explanation, _on(recovered.host, STATUS), can_wait=True)
+    if recovered.host.address not in old.host.seeds:  # once empty, it would not find that server
         old = structs.replace(old, host=structs.replace(old.host, replaces=False))
     step = _renewal(found, old, is_member=False)
-    commands = (Command(one.host or _host_of(successor.host), one.line) for one in step.commands)
+    commands = (Command(one.host or _host_of(recovered.host), one.line) for one in step.commands)
     return Step(f"{explanation} {step.explanation}", tuple(commands), can_wait=True)
 
 
-def _left_out_text(found: Diagnosis, successors: Sequence[Replica]) -> str:
+def _left_out_text(found: Diagnosis, recovered_logs: Sequence[Replica]) -> str:
     """Say which replica has entries that the recovery has left out, after a space; or ""."""
-    for origin in filter(None, (one.log.origin for one in successors)):
+    for origin in filter(None, (one.log.origin for one in recovered_logs)):
         for newer in found.newer_than(origin):
             if newer.replica.log.cluster_id == origin.cluster_id:
                 return (

@@ -68,11 +68,11 @@ def _fork_refusal(found: Diagnosis, own: LogReport) -> str:
             "changed. rayft status names the next command. If the others cannot elect a leader, "
             f"stop them first. {_FOR_COPIES}"
         )
-    for successor in found.successors:
-        if RULES[successor.log.state].outlook is Outlook.VOTES:
+    for recovered in found.recovered_logs:
+        if RULES[recovered.log.state].outlook is Outlook.VOTES:
             return (
                 f"This cluster has been recovered already, and runs on server "
-                f"{successor.log.server_id}. A second recovery would lack its writes. Nothing was "
+                f"{recovered.log.server_id}. A second recovery would lack its writes. Nothing was "
                 "changed. Add this host to that cluster with an empty directory, or stop that "
                 f"cluster first. {_FOR_COPIES}"
             )
@@ -102,7 +102,7 @@ def _better_way(
 ) -> str:
     if is_unread:
         return "Remove that cause, so that the host reports its data, and run this command again."
-    if any(one.replica in found.successors for one in newer):
+    if any(one.replica in found.recovered_logs for one in newer):
         return "This cluster has been recovered already. Start that server instead."
     newest = found.newest
     if newest is None or (newest.log.server_id, newest.log.end) == (own.server_id, own.end):

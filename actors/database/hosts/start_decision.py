@@ -7,7 +7,7 @@ next start and the test with a randomized operator call the same function, ``dec
   outdated. A silent peer never keeps it from starting.
 * An empty host cannot know by itself whether its cluster is new, or its disk. It bootstraps a
   cluster only if nothing hints at an earlier one. Otherwise it waits to be called, or with
-  ``--replace_if_empty`` asks the leader for a new id (``succession.py``).
+  ``--replace_if_empty`` asks the leader for a new id (``replacement.py``).
 * What a host has learnt stays: a refusal of its directory, and which hosts have had data.
 """
 
@@ -84,7 +84,7 @@ class Host(Struct, frozen=True):
 
     @property
     def cluster_size(self) -> int:
-        """The number of voters up to which a successor here may be added, if it replaces nobody."""
+        """The number of voters up to which a replacement here may be added, if it replaces nobody."""
         return 1 if self.joins else len(self.listed.initial_voters)
 
 
@@ -104,7 +104,7 @@ class AskLeader(Struct, frozen=True):
 
     leader: int
     members: dict[int, str]
-    cluster_size: int  # as in ``succession.Successor``
+    cluster_size: int  # as in ``replacement.Replacement``
 
 
 class Wait(Struct, frozen=True):
@@ -146,7 +146,7 @@ def decide(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> 
         return Wait(mismatch)
     peers = _namesakes(host, peers)
     if host.replaces:
-        return _as_successor(host, peers, listened_seconds)
+        return _as_replacement(host, peers, listened_seconds)
     return _as_initial_voter(host, peers, listened_seconds)
 
 
@@ -467,7 +467,7 @@ def _unanswered_holders(host: Host, peers: Sequence[HostReport]) -> str:
     return ", ".join(one.removeprefix("tcp:") for one in endpoints)
 
 
-def _as_successor(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
+def _as_replacement(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
     if _is_forked(peers):
         return Wait(
             f"the hosts at {_addresses(one for one in peers if one.cluster_id)} belong to "

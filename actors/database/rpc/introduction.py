@@ -54,7 +54,7 @@ class Introduction:
     installation: dict[str, str] = field(default_factory=dict, compare=False)  # server: versions
     # Server: the incarnations of its data directory (``hosts/rollbacks.py``).
     starts: tuple[tuple[int, str, int | None], ...] = ()
-    cluster_size: int = 0  # server: unless 0, it is a successor (``hosts/succession.py``)
+    cluster_size: int = 0  # server: unless 0, it is a replacement (``hosts/replacement.py``)
     recovered_from: tuple[str, ...] = ()
     family: tuple[str, ...] = ()
     provisional: bool = False  # gateway: it requires logins, but knows of nobody who can log on

@@ -34,10 +34,10 @@ from rayft.actors.base.formats import installed_version
 from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import ServerNote
-from rayft.actors.database.hosts.succession import (
+from rayft.actors.database.hosts.replacement import (
     Offers,
-    Successor,
-    displaced_successor,
+    Replacement,
+    displaced_replacement,
     next_change,
 )
 from rayft.actors.database.rpc.peer_messages import Connected, KindWanted, Note
@@ -468,7 +468,7 @@ class Administrator:
     # ----------------------------------------------------------------- recording members
 
     def _note_places(self) -> None:
-        """Propose to record a missing or stale place of a member, or else to admit a successor."""
+        """Propose to record a missing or stale place of a member, or else to admit a replacement."""
         if self._now < self._note_at or self._notes or not self._is_settled():
             return
         self._note_at = self._now + NOTE_RETRY_SECONDS
@@ -486,21 +486,23 @@ class Administrator:
             log.info("noting a member's place", member=member.server_id, place=text)
             self._propose_own(SetAddress(member.server_id, text))
             return
-        self._admit_successor()
+        self._admit_replacement()
 
-    def _admit_successor(self) -> None:
-        """Remove a displaced successor, or propose the next change for one that waits."""
+    def _admit_replacement(self) -> None:
+        """Remove a displaced replacement, or propose the next change for one that waits."""
         membership = self._core.membership
-        if removal := displaced_successor(membership, self.unheard):
-            log.warning("removing a successor whose predecessor is back", server=removal.server_id)
+        if removal := displaced_replacement(membership, self.unheard):
+            log.warning(
+                "removing a replacement whose predecessor is back", server=removal.server_id
+            )
             self._propose_own(removal)
             return
         for server_id, known in sorted(self.met.items()):
             is_waiting = known.alive and server_id > membership.last_used_id
             if not (is_waiting and known.cluster_size) or self.refusal:
                 continue
-            successor = Successor(server_id, known.place.address, known.cluster_size)
-            change = next_change(membership, self.unheard, successor)
+            replacement = Replacement(server_id, known.place.address, known.cluster_size)
+            change = next_change(membership, self.unheard, replacement)
             if isinstance(change, str):
                 known.note = f"waits to be admitted, because {change}"
                 continue
@@ -517,7 +519,7 @@ class Administrator:
         self._core.step(ChangeMembership(token, change))
 
     @any_thread
-    def offer_id(self, asker: Successor, taken: Sequence[int]) -> int | str:
+    def offer_id(self, asker: Replacement, taken: Sequence[int]) -> int | str:
         """Answer an empty host; see ``Offers.offer``. The answer of a follower is empty."""
         if self._core.role is not Role.LEADER:
             return ""

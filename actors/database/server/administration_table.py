@@ -48,7 +48,7 @@ class PeerRecord(Struct):
     format: int = formats.OLDEST_PEER  # the newest one that it reads
     zone: str = ""
     installation: Mapping[str, str] = field(default_factory=dict)
-    cluster_size: int = 0  # unless 0, the server is a successor (``succession.py``)
+    cluster_size: int = 0  # unless 0, the server is a replacement (``replacement.py``)
 
 
 def server_rows(

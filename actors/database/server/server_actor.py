@@ -102,7 +102,7 @@ class ServerActor:
 
     @ray.method(concurrency_group="control")
     def offer_id(self, listed_id: int, address: str, cluster_size: int, highest: int) -> int | str:
-        """Give an empty host an id above ``highest``, or a reason to wait (``succession.py``)."""
+        """Give an empty host an id above ``highest``, or a reason to wait (``replacement.py``)."""
         return self._process.offer_id(listed_id, address, cluster_size, highest)
 
     @ray.method(concurrency_group="watch")

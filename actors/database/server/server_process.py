@@ -62,8 +62,8 @@ from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
 from rayft.actors.database.hosts.gatekeeper import SILENT_SWEEPS_MAX, Gatekeeper, foreign_text
 from rayft.actors.database.hosts.log_reports import stored_origin, with_log
+from rayft.actors.database.hosts.replacement import Replacement
 from rayft.actors.database.hosts.report import LogReport
-from rayft.actors.database.hosts.succession import Successor
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
@@ -625,7 +625,7 @@ class ServerProcess:
         if not self._incarnation or self._stopping.is_set() or self._settings.group:
             return ""
         hosts = (host for group in self._catalog_file.catalog.groups for host in group.servers)
-        asker = Successor(listed_id, address, cluster_size)
+        asker = Replacement(listed_id, address, cluster_size)
         return self._assembly.administrator.offer_id(asker, [highest, *hosts])
 
     def watch(self) -> dict[str, str] | None:

@@ -39,7 +39,7 @@ class ServerSettings:
     read_lease_max_ms: int = 0
     zone: str = ""  # see ``base/zones.py``
     bolt_files: tuple[str, str] = ("", "")  # the gateway's certificate and key, for their expiry
-    cluster_size: int = 0  # unless 0, the server is a successor (``succession.py``)
+    cluster_size: int = 0  # unless 0, the server is a replacement (``replacement.py``)
     cluster_name: str = ""  # see ``--cluster_name``
     # What the peers that answered this host's start have seen of this server (``rollbacks.py``).
     last_seen: tuple[tuple[int, str, int, str, int], ...] = ()

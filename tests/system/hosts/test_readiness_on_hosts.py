@@ -51,7 +51,7 @@ def test_hosts_stay_ready_while_all_disks_are_nearly_full():
         assert not passes(database, 1, "writable")
 
 
-def test_a_successor_is_ready_only_as_a_member_of_both_groups():
+def test_a_replacement_is_ready_only_as_a_member_of_both_groups():
     with Rig(hosts=3) as rig:
         database = HostedDatabase(rig, FLAGS)
         database.start()

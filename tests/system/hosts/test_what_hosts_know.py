@@ -237,7 +237,7 @@ def test_a_named_host_joins_no_other_cluster():
         assert is_refused(database, 1, "belongs to the cluster staging")
 
 
-def test_a_volume_that_returns_displaces_its_unfinished_successor():
+def test_a_volume_that_returns_displaces_its_unfinished_replacement():
     with hosted("--replace_if_empty") as database:
         rig = database.rig
         database.start()

@@ -20,6 +20,7 @@ from rayft.actors.base.config import Coordination, Member
 from rayft.actors.base.errors import RolledBack
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog, GroupRecord
 from rayft.actors.database.hosts import start_decision
+from rayft.actors.database.hosts.replacement import Offers, Replacement, next_change
 from rayft.actors.database.hosts.report import HostReport, TermRun
 from rayft.actors.database.hosts.rollbacks import RollbackGuard
 from rayft.actors.database.hosts.start_decision import (
@@ -33,7 +34,6 @@ from rayft.actors.database.hosts.start_decision import (
     own_report,
 )
 from rayft.actors.database.hosts.states import State
-from rayft.actors.database.hosts.succession import Offers, Successor, next_change
 from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.peer_decisions import PeerDecisions
@@ -271,8 +271,8 @@ class Machine:
         if self.folder is None:
             return {}
         own = self.folder.server_id
-        is_successor = own != self.entry.server_id
-        size = Host(self.listed, self.entry, joins=self.joins).cluster_size if is_successor else 0
+        is_replacement = own != self.entry.server_id
+        size = Host(self.listed, self.entry, joins=self.joins).cluster_size if is_replacement else 0
         if not self.folder.catalog.further:
             return {0: size}
         first = ServerPlan(
@@ -510,7 +510,7 @@ class World:
         quorum = next((one for one in leaders if one.leader.address == place), None)
         if quorum is None:
             return None
-        asker = Successor(machine.entry.server_id, machine.address, question.cluster_size)
+        asker = Replacement(machine.entry.server_id, machine.address, question.cluster_size)
         taken = [3, *(one.folder.server_id for one in self if one.folder)]
         offer = Offers().offer(quorum.log.membership, self.silent(quorum), asker, taken, 0)
         return Start(offer) if isinstance(offer, int) else None
@@ -796,8 +796,8 @@ class World:
             own = machine.folder.logs.get(quorum.group) if size else None
             is_empty = own and not own.index and quorum.leader.accepts(machine)
             if is_empty and machine.folder.server_id > quorum.log.last_used_id:
-                successor = Successor(machine.folder.server_id, machine.address, size)
-                change = next_change(quorum.log.membership, self.silent(quorum), successor)
+                replacement = Replacement(machine.folder.server_id, machine.address, size)
+                change = next_change(quorum.log.membership, self.silent(quorum), replacement)
                 if isinstance(change, AddMember):
                     self.add(quorum, machine, change.replaces)
 

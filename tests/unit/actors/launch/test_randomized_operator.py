@@ -405,8 +405,8 @@ class Operator:
             world.is_forked |= not is_true
             for machine in quorum.machines:
                 lacking = self.of_group(machine.owed, quorum.group) - quorum.log.writes
-                is_successor = machine.folder.server_id != machine.entry.server_id
-                has_chosen = machine.was_empty and is_successor
+                is_replacement = machine.folder.server_id != machine.entry.server_id
+                has_chosen = machine.was_empty and is_replacement
                 is_excused = machine.is_blind if has_chosen else is_blind
                 if lacking and (not is_excused or self.reaches(quorum, lacking)):
                     raise Broken(f"1: host {machine.number} serves without the writes {lacking}")
@@ -602,7 +602,7 @@ OTHERS = {
     "an empty host follows the highest term of any cluster": ({"_is_forked": nothing}, 1),
     "an unmounted volume counts as lost": ({"_awaits_volume": lambda _: False}, 2),
     "the rehearsal checks another directory": ({"_is_hidden": nothing}, 3),
-    "only the first group replaces a member": ({"_size_for_successor": lambda *_: 0}, 2),
+    "only the first group replaces a member": ({"_size_for_replacement": lambda *_: 0}, 2),
     "a host bootstraps beside a peer with data": ({"_holders": nothing}, 1),
     "a silent host counts as empty": ({"_silent": nothing}, 1),
     "a replaced directory starts": ({"_is_succeeded": nothing}, 1),

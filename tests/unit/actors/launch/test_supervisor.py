@@ -48,7 +48,7 @@ UNAVAILABLE = ActorUnavailableError("the connection broke", None)
 
 @pytest.fixture
 def watched(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    """A supervisor, its child with a paused process, what it says, and the successors it starts."""
+    """A supervisor, its child with a paused process, what it says, and the replacements it starts."""
     plan, said, started = plan_launch(parse([f"--durability_directory={tmp_path}/data"])), [], []
     supervisor = Supervisor(plan, {}, said.append, local=True)
     monkeypatch.setattr(supervisor, "_in_background", lambda work, *given: work(*given))
@@ -62,7 +62,7 @@ def watched(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
 
 
 @pytest.mark.parametrize("at_last", [{}, ActorDiedError()], ids=["answers", "given up by Ray"])
-def test_no_successor_starts_beside_a_paused_process(watched, monkeypatch, at_last) -> None:
+def test_no_replacement_starts_beside_a_paused_process(watched, monkeypatch, at_last) -> None:
     supervisor, child, _, started = watched
     answers = chain([UNAVAILABLE, UNAVAILABLE, GetTimeoutError()], repeat(at_last))
     monkeypatch.setattr(ray, "get", MagicMock(side_effect=answers))

@@ -60,7 +60,7 @@ def test_the_directories_of_other_entries_are_left_alone(tmp_path):
     assert (planned.servers[0].member.server_id, planned.servers[0].cluster_size) == (2, 0)
 
 
-def test_a_grown_file_may_list_the_id_of_a_successor(tmp_path):
+def test_a_grown_file_may_list_the_id_of_a_replacement(tmp_path):
     make_directory(tmp_path, 4, {1: 1, 4: 2, 3: 3})
     assert hosts_of(plan(tmp_path, 2, size=5)) == {1: "db-1", 3: "db-3", 4: "db-2", 5: "db-5"}
 
@@ -71,7 +71,7 @@ def test_loopback_addresses_are_refused(tmp_path):
 
 
 @pytest.mark.parametrize(("is_member", "called"), [(False, {2, 3, 4}), (True, {4})])
-def test_only_a_new_successor_calls_members_that_its_file_lacks(tmp_path, is_member, called):
+def test_only_a_new_replacement_calls_members_that_its_file_lacks(tmp_path, is_member, called):
     """A directory with data may be a copy."""
     make_directory(tmp_path, 4, {1: 1, 4: 1, 2: 2, 3: 3}, is_member=is_member)
     assert hosts_of(plan(tmp_path, 1, size=1)).keys() == called

@@ -1,11 +1,11 @@
 """The leader's decisions about empty servers that start with ``--replace_if_empty``.
 
 Such a host first asks for an unused id (``Offers``), and starts a server with it. That server says
-in its introduction that it is a *successor*. The leader then proposes what ``REPLACE SERVER`` would
-for the member at the same address. Both steps are decided by ``next_change``, from the membership
-and from who answers. So the next leader can go on, and needs no record of the offer.
+in its introduction that it is a *replacement*. The leader then proposes what ``REPLACE SERVER``
+would for the member at the same address. Both steps are decided by ``next_change``, from the
+membership and from who answers. So the next leader can go on, and needs no record of the offer.
 
-The leader of each further group does the same, once the successor has started a server there
+The leader of each further group does the same, once the replacement has started a server there
 (``launch/group_plans.py``).
 """
 
@@ -24,7 +24,7 @@ from rayft.actors.raft.quorum import majority
 OFFER_SECONDS = 120.0
 
 
-class Successor(Struct, frozen=True):
+class Replacement(Struct, frozen=True):
     """An empty server. ``cluster_size`` is the number of initial voters in its coordination file."""
 
     server_id: int
@@ -33,16 +33,16 @@ class Successor(Struct, frozen=True):
 
 
 def next_change(
-    membership: Membership, silent: Collection[int], successor: Successor
+    membership: Membership, silent: Collection[int], replacement: Replacement
 ) -> AddMember | RemoveMember | str:
-    """The next change of the membership for a successor, or the reason why it must wait.
+    """The next change of the membership for a replacement, or the reason why it must wait.
 
     ``silent`` are the members that do not answer the leader.
     """
     voters = membership.voters
     if len(set(voters).difference(silent)) < majority(len(voters)):
         return "too few of the voting servers answer"
-    former = [one for one in membership.members if _is_at(one, successor.address)]
+    former = [one for one in membership.members if _is_at(one, replacement.address)]
     for member in former:
         if member.server_id not in silent:
             return f"server {member.server_id} has this address, and still answers"
@@ -56,31 +56,33 @@ def next_change(
         if is_arriving and member.server_id not in silent:
             return f"server {member.server_id} is still joining, and only one joins at a time"
     if len(former) > 1 or (former and former[0].role is MemberRole.JOINING):
-        newest = former[-1]  # an earlier successor, which has lost its directory, too
+        newest = former[-1]  # an earlier replacement, which has lost its directory, too
         if newest.role is MemberRole.JOINING:
             return RemoveMember(newest.server_id)
         return f"server {newest.server_id} is still replacing another at this address"
     if former:
         old = former[0]
         role = MemberRole.JOINING
-        return AddMember(successor.server_id, role, successor.address, old.server_id, old.witness)
+        return AddMember(
+            replacement.server_id, role, replacement.address, old.server_id, old.witness
+        )
     if absent := [one for one in voters if one in silent]:
         return (
-            f"no member has the address {successor.address}, and server {absent[0]} does not "
+            f"no member has the address {replacement.address}, and server {absent[0]} does not "
             "answer. If that is this host, write its address as SHOW SERVERS does"
         )
-    if len(voters) >= successor.cluster_size:
+    if len(voters) >= replacement.cluster_size:
         return (
-            f"no member has the address {successor.address}, and the cluster already has "
+            f"no member has the address {replacement.address}, and the cluster already has "
             f"{len(voters)} voting servers. Add this host by hand, with --join"
         )
-    return AddMember(successor.server_id, MemberRole.JOINING, successor.address)
+    return AddMember(replacement.server_id, MemberRole.JOINING, replacement.address)
 
 
-def displaced_successor(membership: Membership, silent: Collection[int]) -> RemoveMember | None:
-    """The removal of a silent successor whose predecessor answers at their common address again.
+def displaced_replacement(membership: Membership, silent: Collection[int]) -> RemoveMember | None:
+    """The removal of a silent replacement whose predecessor answers at their common address again.
 
-    That happens if the old volume returns while the successor copies. It would stay joining.
+    That happens if the old volume returns while the replacement copies. It would stay joining.
     """
     for member in membership.members:
         former = membership.get(member.replaces) if member.replaces else None
@@ -112,14 +114,14 @@ class Offers:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._last = Successor(0, "", 0)
+        self._last = Replacement(0, "", 0)
         self._expires = 0.0
 
     def offer(
         self,
         membership: Membership,
         silent: Collection[int],
-        asker: Successor,
+        asker: Replacement,
         taken: Iterable[int],
         now: float,
     ) -> int | str:
@@ -141,6 +143,6 @@ class Offers:
             server_id = max(membership.last_used_id, last.server_id, *taken) + 1
             if server_id > SERVER_ID_MAX:
                 return f"all ids up to {SERVER_ID_MAX} are used"
-            self._last = Successor(server_id, asker.address, asker.cluster_size)
+            self._last = Replacement(server_id, asker.address, asker.cluster_size)
             self._expires = now + OFFER_SECONDS
             return server_id

@@ -3,7 +3,11 @@
 import pytest
 
 from rayft.actors.base.addresses import ServerLocation
-from rayft.actors.database.hosts.succession import OFFER_SECONDS, Successor, displaced_successor
+from rayft.actors.database.hosts.replacement import (
+    OFFER_SECONDS,
+    Replacement,
+    displaced_replacement,
+)
 from rayft.actors.database.server.administration_server import PeerMet
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import RemoveMember
@@ -19,12 +23,12 @@ def running(size=3, *, lost=()):
 
 
 def ask(cluster, host, *, size=3):
-    asker = Successor(host, place(host).address, size)
+    asker = Replacement(host, place(host).address, size)
     return cluster.nodes[1].administrator.offer_id(asker, [size])
 
 
 def start(cluster, server_id, host, *, size=3):
-    """Start a successor at the address of ``host``."""
+    """Start a replacement at the address of ``host``."""
     cluster.nodes[server_id] = Node(cluster, server_id, ())
     location = ServerLocation(place(host).address, directory(server_id))
     for node in cluster.nodes.values():
@@ -44,11 +48,11 @@ def voters(*ids):
 
 @pytest.mark.parametrize("silent", [{4}, {2}, {2, 4}, set()])
 @pytest.mark.parametrize("host", [2, 9])
-def test_a_successor_is_removed_only_if_its_predecessor_is_back_at_its_address(silent, host):
+def test_a_replacement_is_removed_only_if_its_predecessor_is_back_at_its_address(silent, host):
     entries = [MemberEntry(one, MemberRole.VOTER, place(one).text()) for one in (1, 2, 3)]
     entries.append(MemberEntry(4, MemberRole.JOINING, place(host).address, replaces=2))
     expected = RemoveMember(4) if (silent, host) == ({4}, 2) else None
-    assert displaced_successor(Membership(tuple(entries), 4), silent) == expected
+    assert displaced_replacement(Membership(tuple(entries), 4), silent) == expected
 
 
 def test_an_empty_server_replaces_the_member_at_its_address():
@@ -90,7 +94,7 @@ def test_an_unused_offer_expires():
     assert ask(cluster, 4, size=5) == 7
 
 
-def test_a_successor_that_is_lost_while_it_joins_has_a_successor():
+def test_a_replacement_that_is_lost_while_it_joins_has_a_replacement():
     cluster = running(lost=[2, 4])
     start(cluster, 4, 2)
     assert members(cluster) == voters(1, 2, 3) | {4: MemberRole.JOINING}
