@@ -169,11 +169,11 @@ class Gateway:
             self._require_logins()
             self._background(self._await_administrator(self._home))
         take_oom_score_of_parent()
-        strangers_max, clients_max = descriptors_for(self._bolt.connections_max)
+        unauthenticated_max, clients_max = descriptors_for(self._bolt.connections_max)
         if clients_max < self._bolt.connections_max:
             log.warning("the limit of open files is too low", clients_max=clients_max)
         admission = Admission(
-            strangers_max=strangers_max,
+            unauthenticated_max=unauthenticated_max,
             clients_max=clients_max,
             clients_per_address_max=self._bolt.connections_per_address_max,
         )

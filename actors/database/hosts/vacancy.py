@@ -19,7 +19,7 @@ from msgspec import to_builtins
 
 from rayft.actors.database.hosts.report import HostReport
 from rayft.actors.database.rpc.bridge import answer_calls, bridge_secrets
-from rayft.actors.database.rpc.channels import STRANGER_SECONDS_MAX, STRANGERS_MAX
+from rayft.actors.database.rpc.channels import UNAUTHENTICATED_MAX, UNAUTHENTICATED_SECONDS_MAX
 from rayft.actors.database.rpc.connection import Connection, accept_encryption, tune
 from rayft.actors.database.rpc.frames import (
     CONFIRMATION_BYTES,
@@ -47,7 +47,9 @@ class Vacancy:
 
     def __init__(self, host: str, port: int, report: Callable[[bool], HostReport]) -> None:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        self._listener = socket.create_server((host, port), family=family, backlog=STRANGERS_MAX)
+        self._listener = socket.create_server(
+            (host, port), family=family, backlog=UNAUTHENTICATED_MAX
+        )
         self._listener.settimeout(_WAKE_SECONDS)
         self._report = report
         self._accepted: set[socket.socket] = set()
@@ -98,7 +100,7 @@ class Vacancy:
     def _serve(self, accepted: socket.socket) -> None:
         with accepted, suppress(HandshakeError, OSError, ValueError):
             tune(accepted)
-            accepted.settimeout(STRANGER_SECONDS_MAX)
+            accepted.settimeout(UNAUTHENTICATED_SECONDS_MAX)
             connection = Connection(accepted, accept_encryption(accepted))
             try:
                 self._check_caller(connection, accepted.getpeername()[0])
@@ -121,7 +123,9 @@ class Vacancy:
 
     def _check_caller(self, connection: Connection, address: str) -> None:
         """Raise ``HandshakeError`` unless the caller is a bridge that knows the token."""
-        greeting = Greeting.decode(connection.receive_exactly(GREETING_BYTES, STRANGER_SECONDS_MAX))
+        greeting = Greeting.decode(
+            connection.receive_exactly(GREETING_BYTES, UNAUTHENTICATED_SECONDS_MAX)
+        )
         if greeting.caller is not CallerKind.BRIDGE:
             raise HandshakeError("no server runs here yet")
         secret = greeting.choose(bridge_secrets())
@@ -130,5 +134,5 @@ class Vacancy:
                 self._rejected[address] = None
         answer = greeting.answer(secret)
         connection.send(answer)
-        confirmation = connection.receive_exactly(CONFIRMATION_BYTES, STRANGER_SECONDS_MAX)
+        confirmation = connection.receive_exactly(CONFIRMATION_BYTES, UNAUTHENTICATED_SECONDS_MAX)
         greeting.check(secret, answer, confirmation)

@@ -54,8 +54,8 @@ from rayft.actors.database.rpc.traffic import Traffic
 LOOPBACK = "127.0.0.1"
 # The maximum number of unauthenticated connections, and their handshake timeout. Beyond that number
 # the oldest is closed, since an actor needs only a thousandth of the timeout.
-STRANGERS_MAX = 32
-STRANGER_SECONDS_MAX = 5.0
+UNAUTHENTICATED_MAX = 32
+UNAUTHENTICATED_SECONDS_MAX = 5.0
 ACCEPT_SECONDS = 1.0
 # The minimum interval between log lines about refused connections.
 TELL_SECONDS = 10.0
@@ -168,9 +168,9 @@ class Channels:
         # The secret of each server to which a channel should be kept open.
         self._wanted: dict[int, bytes] = {}
         self._gateways: dict[int, _GatewayChannel] = {}
-        self._strangers: deque[tuple[float, socket.socket]] = deque()
+        self._unauthenticated: deque[tuple[float, socket.socket]] = deque()
         self._lock = threading.Lock()
-        self._stranger_logged = -TELL_SECONDS
+        self._failed_handshake_logged = -TELL_SECONDS
 
     # ----------------------------------------------------------------- sending
 
@@ -263,7 +263,7 @@ class Channels:
             _in_thread("channels-tcp", lambda: self._listen_to_hosts(address, port))
 
     def _open(self, listener: socket.socket, endpoint: str) -> None:
-        listener.listen(STRANGERS_MAX)
+        listener.listen(UNAUTHENTICATED_MAX)
         self.endpoints += (endpoint,)
         _in_thread("channels", lambda: self._accept(listener))
 
@@ -276,7 +276,7 @@ class Channels:
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 listener.bind((host, port))
-                listener.listen(STRANGERS_MAX)
+                listener.listen(UNAUTHENTICATED_MAX)
                 break
             except OSError as error:
                 listener.close()
@@ -295,7 +295,7 @@ class Channels:
         poll = select.poll()
         poll.register(listener, select.POLLIN)
         while True:
-            if poll.poll(ACCEPT_SECONDS * 1000 if self._strangers else None):
+            if poll.poll(ACCEPT_SECONDS * 1000 if self._unauthenticated else None):
                 try:
                     accepted, _ = listener.accept()
                 except OSError:  # the peer has disconnected, or no file descriptors are left
@@ -308,39 +308,40 @@ class Channels:
         if not is_same_user(accepted):
             accepted.close()
             return
-        stranger = (time.monotonic(), accepted)
+        unauthenticated = (time.monotonic(), accepted)
         with self._lock:
-            self._strangers.append(stranger)
-        _in_thread("channel", lambda: self._serve(stranger))
+            self._unauthenticated.append(unauthenticated)
+        _in_thread("channel", lambda: self._serve(unauthenticated))
 
     def _turn_out(self) -> None:
         """Close unauthenticated connections that timed out or exceed the limit, oldest first."""
-        oldest = time.monotonic() - STRANGER_SECONDS_MAX
+        oldest = time.monotonic() - UNAUTHENTICATED_SECONDS_MAX
         with self._lock:
-            while self._strangers and (
-                len(self._strangers) > STRANGERS_MAX or self._strangers[0][0] < oldest
+            while self._unauthenticated and (
+                len(self._unauthenticated) > UNAUTHENTICATED_MAX
+                or self._unauthenticated[0][0] < oldest
             ):
                 with suppress(OSError):  # the socket's thread sees the end, and closes it
-                    self._strangers.popleft()[1].shutdown(socket.SHUT_RDWR)
+                    self._unauthenticated.popleft()[1].shutdown(socket.SHUT_RDWR)
 
-    def _serve(self, stranger: tuple[float, socket.socket]) -> None:
+    def _serve(self, unauthenticated: tuple[float, socket.socket]) -> None:
         """Authenticate an accepted connection, and pass it to the handler for its kind of peer."""
-        accepted = stranger[1]
+        accepted = unauthenticated[1]
         connection = None
         try:
             tune(accepted)
             connection = Connection(accepted, accept_encryption(accepted))
             greeting = self._identify(connection)
         except (HandshakeError, OSError) as error:
-            self._tell_of_stranger(error)
+            self._log_failed_handshake(error)
             if connection is not None:
                 connection.release()
             accepted.close()
             return
         finally:
             with self._lock:
-                if stranger in self._strangers:
-                    self._strangers.remove(stranger)
+                if unauthenticated in self._unauthenticated:
+                    self._unauthenticated.remove(unauthenticated)
         if greeting.caller is CallerKind.SERVER:
             self._poller.add(connection, frame_cutter(self._take_from_server), connection.release)
         elif greeting.caller is CallerKind.READER:
@@ -355,10 +356,10 @@ class Channels:
         else:
             self._receive_from_gateway(connection, greeting)
 
-    def _tell_of_stranger(self, error: Exception) -> None:
+    def _log_failed_handshake(self, error: Exception) -> None:
         """Log a refused connection, with a rate limit so that attackers cannot fill the disk."""
-        if time.monotonic() - self._stranger_logged > TELL_SECONDS:
-            self._stranger_logged = time.monotonic()
+        if time.monotonic() - self._failed_handshake_logged > TELL_SECONDS:
+            self._failed_handshake_logged = time.monotonic()
             log.warning("a connection was refused", error=str(error))
 
     def _identify(self, connection: Connection) -> Greeting:

@@ -154,14 +154,14 @@ class EnvelopeSealer:
         """
         if is_foreign(self.name, ClusterName(cluster_id)):
             return f"belongs to cluster {cluster_id}, this server to {self.name.cluster_id}"
-        if self.is_stranger(server_id, directory):
+        if self.has_wrong_directory(server_id, directory):
             return lost_directory_text(server_id)
         newest_directory, newest = self._newest.get(server_id, (directory, 0))
         if newest_directory == directory and incarnation < newest:
             return f"is incarnation {incarnation}; {newest} is known already"
         return ""
 
-    def is_stranger(self, server_id: int, directory: str) -> bool:
+    def has_wrong_directory(self, server_id: int, directory: str) -> bool:
         """Whether a server comes with another data directory than its id is bound to."""
         expected = self._declared.get(server_id) or self._remembered.get(server_id)
         return bool(directory and expected and directory != expected)

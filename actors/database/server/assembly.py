@@ -365,7 +365,7 @@ class Assembly:
         Returns b"" if the peer may take part, or else a message with the evidence for that peer.
         It has no envelope, because the peer may not take this server's envelopes yet.
         """
-        if self.sender.is_stranger(server_id, directory):
+        if self.sender.has_wrong_directory(server_id, directory):
             return b""  # it is refused for that reason
         evidence = self.rollbacks.meet(server_id, directory, incarnation, incarnations)
         self.sender.check_again()

@@ -540,7 +540,7 @@ class ServerProcess:
                     newcomer.cluster_size,
                 )
                 self._mailbox.post(met)
-        elif sender.is_stranger(server_id, directory):
+        elif sender.has_wrong_directory(server_id, directory):
             self._refuse(newcomer, LOST, lost_directory_text(server_id))
         return not objection
 

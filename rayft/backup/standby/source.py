@@ -73,7 +73,7 @@ def check_source(
     elif is_known:
         return
     else:
-        danger = _danger_of_stranger(source, target, wanted, is_recorded=last is not None)
+        danger = _danger_of_unrelated_source(source, target, wanted, is_recorded=last is not None)
         case = last.source_cluster_id if last else ""
     code = hashlib.sha256(f"{wanted.source_cluster_id} {case}".encode()).hexdigest()[:8]
     if danger and confirmed != code:
@@ -106,7 +106,7 @@ def _is_later(theirs: StandbyReport, ours: StandbyReport) -> bool:
     return theirs.time_ms > ours.time_ms
 
 
-def _danger_of_stranger(
+def _danger_of_unrelated_source(
     source: BaseHandle, target: BaseHandle, wanted: StandbyReport, *, is_recorded: bool
 ) -> str:
     copies = {

@@ -133,7 +133,7 @@ class Fuzzer:
         self._visitors: dict[int, Visitor] = {}
         self._early: list[str] = []
         self._errors: list[dict[str, Any]] = []
-        self._admission = Admission(strangers_max=9, clients_max=9, clients_per_address_max=9)
+        self._admission = Admission(unauthenticated_max=9, clients_max=9, clients_per_address_max=9)
         self.router = Router(1, self._send, asyncio.get_running_loop(), replication_timeout_s=20.0)
         self._authenticator = Authenticator(self.router, NO_AUTHENTICATION)
         self._server = PretendingServer(lambda data: self.router.on_replies(decode_replies(data)))

@@ -1,9 +1,9 @@
 """Admission control: limits the connections of a gateway, before and after their login.
 
-A *stranger* has not logged in yet. Anybody can open thousands of such connections, so their number
-is limited. At the limit a new connection is still accepted, and the oldest stranger of the address
-with the most strangers is closed. A real client logs in within milliseconds and is not affected; a
-flood only displaces its own connections.
+A connection is *unauthenticated* until it has logged in. Anybody can open thousands of such
+connections, so their number is limited. At the limit a new connection is still accepted, and the
+oldest one of the address with the most unauthenticated connections is closed. A real client logs in
+within milliseconds and is not affected; a flood only displaces its own connections.
 
 A *client* has logged in, and is never closed to make room. When the limit on clients is reached, in
 all or for one address, the login is refused with a reason. The limit is checked before
@@ -73,14 +73,14 @@ class Admission:
     """Counts and limits the connections of one gateway. It belongs to one event loop."""
 
     def __init__(
-        self, *, strangers_max: int, clients_max: int, clients_per_address_max: int
+        self, *, unauthenticated_max: int, clients_max: int, clients_per_address_max: int
     ) -> None:
-        self._strangers_max = strangers_max
+        self._unauthenticated_max = unauthenticated_max
         self._clients_max = clients_max
         self._clients_per_address_max = clients_per_address_max
         # The connections that have not logged in, by address and in order of arrival.
-        self._strangers: dict[str, dict[Visitor, None]] = {}
-        self._strangers_count = 0
+        self._unauthenticated: dict[str, dict[Visitor, None]] = {}
+        self._unauthenticated_count = 0
         self._clients: set[Visitor] = set()
         self._clients_of: Counter[str] = Counter()
         self.evicted = 0  # unauthenticated connections that were closed to make room
@@ -96,15 +96,15 @@ class Admission:
 
         If too many connections have not logged in yet, an older one of them is closed to make room.
         """
-        if self._strangers_count >= self._strangers_max:
-            from_address = max(self._strangers.values(), key=len)
+        if self._unauthenticated_count >= self._unauthenticated_max:
+            from_address = max(self._unauthenticated.values(), key=len)
             oldest = next(iter(from_address))
             self.evicted += 1
             self.leave(oldest)
             oldest.abort()
         visitor = Visitor(self, address_key(host), since, abort, left)
-        self._strangers.setdefault(visitor.address, {})[visitor] = None
-        self._strangers_count += 1
+        self._unauthenticated.setdefault(visitor.address, {})[visitor] = None
+        self._unauthenticated_count += 1
         return visitor
 
     def refusal(self, address: str) -> str:
@@ -122,7 +122,7 @@ class Admission:
 
     def mark_logged_in(self, visitor: Visitor) -> None:
         """Move a connection from the unauthenticated set to the set of logged-in clients."""
-        if self._forget_stranger(visitor):
+        if self._forget_unauthenticated(visitor):
             visitor.authenticated = True
             self._clients.add(visitor)
             self._clients_of[visitor.address] += 1
@@ -138,25 +138,25 @@ class Admission:
             if not self._clients_of[visitor.address]:
                 del self._clients_of[visitor.address]
         else:
-            self._forget_stranger(visitor)
+            self._forget_unauthenticated(visitor)
 
     def late(self, before: float) -> list[Visitor]:
         """The connections that arrived before the time ``before`` and have not logged in."""
-        queues = self._strangers.values()
+        queues = self._unauthenticated.values()
         return [one for queue in queues for one in takewhile(lambda v: v.since < before, queue)]
 
     def counts(self) -> tuple[int, int]:
         """The number of connections that have not logged in, and of those that have."""
-        return self._strangers_count, len(self._clients)
+        return self._unauthenticated_count, len(self._clients)
 
-    def _forget_stranger(self, visitor: Visitor) -> bool:
-        from_address = self._strangers.get(visitor.address, {})
+    def _forget_unauthenticated(self, visitor: Visitor) -> bool:
+        from_address = self._unauthenticated.get(visitor.address, {})
         if visitor not in from_address:
             return False
         del from_address[visitor]
-        self._strangers_count -= 1
+        self._unauthenticated_count -= 1
         if not from_address:
-            del self._strangers[visitor.address]
+            del self._unauthenticated[visitor.address]
         return True
 
 
@@ -178,7 +178,7 @@ def address_key(host: str) -> str:
 
 def descriptors_needed(clients_max: int) -> int:
     """The number of file descriptors that a gateway needs for ``clients_max`` clients."""
-    return clients_max + limits.STRANGERS_MAX + limits.OTHER_DESCRIPTORS
+    return clients_max + limits.UNAUTHENTICATED_MAX + limits.OTHER_DESCRIPTORS
 
 
 def descriptors_for(clients_max: int) -> tuple[int, int]:
@@ -189,9 +189,9 @@ def descriptors_for(clients_max: int) -> tuple[int, int]:
     needed = descriptors_needed(clients_max)
     allowed = raise_limit(needed)
     if allowed == needed:
-        return limits.STRANGERS_MAX, clients_max
+        return limits.UNAUTHENTICATED_MAX, clients_max
     # Descriptors are short. Reserve at most three quarters for Ray and the logs, and give up to
     # half of the rest to connections that have not logged in.
     left = max(allowed - limits.OTHER_DESCRIPTORS, allowed // 4, 2)
-    strangers = min(limits.STRANGERS_MAX, left // 2)
-    return strangers, min(clients_max, left - strangers)
+    unauthenticated = min(limits.UNAUTHENTICATED_MAX, left // 2)
+    return unauthenticated, min(clients_max, left - unauthenticated)

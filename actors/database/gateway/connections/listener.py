@@ -142,7 +142,7 @@ class Listener:
         if self.certificates is not None:
             self.certificates.refresh()
         if self.admission.evicted:
-            log.warning("too many strangers", turned_out=self.admission.evicted)
+            log.warning("too many unauthenticated connections", turned_out=self.admission.evicted)
             self.admission.evicted = 0
         for reason, count in self._ended.items():
             log.info("connections ended", reason=reason, count=count)

@@ -6,10 +6,10 @@ from rayft.actors.database.gateway.connections.admission import Admission, Visit
 
 
 class House:
-    """Three strangers, four clients, two of one address."""
+    """Three unauthenticated connections, four clients, two of one address."""
 
     def __init__(self) -> None:
-        self.admission = Admission(strangers_max=3, clients_max=4, clients_per_address_max=2)
+        self.admission = Admission(unauthenticated_max=3, clients_max=4, clients_per_address_max=2)
         self.aborted: list[str] = []
         self._now = 0.0
 
@@ -58,7 +58,7 @@ def test_there_is_room_for_so_many_clients() -> None:
     assert house.admission.counts() == (2, 4)
 
 
-def test_late_strangers() -> None:
+def test_late_unauthenticated() -> None:
     house = House()
     early, client, late = (house.arrive(name, "10.0.0.1") for name in "abc")
     client.mark_logged_in()

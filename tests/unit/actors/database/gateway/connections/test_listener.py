@@ -11,7 +11,7 @@ from rayft.actors.database.gateway.connections.listener import Listener, is_http
 
 
 def listener() -> Listener:
-    admission = Admission(strangers_max=9, clients_max=9, clients_per_address_max=9)
+    admission = Admission(unauthenticated_max=9, clients_max=9, clients_per_address_max=9)
     return Listener(DEFAULT_BOLT, admission, lambda visitor, first, encrypted: asyncio.Protocol())
 
 

@@ -60,7 +60,9 @@ class Processes:
 
     @staticmethod
     def _listener(name: bytes, most: int) -> Listener:
-        admission = Admission(strangers_max=99, clients_max=most, clients_per_address_max=most)
+        admission = Admission(
+            unauthenticated_max=99, clients_max=most, clients_per_address_max=most
+        )
         return Listener(DEFAULT_BOLT, admission, lambda *greeted: Naming(name, *greeted))
 
     async def connect(self, count: int, first: bytes = BOLT) -> str:
