@@ -70,8 +70,8 @@ from rayft.actors.database.rpc.cluster_name import labelled
 from rayft.actors.database.rpc.codec import decode_replies
 from rayft.actors.database.rpc.introduction import Introduction, Life
 from rayft.actors.database.rpc.peer_decisions import IncarnationName
-from rayft.actors.database.rpc.pulse import PulseReader
 from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
+from rayft.actors.database.rpc.shared_heartbeat import HeartbeatReader
 from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
@@ -449,12 +449,14 @@ class Gateway:
 
     def _vouch_for(self, server: Introduction) -> None:
         try:
-            pulse = PulseReader(server.pulse, server.pid)
+            heartbeat = HeartbeatReader(server.pulse, server.pid)
         except (OSError, ValueError) as error:
-            log.warning("no pulse of the server: a stall may cause an election", error=str(error))
+            log.warning(
+                "no heartbeat of the server: a stall may cause an election", error=str(error)
+            )
             return
         self._background(
-            vouch_for(server, pulse, self._router.in_group(server.group), server_clock)
+            vouch_for(server, heartbeat, self._router.in_group(server.group), server_clock)
         )
 
     def _close_channel(self, server: Introduction) -> None:

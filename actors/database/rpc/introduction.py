@@ -46,7 +46,7 @@ class Introduction:
     endpoints: tuple[str, ...] = ()
     secret: bytes = field(default=b"", repr=False)
     witness: bool = False  # server: it has no graph, and answers no queries
-    # The process id, and the path of a server's shared-memory heartbeat (``pulse.py``).
+    # The process id, and the path of a server's shared-memory heartbeat (``shared_heartbeat.py``).
     pid: int = 0
     pulse: str = ""
     group: int = 0  # server: the number of its Raft group

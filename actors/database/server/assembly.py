@@ -119,8 +119,10 @@ class Assembly:
         opened.keeper.begin_repairs(
             self.upkeep.repairer, self.core, has_graph=self.machine.has_graph
         )
-        write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
-        self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
+        write_heartbeat, interval_ms = surroundings.write_heartbeat, settings.heartbeat_interval_ms
+        self._stalls = (
+            StallDetector(self.core, interval_ms, write_heartbeat) if write_heartbeat else None
+        )
         # Writes go first, so that replication and the disk sync overlap with small statements.
         self._steps: Sequence[tuple[Lane, Finish]] = (
             (mailbox.requests, self._dispatch),

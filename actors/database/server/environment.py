@@ -14,7 +14,7 @@ from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.readers.link import ReaderLauncher
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.traffic import Traffic
-from rayft.actors.database.server.stall_detector import WritePulse
+from rayft.actors.database.server.stall_detector import WriteHeartbeat
 from rayft.actors.database.server.threads import start_thread
 from rayft.actors.database.storage.data_directory import ServerIdentity
 from rayft.actors.database.storage.disk import Disk
@@ -77,7 +77,7 @@ class ServerEnvironment(Runtime):
     dismiss: Callable[[int], None] = lambda peer: None
     pause: Callable[[float], None] = lambda _: None  # throttles snapshots and digests
     # Writes the liveness record; None disables stall detection.
-    write_pulse: WritePulse | None = None
+    write_heartbeat: WriteHeartbeat | None = None
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     reader_launcher: ReaderLauncher | None = None  # None if this server cannot have reader actors

@@ -74,10 +74,10 @@ from rayft.actors.database.rpc.envelope import lost_directory_text
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.peer_decisions import PeerDecisions
 from rayft.actors.database.rpc.poller import Poller
-from rayft.actors.database.rpc.pulse import Pulse
 from rayft.actors.database.rpc.ray_registry import uses_tls
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.rpc.shared_heartbeat import HeartbeatWriter
 from rayft.actors.database.rpc.transport import LOST, OUTDATED, REMOVED, Transport
 from rayft.actors.database.server.administration_server import (
     GatewayMet,
@@ -239,7 +239,7 @@ class ServerProcess:
             cluster=self._cluster,
         )
         self._query_threads = QueryThreads(self._fail, is_loop_busy=self._mailbox.is_busy)
-        self._pulse = Pulse(self._directory.path)
+        self._heartbeat = HeartbeatWriter(self._directory.path)
         surroundings = ServerEnvironment(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
@@ -250,7 +250,7 @@ class ServerProcess:
             process_memory=RealMemory(),
             spill_files=SpillFiles(self._directory.path),
             log_query=event_file(self._directory.path / "log" / "query.log", settings.server_id),
-            write_pulse=self._pulse.write,
+            write_heartbeat=self._heartbeat.write,
             tell_unheard=self._transport.announce_unheard,
             tell_readers=self._transport.announce_readers,
             tell_health=self._transport.announce_health,
@@ -611,7 +611,7 @@ class ServerProcess:
             "endpoints": self._channels.endpoints,
             "secret": self._channels.secret,
             "pid": os.getpid(),
-            "pulse": self._pulse.path,
+            "pulse": self._heartbeat.path,
             "group": self._settings.group,
             "zone": self._settings.zone,
             "starts": self._assembly.rollbacks.incarnations,

@@ -3,7 +3,7 @@
 The loop has a turn at least every two heartbeat intervals, triggered by the timer if there is no
 event. A turn that comes much later than it was due reveals a stall, of which the Raft core is
 notified before any other event (``raft/stalls.py``). The gateway detects a stall while it lasts,
-from the server's liveness record (``rpc/pulse.py``).
+from the server's liveness record (``rpc/shared_heartbeat.py``).
 """
 
 from collections.abc import Callable
@@ -13,17 +13,18 @@ from typing import Any
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.messages import Stalled, Tick
 
-# Writes the server's liveness record. Its arguments are the fields of an ``rpc.pulse.Beat``.
-WritePulse = Callable[[int, int, int, int], None]
+# Writes the server's liveness record. Its arguments are the fields of an
+# ``rpc.shared_heartbeat.HeartbeatRecord``.
+WriteHeartbeat = Callable[[int, int, int, int], None]
 
 
 class StallDetector:
     """Notices when the server loop was stalled. ``interval_ms`` is the heartbeat interval."""
 
-    def __init__(self, core: RaftCore, interval_ms: int, write_pulse: WritePulse) -> None:
+    def __init__(self, core: RaftCore, interval_ms: int, write_heartbeat: WriteHeartbeat) -> None:
         self._core = core
         self._interval_ms = interval_ms
-        self._write_pulse = write_pulse
+        self._write_heartbeat = write_heartbeat
         self._turn_ms = 0  # when the last turn began
         self._stalled_after_ms = inf
 
@@ -42,5 +43,5 @@ class StallDetector:
         core, interval_ms = self._core, self._interval_ms
         due_ms = min(deadline_ms, self._turn_ms + 2 * interval_ms)
         self._stalled_after_ms = due_ms + interval_ms
-        self._write_pulse(due_ms, interval_ms, core.term, core.leader)
+        self._write_heartbeat(due_ms, interval_ms, core.term, core.leader)
         return due_ms

@@ -25,9 +25,9 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.codec import encode_replies
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, SendNote
-from rayft.actors.database.rpc.pulse import Beat
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import KeepCatalog, RaftInfo, Request
+from rayft.actors.database.rpc.shared_heartbeat import HeartbeatRecord
 from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import GatewayMet, PeerMet
 from rayft.actors.database.server.assembly import Assembly
@@ -148,7 +148,7 @@ class Process:
         self.alive = True
         self.paused = False
         self.stopped = False  # it is paused by a signal, and not by a stall
-        self._beat = Beat(0, 0, 0, 0)
+        self._beat = HeartbeatRecord(0, 0, 0, 0)
         self.parked: list[Callable[[], None]] = []
         self.links = _Links(self)
         self.launcher = SimulatedLauncher(self)
@@ -241,7 +241,7 @@ class Process:
             probes_disk=True,
             removed=self._removed,
             dismiss=self._dismiss,
-            write_pulse=self._write_pulse,
+            write_heartbeat=self._write_heartbeat,
             spawn=lambda name, task: self.after(
                 random.randint(0, 20 * swarm.disk_us), partial(self._run_spawned, name, task)
             ),
@@ -327,15 +327,15 @@ class Process:
             raise SimulationFailure("crash", "server", repr(error)) from error
         raise Ended
 
-    def _write_pulse(self, *beat: int) -> None:
-        self._beat = Beat(*beat)
+    def _write_heartbeat(self, *beat: int) -> None:
+        self._beat = HeartbeatRecord(*beat)
 
-    def read(self) -> Beat:
-        """``PulseReader.read``."""
+    def read(self) -> HeartbeatRecord:
+        """``HeartbeatReader.read``."""
         return self._beat
 
     def is_running(self) -> bool:
-        """``PulseReader.is_running``."""
+        """``HeartbeatReader.is_running``."""
         return self.alive and not self.stopped
 
     def pause(self, *, stall: bool) -> None:

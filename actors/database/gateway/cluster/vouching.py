@@ -2,9 +2,9 @@
 
 One call that holds the interpreter's lock, such as a sort or a user's function, stops all threads
 of a server, and so its heartbeats. The gateway is another process. It checks the server's liveness
-record, the *pulse* (``rpc/pulse.py``), a little over a heartbeat interval after it was due. If the
-pulse is late and the process runs, it tells the other servers once in each interval. They then do
-not time the server out (``raft/stalls.py``).
+record, the *heartbeat* (``rpc/shared_heartbeat.py``), a little over a heartbeat interval after it
+was due. If the heartbeat is late and the process runs, it tells the other servers once in each
+interval. They then do not time the server out (``raft/stalls.py``).
 
 Nobody vouches for a server that is dead or stopped, or for longer than ``STALL_SECONDS_MAX``. If
 the host is cut off or loses power, the gateway's messages are lost like the server's own.
@@ -18,25 +18,25 @@ from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.pulse import Beat
 from rayft.actors.database.rpc.requests import Vouch
+from rayft.actors.database.rpc.shared_heartbeat import HeartbeatRecord
 
-# The polling interval for the pulse of a server whose loop has not started.
+# The polling interval for the heartbeat of a server whose loop has not started.
 FIRST_LOOK_MS = 100
 # A shorter stall would not have caused an election with the default time-outs, and is not logged.
 LOGGED_MS_MIN = 500
 
 
-class PulseSource(Protocol):
-    """Reads a server's pulse: a ``rpc.pulse.PulseReader``, or the simulator's substitute."""
+class HeartbeatSource(Protocol):
+    """Reads a server's heartbeat: a ``rpc.shared_heartbeat.HeartbeatReader``, or the simulator's substitute."""
 
-    def read(self) -> Beat: ...
+    def read(self) -> HeartbeatRecord: ...
 
     def is_running(self) -> bool: ...
 
 
 async def vouch_for(
-    server: Introduction, pulse: PulseSource, router: Router, clock: Callable[[], float]
+    server: Introduction, heartbeat: HeartbeatSource, router: Router, clock: Callable[[], float]
 ) -> None:
     """Vouch for one incarnation of the gateway's server whenever it stalls, until it is lost.
 
@@ -44,12 +44,12 @@ async def vouch_for(
     """
     view, vouched_ms = router.view, 0
     while (known := view.servers.get(server.server_id)) and known.introduction is server:
-        # Read the clock before the pulse. Otherwise a pause of this process would look like a stall
-        # of the server.
+        # Read the clock before the heartbeat. Otherwise a pause of this process would look like a
+        # stall of the server.
         now_ms = int(clock() * 1000)
-        beat = pulse.read()
+        beat = heartbeat.read()
         late_ms = now_ms - beat.due_ms
-        if _is_vouched_for(late_ms, beat) and pulse.is_running():
+        if _is_vouched_for(late_ms, beat) and heartbeat.is_running():
             vouched_ms = late_ms
             for peer in view.servers:
                 if peer != server.server_id:
@@ -65,8 +65,8 @@ async def vouch_for(
         await asyncio.sleep(_pause_ms(late_ms, beat) / 1000)
 
 
-def _pause_ms(late_ms: int, beat: Beat) -> int:
-    """The time until the next look: until the pulse would be late, and an interval if it is."""
+def _pause_ms(late_ms: int, beat: HeartbeatRecord) -> int:
+    """The time until the next look: until the heartbeat would be late, and an interval if it is."""
     interval_ms = beat.interval_ms or FIRST_LOOK_MS
     if late_ms > interval_ms // 2:
         return interval_ms
@@ -74,6 +74,6 @@ def _pause_ms(late_ms: int, beat: Beat) -> int:
     return interval_ms + interval_ms // 4 - late_ms
 
 
-def _is_vouched_for(late_ms: int, beat: Beat) -> bool:
+def _is_vouched_for(late_ms: int, beat: HeartbeatRecord) -> bool:
     """Whether the server is stalled, for at most ``STALL_SECONDS_MAX``, and knows a leader."""
     return beat.leader != 0 and beat.interval_ms // 2 < late_ms <= limits.STALL_SECONDS_MAX * 1000

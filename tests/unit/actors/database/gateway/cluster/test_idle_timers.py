@@ -7,7 +7,7 @@ import pytest
 
 from rayft.actors.database.gateway.cluster import vouching
 from rayft.actors.database.gateway.cluster.rounds import seconds_to_round
-from rayft.actors.database.rpc.pulse import Beat
+from rayft.actors.database.rpc.shared_heartbeat import HeartbeatRecord
 
 
 @pytest.mark.parametrize(
@@ -32,14 +32,14 @@ def test_a_stall_is_seen_with_few_looks(monkeypatch, turns_ms, stall_ms):
             servers.clear()
 
     def read():
-        return Beat(min(looks_ms[-1], stall_ms) // 100 * 100 + turns_ms, 100, 1, 1)
+        return HeartbeatRecord(min(looks_ms[-1], stall_ms) // 100 * 100 + turns_ms, 100, 1, 1)
 
     monkeypatch.setattr(vouching, "asyncio", SimpleNamespace(sleep=sleep))
     router = SimpleNamespace(
         view=SimpleNamespace(servers=servers), notify=lambda *_: vouched_ms.append(looks_ms[-1])
     )
-    pulse = SimpleNamespace(read=read, is_running=lambda: True)
-    asyncio.run(vouching.vouch_for(server, pulse, router, lambda: looks_ms[-1] / 1000))
+    heartbeat = SimpleNamespace(read=read, is_running=lambda: True)
+    asyncio.run(vouching.vouch_for(server, heartbeat, router, lambda: looks_ms[-1] / 1000))
     first_ms = vouched_ms[0]
     assert 50 < first_ms - (stall_ms + turns_ms) <= 150
     assert vouched_ms == [first_ms, first_ms + 100, first_ms + 200]

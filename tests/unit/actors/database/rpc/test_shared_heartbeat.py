@@ -1,4 +1,4 @@
-"""A server's pulse, as another process sees it."""
+"""A server's heartbeat, as another process sees it."""
 
 import signal
 import subprocess
@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.database.rpc.pulse import Beat, PulseReader
+from rayft.actors.database.rpc.shared_heartbeat import HeartbeatReader, HeartbeatRecord
 
 PROGRAM = """
 import pathlib, sys
-from rayft.actors.database.rpc.pulse import Pulse
+from rayft.actors.database.rpc.shared_heartbeat import HeartbeatWriter
 sys.platform = sys.argv[1]
-pulse = Pulse(pathlib.Path(sys.argv[2]))
-print(pulse.path, flush=True)
+heartbeat = HeartbeatWriter(pathlib.Path(sys.argv[2]))
+print(heartbeat.path, flush=True)
 input()
-pulse.write(1, 2, 3, 4)
+heartbeat.write(1, 2, 3, 4)
 input()
 """
 
@@ -36,17 +36,17 @@ def test_a_stopped_or_dead_process_is_not_running(platform: str, tmp_path: Path)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert server.stdin is not None and server.stdout is not None
         try:
-            pulse = PulseReader(server.stdout.readline().decode().strip(), server.pid)
-            assert pulse.read() == Beat(0, 0, 0, 0)
+            heartbeat = HeartbeatReader(server.stdout.readline().decode().strip(), server.pid)
+            assert heartbeat.read() == HeartbeatRecord(0, 0, 0, 0)
             server.stdin.write(b"\n")
             server.stdin.flush()
-            eventually(lambda: pulse.read() == Beat(1, 2, 3, 4))
-            assert pulse.is_running()
+            eventually(lambda: heartbeat.read() == HeartbeatRecord(1, 2, 3, 4))
+            assert heartbeat.is_running()
             server.send_signal(signal.SIGSTOP)
-            eventually(lambda: not pulse.is_running())
+            eventually(lambda: not heartbeat.is_running())
             server.send_signal(signal.SIGCONT)
-            eventually(pulse.is_running)
+            eventually(heartbeat.is_running)
         finally:
             server.kill()
-        eventually(lambda: not pulse.is_running())  # a zombie
-    assert not pulse.is_running()
+        eventually(lambda: not heartbeat.is_running())  # a zombie
+    assert not heartbeat.is_running()

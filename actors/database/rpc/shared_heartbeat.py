@@ -1,4 +1,4 @@
-"""A server's pulse: a heartbeat in shared memory, from which its gateway detects stalls.
+"""A server's heartbeat: a heartbeat in shared memory, from which its gateway detects stalls.
 
 The server loop publishes the deadline of its next turn. A stalled server cannot report its stall,
 but another process on the host can see that the deadline has passed. Both use ``server_clock``.
@@ -19,7 +19,7 @@ from rayft.actors.platform.memory_files import memory_file
 _FORM = struct.Struct("4q")
 
 
-class Beat(NamedTuple):
+class HeartbeatRecord(NamedTuple):
     """The latest values that the server loop has written."""
 
     due_ms: int  # the deadline for the loop's next turn; 0 before the first turn
@@ -28,12 +28,12 @@ class Beat(NamedTuple):
     leader: int
 
 
-class Pulse:
-    """The writing side of a server's pulse. Processes of the same user and host open ``path``."""
+class HeartbeatWriter:
+    """The writing side of a server's heartbeat. Processes of the same user and host open ``path``."""
 
     def __init__(self, directory: Path) -> None:
         if sys.platform == "linux":
-            descriptor, self.path = memory_file(b"rayft-pulse")
+            descriptor, self.path = memory_file(b"rayft-heartbeat")
         else:
             self.path = str(directory / "pulse")
             descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT, 0o600)
@@ -41,16 +41,16 @@ class Pulse:
         self._memory = mmap.mmap(descriptor, _FORM.size)
 
     def write(self, due_ms: int, interval_ms: int, term: int, leader: int) -> None:
-        """Publish the fields of a ``Beat``."""
+        """Publish the fields of a ``HeartbeatRecord``."""
         _FORM.pack_into(self._memory, 0, due_ms, interval_ms, term, leader)
 
 
-class PulseReader:
-    """A gateway's view of the pulse of the server with process id ``pid``.
+class HeartbeatReader:
+    """A gateway's view of the heartbeat of the server with process id ``pid``.
 
     Raises:
         OSError: the server's process has ended, or cannot be seen from here.
-        ValueError: the path leads to something that is too small for a pulse.
+        ValueError: the path leads to something that is too small for a heartbeat.
     """
 
     def __init__(self, path: str, pid: int) -> None:
@@ -58,12 +58,12 @@ class PulseReader:
         with Path(path).open("rb") as file:
             self._memory = mmap.mmap(file.fileno(), _FORM.size, access=mmap.ACCESS_READ)
 
-    def read(self) -> Beat:
+    def read(self) -> HeartbeatRecord:
         """Read the latest values without a lock.
 
         A concurrent write may mix old and new values, but a server that writes is not stalled.
         """
-        return Beat(*_FORM.unpack(self._memory))
+        return HeartbeatRecord(*_FORM.unpack(self._memory))
 
     def is_running(self) -> bool:
         """Whether the server's process is neither dead nor stopped by a signal or a debugger."""
