@@ -67,7 +67,7 @@ def _reached(state: State, leadership: Leadership, own: int, of: Callable[[Progr
 
 
 def _contact_ms(progress: Progress) -> int:
-    return max(progress.heard_ms, progress.vouched_ms)
+    return max(progress.heard_ms, progress.proxy_heartbeat_ms)
 
 
 def quorum_contact_ms(state: State) -> int:

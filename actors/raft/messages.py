@@ -411,7 +411,7 @@ class PeerDown:
 
 @dataclass(frozen=True, slots=True)
 class PeerBusy:
-    """Another process of a peer's host vouches that the peer runs, but is stalled (``stalls.py``).
+    """Another process of a peer's host reports that the peer runs, but is stalled (``stalls.py``).
 
     ``term`` and ``leader`` are what the peer knew when it stalled.
     """

@@ -69,7 +69,7 @@ class Progress:
         self.heard_ms = now_ms
         # When the follower's host last reported it as stalled but alive. Only CheckQuorum counts
         # that as contact.
-        self.vouched_ms = 0
+        self.proxy_heartbeat_ms = 0
         self.appended_ms = now_ms
         self.transfer: Transfer | None = None
 

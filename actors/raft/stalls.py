@@ -3,9 +3,10 @@
 To its peers a stalled server is as silent as a dead one, and when it wakes they seem to have been
 silent, too. Neither is a reason for an election:
 
-* **Its host vouches for it** (``PeerBusy``). Followers then go on waiting for their leader, and a
-  leader goes on counting its follower for CheckQuorum. Whoever vouches must stop after a bounded
-  time, and must not do it for a server that is dead or stopped (``gateway/cluster/vouching.py``).
+* **Its host sends proxy heartbeats for it** (``PeerBusy``). Followers then go on waiting for their
+  leader, and a leader goes on counting its follower for CheckQuorum. Their sender must stop after a
+  bounded time, and must send none for a server that is dead or stopped
+  (``gateway/cluster/proxy_heartbeats.py``).
 * **It does not count the time that it lost** (``Stalled``) against others.
 
 Both mechanisms only postpone timeouts, and Raft's safety does not depend on timeouts. Neither
@@ -23,7 +24,7 @@ def handle_peer_busy(state: State, message: PeerBusy) -> None:
         return
     if state.leadership is not None:
         if progress := state.leadership.progress.get(message.peer):
-            progress.vouched_ms = state.now_ms
+            progress.proxy_heartbeat_ms = state.now_ms
     elif message.peer == state.leader:
         state.leader_heard_ms = state.now_ms
         state.reset_election_deadline()
@@ -38,4 +39,4 @@ def handle_stalled(state: State, message: Stalled) -> None:
         return
     for progress in state.leadership.progress.values():
         progress.heard_ms = min(progress.heard_ms + lost_ms, now_ms)
-        progress.vouched_ms = min(progress.vouched_ms + lost_ms, now_ms)
+        progress.proxy_heartbeat_ms = min(progress.proxy_heartbeat_ms + lost_ms, now_ms)

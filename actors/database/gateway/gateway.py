@@ -41,12 +41,12 @@ from rayft.actors.database.gateway.cluster.client import (
 )
 from rayft.actors.database.gateway.cluster.heartbeats import Heartbeats
 from rayft.actors.database.gateway.cluster.moving import keep_moving
+from rayft.actors.database.gateway.cluster.proxy_heartbeats import send_proxy_heartbeats
 from rayft.actors.database.gateway.cluster.publishing import keep_publishing
 from rayft.actors.database.gateway.cluster.rounds import seconds_to_round
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.server_channel import ReaderSocket, ServerChannel
 from rayft.actors.database.gateway.cluster.termination import stop_retries
-from rayft.actors.database.gateway.cluster.vouching import vouch_for
 
 # Imported now, before an upgrade replaces its file.
 from rayft.actors.database.gateway.connections import pages  # noqa: F401
@@ -385,7 +385,7 @@ class Gateway:
             if not self._dials and _is_on_loopback(newcomer):
                 local()
             if newcomer.server_id == self._home and newcomer.pulse:
-                self._vouch_for(newcomer)
+                self._send_proxy_heartbeats(newcomer)
         return True
 
     def _learn_login_requirement(self, other: Introduction) -> None:
@@ -447,7 +447,7 @@ class Gateway:
         deliver = partial(self.deliver, group=server.group)
         return ReaderSocket(self.key, server, endpoints, next(self._streams), deliver, ended)
 
-    def _vouch_for(self, server: Introduction) -> None:
+    def _send_proxy_heartbeats(self, server: Introduction) -> None:
         try:
             heartbeat = HeartbeatReader(server.pulse, server.pid)
         except (OSError, ValueError) as error:
@@ -456,7 +456,9 @@ class Gateway:
             )
             return
         self._background(
-            vouch_for(server, heartbeat, self._router.in_group(server.group), server_clock)
+            send_proxy_heartbeats(
+                server, heartbeat, self._router.in_group(server.group), server_clock
+            )
         )
 
     def _close_channel(self, server: Introduction) -> None:

@@ -154,7 +154,7 @@ class Roster:
         if (
             self._has_judge(group)
             or incarnation[0] == self._home
-            or self._is_vouched(group, incarnation)
+            or self._is_accepted_by_peers(group, incarnation)
         ):
             return False
         is_listed = incarnation == self._own_list(group).get(incarnation[0])
@@ -172,7 +172,9 @@ class Roster:
             return True
         if self._has_judge(group):
             return False
-        return incarnation[0] not in self._own_list(group) or self._is_vouched(group, incarnation)
+        return incarnation[0] not in self._own_list(group) or self._is_accepted_by_peers(
+            group, incarnation
+        )
 
     def _rank(self, server: Introduction) -> tuple[bool, int]:
         """Of several accepted incarnations of one id, the others have ended, if not yet visibly."""
@@ -183,7 +185,7 @@ class Roster:
             return server.incarnation_name == known.borrowed.get(
                 server.server_id
             ), server.incarnation
-        return self._is_vouched(server.group, server.incarnation_name), server.incarnation
+        return self._is_accepted_by_peers(server.group, server.incarnation_name), server.incarnation
 
     def _is_in_use(self, other: Introduction) -> bool:
         """Whether a server was chosen, or a gateway's command has a chosen server."""
@@ -200,7 +202,7 @@ class Roster:
     def _own_list(self, group: int) -> dict[int, IncarnationName]:
         return self._groups[group].accepted if group in self._own_groups else {}
 
-    def _is_vouched(self, group: int, incarnation: IncarnationName) -> bool:
+    def _is_accepted_by_peers(self, group: int, incarnation: IncarnationName) -> bool:
         return any(incarnation in one.accepted for one in self._words(group))
 
     def _words(self, group: int) -> list[PeerDecisions]:

@@ -13,8 +13,8 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.gateway.cluster.proxy_heartbeats import send_proxy_heartbeats
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.cluster.vouching import vouch_for
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
 from rayft.actors.database.gateway.connections.cohort import Cohort
 from rayft.actors.database.gateway.http.bolt_client import BoltClient, BoltFailure
@@ -64,7 +64,7 @@ class SimulatedGateway:
         self._met: dict[Process, Introduction] = {}
         self._channels: dict[Process, SimulatedChannel] = {}
         self._streams = itertools.count(1)
-        self._vouching: asyncio.Task[None] | None = None
+        self._proxy_heartbeats: asyncio.Task[None] | None = None
 
     # ----------------------------------------------------------------- for servers
 
@@ -91,8 +91,8 @@ class SimulatedGateway:
     def _meet(self, server: Introduction) -> None:
         if self.router.meet(server) and server.server_id == self.home and self.world.swarm.stalls:
             clock = self.world.hosts[self.home].clock.seconds
-            vouching = vouch_for(server, server.handle, self.router, clock)
-            self._vouching = self.world.loop.create_task(vouching)
+            proxy_heartbeats = send_proxy_heartbeats(server, server.handle, self.router, clock)
+            self._proxy_heartbeats = self.world.loop.create_task(proxy_heartbeats)
 
     def lost(self, process: Process) -> None:
         """The server's process is noticed to be dead, or the connection to it broke."""
@@ -155,8 +155,8 @@ class SimulatedGateway:
         self.alive = False
         for reader in self.router.delivery.readers.values():
             reader.channel.close()
-        if self._vouching is not None:
-            self._vouching.cancel()
+        if self._proxy_heartbeats is not None:
+            self._proxy_heartbeats.cancel()
         for client in (*self._idle, *self._in_use):
             self.world.loop.call_soon(client.close)
 

@@ -32,7 +32,7 @@ from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.conflicts import ConflictLog
 from rayft.actors.database.execution.isolation.sent_rows import SentRows
-from rayft.actors.database.gateway.cluster import vouching
+from rayft.actors.database.gateway.cluster import proxy_heartbeats
 from rayft.actors.database.past import past
 from rayft.actors.database.rpc.message_order import Receiver
 from rayft.actors.database.rpc.replies import Status
@@ -173,16 +173,18 @@ def past_state_a_write_late(patch: Patch) -> None:
 # ----------------------------------------------------------------- stalls
 
 
-def nobody_vouches(patch: Patch) -> None:
-    patch.setattr(vouching, "_is_vouched_for", lambda *_: False)
+def no_proxy_heartbeats(patch: Patch) -> None:
+    patch.setattr(proxy_heartbeats, "_needs_proxy_heartbeat", lambda *_: False)
 
 
-def stopped_server_vouched_for(patch: Patch) -> None:
+def proxy_heartbeats_for_stopped_server(patch: Patch) -> None:
     patch.setattr(Process, "is_running", lambda process: process.alive)
 
 
-def vouching_without_end(patch: Patch) -> None:
-    patch.setattr(vouching, "_is_vouched_for", lambda late_ms, beat: late_ms > beat.interval_ms)
+def proxy_heartbeats_without_end(patch: Patch) -> None:
+    patch.setattr(
+        proxy_heartbeats, "_needs_proxy_heartbeat", lambda late_ms, beat: late_ms > beat.interval_ms
+    )
 
 
 def lost_time_counted(patch: Patch) -> None:
@@ -794,21 +796,21 @@ _ALL = (
         "any index that is built beside writes",
     ),
     Mutation(
-        nobody_vouches,
+        no_proxy_heartbeats,
         "a server whose interpreter is held counts as lost",
         "any Raft whose heartbeats share a thread or a lock with queries",
         quick=True,
         run=run_with_stalls,
     ),
     Mutation(
-        stopped_server_vouched_for,
-        "a gateway vouches for a server that a signal has stopped",
+        proxy_heartbeats_for_stopped_server,
+        "a gateway sends proxy heartbeats for a server that a signal has stopped",
         "a process that exists need not run",
         run=run_with_stalls,
     ),
     Mutation(
-        vouching_without_end,
-        "a gateway vouches for a server that is stalled for good",
+        proxy_heartbeats_without_end,
+        "a gateway sends proxy heartbeats for a server that is stalled for good",
         "a deadlock looks like a long call",
         run=run_with_stalls,
     ),

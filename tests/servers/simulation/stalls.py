@@ -2,8 +2,8 @@
 
 First the leader, all followers or all servers stall for several election time-outs, and the same
 server must lead afterwards, in the same term. Then the leader is lost in one of the ways in which
-nobody may vouch for it, and another server must be elected in time. When the old leader wakes, its
-lease must be over (``checks.py``).
+nobody may send proxy heartbeats for it, and another server must be elected in time. When the old
+leader wakes, its lease must be over (``checks.py``).
 """
 
 from __future__ import annotations

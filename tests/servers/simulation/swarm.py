@@ -107,7 +107,8 @@ class Swarm:
     witness: bool = False
     # Of explicit transactions.
     serializable: bool = False
-    # Gateways vouch for their servers, some pauses are stalls, and ``stalls.py`` has a phase.
+    # Gateways send proxy heartbeats for their servers, some pauses are stalls, and ``stalls.py``
+    # has a phase.
     stalls: bool = False
     # How likely a write runs beside the others, as a long one does.
     long_writes: float = 0.0
@@ -354,7 +355,7 @@ class Swarm:
 
     @property
     def stall_us_max(self) -> int:
-        """How long a gateway vouches for its server."""
+        """How long a gateway sends proxy heartbeats for its server."""
         return 8 * self.election_timeout_max_ms * 1_000
 
     def show(self) -> str:

@@ -68,7 +68,7 @@ def test_a_function_that_holds_the_interpreter_causes_no_election(
     assert leadership(cluster) == (leader, term)
 
 
-def test_nobody_vouches_for_a_stopped_leader(cluster: Cluster) -> None:
+def test_no_proxy_heartbeats_for_a_stopped_leader(cluster: Cluster) -> None:
     leader, _ = leadership(cluster)
     others = [server for server in SERVERS if server != leader]
     with frozen(cluster.pid(leader)):

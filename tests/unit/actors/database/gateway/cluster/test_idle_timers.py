@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from rayft.actors.database.gateway.cluster import vouching
+from rayft.actors.database.gateway.cluster import proxy_heartbeats
 from rayft.actors.database.gateway.cluster.rounds import seconds_to_round
 from rayft.actors.database.rpc.shared_heartbeat import HeartbeatRecord
 
@@ -23,24 +23,29 @@ def test_periodic_tasks_wake_together(monkeypatch, now, period, woken_at):
 @pytest.mark.parametrize("stall_ms", [10_000, 10_100, 10_200])
 def test_a_stall_is_seen_with_few_looks(monkeypatch, turns_ms, stall_ms):
     """The server has a turn every 100 ms, and says that the next is due within ``turns_ms``."""
-    server, looks_ms, vouched_ms = SimpleNamespace(server_id=1), [0], []
+    server, looks_ms, proxy_heartbeat_ms = SimpleNamespace(server_id=1), [0], []
     servers = {1: SimpleNamespace(introduction=server), 2: None}
 
     async def sleep(seconds):
         looks_ms.append(looks_ms[-1] + round(seconds * 1000))
-        if len(vouched_ms) == 3:
+        if len(proxy_heartbeat_ms) == 3:
             servers.clear()
 
     def read():
         return HeartbeatRecord(min(looks_ms[-1], stall_ms) // 100 * 100 + turns_ms, 100, 1, 1)
 
-    monkeypatch.setattr(vouching, "asyncio", SimpleNamespace(sleep=sleep))
+    monkeypatch.setattr(proxy_heartbeats, "asyncio", SimpleNamespace(sleep=sleep))
     router = SimpleNamespace(
-        view=SimpleNamespace(servers=servers), notify=lambda *_: vouched_ms.append(looks_ms[-1])
+        view=SimpleNamespace(servers=servers),
+        notify=lambda *_: proxy_heartbeat_ms.append(looks_ms[-1]),
     )
     heartbeat = SimpleNamespace(read=read, is_running=lambda: True)
-    asyncio.run(vouching.vouch_for(server, heartbeat, router, lambda: looks_ms[-1] / 1000))
-    first_ms = vouched_ms[0]
+    asyncio.run(
+        proxy_heartbeats.send_proxy_heartbeats(
+            server, heartbeat, router, lambda: looks_ms[-1] / 1000
+        )
+    )
+    first_ms = proxy_heartbeat_ms[0]
     assert 50 < first_ms - (stall_ms + turns_ms) <= 150
-    assert vouched_ms == [first_ms, first_ms + 100, first_ms + 200]
+    assert proxy_heartbeat_ms == [first_ms, first_ms + 100, first_ms + 200]
     assert len(looks_ms) < 60

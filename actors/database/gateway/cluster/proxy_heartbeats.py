@@ -1,4 +1,4 @@
-"""Reports a stalled server as alive to its peers ("vouching"), so that it is not timed out.
+"""Reports a stalled server as alive to its peers ("proxy heartbeats"), so that it is not timed out.
 
 One call that holds the interpreter's lock, such as a sort or a user's function, stops all threads
 of a server, and so its heartbeats. The gateway is another process. It checks the server's liveness
@@ -6,8 +6,9 @@ record, the *heartbeat* (``rpc/shared_heartbeat.py``), a little over a heartbeat
 was due. If the heartbeat is late and the process runs, it tells the other servers once in each
 interval. They then do not time the server out (``raft/stalls.py``).
 
-Nobody vouches for a server that is dead or stopped, or for longer than ``STALL_SECONDS_MAX``. If
-the host is cut off or loses power, the gateway's messages are lost like the server's own.
+Nobody sends proxy heartbeats for a server that is dead or stopped, or for longer than
+``STALL_SECONDS_MAX``. If the host is cut off or loses power, the gateway's messages are lost like
+the server's own.
 """
 
 import asyncio
@@ -18,7 +19,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.requests import Vouch
+from rayft.actors.database.rpc.requests import ProxyHeartbeat
 from rayft.actors.database.rpc.shared_heartbeat import HeartbeatRecord
 
 # The polling interval for the heartbeat of a server whose loop has not started.
@@ -35,33 +36,37 @@ class HeartbeatSource(Protocol):
     def is_running(self) -> bool: ...
 
 
-async def vouch_for(
+async def send_proxy_heartbeats(
     server: Introduction, heartbeat: HeartbeatSource, router: Router, clock: Callable[[], float]
 ) -> None:
-    """Vouch for one incarnation of the gateway's server whenever it stalls, until it is lost.
+    """Send proxy heartbeats for one incarnation of the gateway's server whenever it stalls, until it is lost.
 
     ``clock`` is the same clock that the server reads.
     """
-    view, vouched_ms = router.view, 0
+    view, proxy_heartbeat_ms = router.view, 0
     while (known := view.servers.get(server.server_id)) and known.introduction is server:
         # Read the clock before the heartbeat. Otherwise a pause of this process would look like a
         # stall of the server.
         now_ms = int(clock() * 1000)
         beat = heartbeat.read()
         late_ms = now_ms - beat.due_ms
-        if _is_vouched_for(late_ms, beat) and heartbeat.is_running():
-            vouched_ms = late_ms
+        if _needs_proxy_heartbeat(late_ms, beat) and heartbeat.is_running():
+            proxy_heartbeat_ms = late_ms
             for peer in view.servers:
                 if peer != server.server_id:
-                    vouch = Vouch(
+                    proxy_heartbeat = ProxyHeartbeat(
                         server=server.server_id, server_term=beat.term, leader=beat.leader
                     )
-                    router.notify(vouch, peer)
-        elif vouched_ms:
-            if vouched_ms >= LOGGED_MS_MIN:
-                outcome = "goes on" if late_ms < vouched_ms else "is no longer vouched for"
-                log.warning(f"the server was stalled, and {outcome}", seconds=vouched_ms / 1000)
-            vouched_ms = 0
+                    router.notify(proxy_heartbeat, peer)
+        elif proxy_heartbeat_ms:
+            if proxy_heartbeat_ms >= LOGGED_MS_MIN:
+                outcome = (
+                    "goes on" if late_ms < proxy_heartbeat_ms else "gets no more proxy heartbeats"
+                )
+                log.warning(
+                    f"the server was stalled, and {outcome}", seconds=proxy_heartbeat_ms / 1000
+                )
+            proxy_heartbeat_ms = 0
         await asyncio.sleep(_pause_ms(late_ms, beat) / 1000)
 
 
@@ -74,6 +79,6 @@ def _pause_ms(late_ms: int, beat: HeartbeatRecord) -> int:
     return interval_ms + interval_ms // 4 - late_ms
 
 
-def _is_vouched_for(late_ms: int, beat: HeartbeatRecord) -> bool:
+def _needs_proxy_heartbeat(late_ms: int, beat: HeartbeatRecord) -> bool:
     """Whether the server is stalled, for at most ``STALL_SECONDS_MAX``, and knows a leader."""
     return beat.leader != 0 and beat.interval_ms // 2 < late_ms <= limits.STALL_SECONDS_MAX * 1000
