@@ -1,4 +1,4 @@
-"""What further groups take off the busiest process: its processor time for each write.
+"""What additional groups take off the busiest process: its processor time for each write.
 
     python benchmarks/groups.py [--groups 3] [--tenants 30] [--rate 200] [--seconds 5]
 

@@ -3,8 +3,9 @@
     python benchmarks/mesh.py [--further 6] [--seconds 20]
 
 Every gateway process is connected to every server, and watches every other gateway process. This
-starts one host three times: as it is, with further groups, and with further gateway processes. It
-prints by how much its first server and its first gateway grow for each further process. Linux only.
+starts one host three times: as it is, with additional groups, and with further gateway processes.
+It prints by how much its first server and its first gateway grow for each further process. Linux
+only.
 """
 
 import argparse

@@ -34,7 +34,7 @@ def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
             bootstraps=True,
             cluster_size=_size_for_replacement(first, group, catalog),
         )
-        for group in catalog.further
+        for group in catalog.additional_groups
         if host in group.servers or _size_for_replacement(first, group, catalog)
         if group.number not in first.withheld
     ]

@@ -82,8 +82,8 @@ class LogRelay:
         for path in self._paths():
             name = path.stem.replace("-", "_").partition("_")[0]
             group = path.parents[2].name.removeprefix("group_")
-            is_further = path.parents[2].name == f"group_{group}" and group.isdecimal()
-            source = {"log": name} | ({"group": int(group)} if is_further else {})
+            is_additional = path.parents[2].name == f"group_{group}" and group.isdecimal()
+            source = {"log": name} | ({"group": int(group)} if is_additional else {})
             for line in self._new_lines(path):
                 fields = {"level": "info", **_fields(line), **source}
                 if name == "audit" or fields["level"] != "info":

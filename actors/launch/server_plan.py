@@ -26,7 +26,7 @@ class ServerPlan:
     # False for an empty server of a cluster that exists already. It must not bootstrap a second
     # one.
     bootstraps: bool = True
-    withheld: tuple[int, ...] = ()  # the further groups whose directories here must not start
+    withheld: tuple[int, ...] = ()  # the additional groups whose directories here must not start
     # For a replacement, the number of voters up to which its group's leader may add it; else 0.
     cluster_size: int = 0
     last_seen: tuple[tuple[int, str, int, str, int], ...] = ()  # as in ``ServerSettings``

@@ -81,7 +81,8 @@ GATEWAY_STOP_SECONDS_MAX = 10.0
 GATEWAY_STOP_SECONDS_MAX_URGENT = 2.0
 # The timeout for joining background threads, which wait for a gateway to stop or for other servers.
 BACKGROUND_SECONDS_MAX = 15.0
-# After this time the command reports readiness, even if a further group's server is still starting.
+# After this time the command reports readiness, even if an additional group's server is still
+# starting.
 FURTHER_SECONDS_MAX = 20.0
 # The delays before successive restarts of a server that keeps dying early.
 BACKOFF_SECONDS = (0.0, 0.5, 1.0, 2.0, 5.0)
@@ -151,8 +152,8 @@ class Supervisor:
         self._servers: dict[int, Child] = {}
         self._gateways: dict[tuple[int, int], Child] = {}  # by server id and process number
         # The servers outside the first Raft group, by (server id, group).
-        self._further: dict[tuple[int, int], Child] = {}
-        # The keys of ``_further``, plus those of servers that are starting or retired.
+        self._additional: dict[tuple[int, int], Child] = {}
+        # The keys of ``_additional``, plus those of servers that are starting or retired.
         self._launched: set[tuple[int, int]] = set()
         self._hosts = {server.member.server_id: server for server in plan.servers}
         self._catalog = NO_GROUPS  # the newest catalog of Raft groups among this command's hosts
@@ -310,7 +311,7 @@ class Supervisor:
         """Wait until this command's servers can answer queries."""
         wait_until_applied(list(self._servers), self._status, self._report, self.stopping.wait)
         deadline = time.monotonic() + FURTHER_SECONDS_MAX
-        while self._launched - set(self._further) and time.monotonic() < deadline:
+        while self._launched - set(self._additional) and time.monotonic() < deadline:
             if self.stopping.wait(0.05):
                 return
 
@@ -357,10 +358,10 @@ class Supervisor:
     def _end_children(self) -> None:
         with self._lock:
             servers, gateways = (
-                [*self._servers.values(), *self._further.values()],
+                [*self._servers.values(), *self._additional.values()],
                 list(self._gateways.values()),
             )
-            self._further.clear()
+            self._additional.clear()
             self._servers.clear()
             self._gateways.clear()
         is_urgent = self.renewal and not servers
@@ -383,7 +384,7 @@ class Supervisor:
 
     def _children(self) -> list[Child]:
         with self._lock:
-            return [*self._servers.values(), *self._further.values(), *self._gateways.values()]
+            return [*self._servers.values(), *self._additional.values(), *self._gateways.values()]
 
     def _introductions(self) -> list[Introduction]:
         return [child.introduction for child in self._children()]
@@ -392,11 +393,11 @@ class Supervisor:
         """Stop watching all processes of a server's gateway, and return them."""
         return [self._gateways.pop(key) for key in list(self._gateways) if key[0] == server_id]
 
-    def _take_further(self, server_id: int) -> list[Child]:
+    def _take_additional(self, server_id: int) -> list[Child]:
         """Stop watching a host's servers outside the first Raft group, and return them."""
-        return [self._further.pop(key) for key in list(self._further) if key[0] == server_id]
+        return [self._additional.pop(key) for key in list(self._additional) if key[0] == server_id]
 
-    # ----------------------------------------------------------------- further groups
+    # ----------------------------------------------------------------- additional groups
 
     def _follow_catalog(self) -> None:
         """Start and stop the servers of additional Raft groups, so that they match the catalog."""
@@ -406,7 +407,7 @@ class Supervisor:
         wanted = {_place(plan): plan for host in hosts for plan in group_plans(host, catalog)}
         with self._lock:
             new, self._launched = wanted.keys() - self._launched, set(wanted)
-            ended = [self._further.pop(key) for key in self._further.keys() - wanted.keys()]
+            ended = [self._additional.pop(key) for key in self._additional.keys() - wanted.keys()]
             self._pending += len(new)
         for host, group in sorted(new):
             self._report(f"server {host} of group {group}: data in {wanted[host, group].directory}")
@@ -552,13 +553,13 @@ class Supervisor:
         """Start watching a new child, and introduce it and all known actors to each other."""
         handle = introduction.handle
         with self._lock:
-            tables = self._servers, self._further, self._gateways
+            tables = self._servers, self._additional, self._gateways
             known = [child.introduction for table in tables for child in table.values()]
             known = [k for k in known if self._key(k) != self._key(introduction)]
             child = Child(plan, introduction, process_of(introduction) if self._pid else None)
             child.begin_watch()
             if plan.group:
-                self._further[_place(plan)] = child
+                self._additional[_place(plan)] = child
             elif introduction.kind == "server":
                 self._servers[plan.member.server_id] = child
                 self._hosts[plan.member.server_id] = plan
@@ -632,7 +633,7 @@ class Supervisor:
         self._report(f"{child.name} has ended: {exit_reason['reason']}")
         if child.plan.group:
             with self._lock:
-                self._further.pop(_place(child.plan), None)
+                self._additional.pop(_place(child.plan), None)
             self._in_background(_kill, child)
             return
         self.exit_reasons[server_id] = exit_reason
@@ -659,7 +660,7 @@ class Supervisor:
         self._report(f"{_why_again(dead)}{later}")
         with self._lock:
             if group:
-                self._further.pop((server_id, group), None)
+                self._additional.pop((server_id, group), None)
             elif kind == "server":
                 self._servers.pop(server_id, None)
             else:
@@ -768,7 +769,7 @@ class Supervisor:
         self._report(f"server {server_id} restarts: an operator asks for it")
         with self._lock:
             first = self._servers.pop(server_id, None)
-            servers = [*filter(None, [first]), *self._take_further(server_id)]
+            servers = [*filter(None, [first]), *self._take_additional(server_id)]
             gateways = self._take_gateways(server_id)
             self._pending += len(servers) + len(gateways)
         self._in_background(self._renew, servers, gateways)
@@ -940,7 +941,7 @@ class Supervisor:
             complete = not self._misses_members
             due = time.monotonic() + (SEARCH_IDLE_SECONDS if complete else SEARCH_SECONDS)
             while not self.stopping.wait(SEARCH_SECONDS):
-                if time.monotonic() >= due or self._misses_further_servers():
+                if time.monotonic() >= due or self._misses_additional_servers():
                     break
             else:
                 return
@@ -963,14 +964,17 @@ class Supervisor:
         self._neighbours.find(self._listed, ask_ray=ask_ray, checks_ports=True)
         places = self._all_places()
         unlisted = relocation.met.items() - self._listed.items()
-        if further := {host: at for host, at in unlisted if host in places}:
-            self._neighbours.find(further, ask_ray=ask_ray, checks_ports=True)
+        if additional := {host: at for host, at in unlisted if host in places}:
+            self._neighbours.find(additional, ask_ray=ask_ray, checks_ports=True)
         servers = (one for one in self._neighbours.known() if one.kind == "server")
         relocation.note_met({one.server_id: one.address for one in servers if one.address})
 
-    def _misses_further_servers(self) -> bool:
+    def _misses_additional_servers(self) -> bool:
         found, own = self._neighbours.servers, self._hosts.keys()
-        return any({*group.servers} - found(group.number) - own for group in self._catalog.further)
+        return any(
+            {*group.servers} - found(group.number) - own
+            for group in self._catalog.additional_groups
+        )
 
     def _all_places(self) -> dict[int, str]:
         """Return host:rpc_port by id, for all groups' members and all hosts marked with "join"."""

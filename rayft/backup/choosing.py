@@ -138,8 +138,8 @@ def latest_points(
     """Return the end of each group's archived log, if that extends past the newest backup."""
     outlines, ends = backup_outlines(location).readable, {}
     newest = next((outlines[name] for name in reversed(names) if name in outlines), None)
-    further = newest.directory.catalog.further if newest else ()
-    for group in (FIRST_GROUP, *(one.number for one in further)):
+    additional = newest.directory.catalog.additional_groups if newest else ()
+    for group in (FIRST_GROUP, *(one.number for one in additional)):
         try:
             having = _with_group(location, names, group)
             if having and (
@@ -189,20 +189,22 @@ def state_at(
     with temporary_file() as file:
         write_group(FIRST_GROUP, file)
         with opened_backup(file, name) as reader:
-            further = [group.number for group in read_outline(reader).directory.catalog.further]
-        if further:
+            additional = [
+                group.number for group in read_outline(reader).directory.catalog.additional_groups
+            ]
+        if additional:
             with damage_refused(name):
-                _add_groups(file, further, write_group, choice.only)
+                _add_groups(file, additional, write_group, choice.only)
         yield SavedBackup(file, name)
 
 
 def _add_groups(
-    file: Path, further: Sequence[int], write_group: Callable[[int, Path], None], only: str
+    file: Path, additional: Sequence[int], write_group: Callable[[int, Path], None], only: str
 ) -> None:
     """Replace ``file``, a backup of only the first group, with the joined backup of all groups."""
     parts, errors = {}, {}
     with ExitStack() as files:
-        for group in (FIRST_GROUP, *further):
+        for group in (FIRST_GROUP, *additional):
             try:
                 if group:
                     write_group(group, file)

@@ -68,7 +68,7 @@ class ClusterArchiver(LogArchiver):
         self,
         location: Location,
         source_of: Callable[[int], AskLog],
-        further_groups: Callable[[], Iterable[int]],
+        additional_groups: Callable[[], Iterable[int]],
         *,
         report: Callable[[str], None],
         with_passwords: bool = False,
@@ -78,41 +78,41 @@ class ClusterArchiver(LogArchiver):
         super().__init__(location, ask, report=report, with_passwords=with_passwords, job=job)
         self._job_of = job_of
         self._source_of = source_of
-        self._further_groups = further_groups
+        self._additional_groups = additional_groups
         # The other groups' archivers. The dict is replaced, and never changed in place.
-        self._further: dict[int, LogArchiver] = {}
-        self._further_lock = threading.Lock()
+        self._additional: dict[int, LogArchiver] = {}
+        self._additional_lock = threading.Lock()
         self._is_started = False
 
     def archived_in(self, group: int) -> int:
         """The last index of a group's log that is archived."""
-        archiver = self._further.get(group) if group else self
+        archiver = self._additional.get(group) if group else self
         return archiver.archived if archiver else 0
 
     @property
     def archived_until(self) -> float:
-        return min([super().archived_until, *(a.archived_until for a in self._further.values())])
+        return min([super().archived_until, *(a.archived_until for a in self._additional.values())])
 
     def start(self) -> None:
         self._is_started = True
-        for archiver in self._further.values():
+        for archiver in self._additional.values():
             archiver.start()
         super().start()
 
     def stop(self) -> None:
-        for archiver in self._further.values():
+        for archiver in self._additional.values():
             archiver.stop()
         super().stop()
 
     def turn(self) -> None:
         super().turn()
-        with self._further_lock:
+        with self._additional_lock:
             with suppress(BackupRefused):  # the archivers report an unreachable cluster
-                known, groups = self._further, list(self._further_groups())
-                self._further = {group: known.get(group) or self._add(group) for group in groups}
+                known, groups = self._additional, list(self._additional_groups())
+                self._additional = {group: known.get(group) or self._add(group) for group in groups}
                 for group in known.keys() - groups:
                     known[group].abandon()
-            self.wants_backup |= any(one.wants_backup for one in self._further.values())
+            self.wants_backup |= any(one.wants_backup for one in self._additional.values())
 
     def _add(self, group: int) -> LogArchiver:
         # This log is archived without password hashes, because a restore takes its users from the
@@ -130,17 +130,17 @@ class ClusterArchiver(LogArchiver):
 
     def before_backup(self) -> None:
         super().before_backup()
-        for archiver in self._further.values():
+        for archiver in self._additional.values():
             if archiver.is_failing:
                 archiver.skip_backup()
             else:
                 archiver.before_backup()
 
     def backup_made(self, name: str, made: BackupHead) -> str:
-        with self._further_lock, damage_refused(name):
-            states = outline_of(self._location, name).groups if self._further else ()
+        with self._additional_lock, damage_refused(name):
+            states = outline_of(self._location, name).groups if self._additional else ()
             indexes = {state.number: state.index for state in states}
-            for group, archiver in self._further.items():
+            for group, archiver in self._additional.items():
                 if group in indexes and not archiver.is_failing:
                     archiver.backup_made(name, replace(made, index=indexes[group]))
                 else:

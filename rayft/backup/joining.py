@@ -85,7 +85,7 @@ def cluster_rows(
             with begin(FIRST_GROUP, {"joins": True}) as answer:
                 rows, first_rows = iter(answer), list[bytes]()
                 catalog = read_outline(read_in_order(_noted(rows, first_rows))).directory.catalog
-                if not catalog.further:
+                if not catalog.additional_groups:
                     yield from chain(first_rows, rows)
                     return
             numbers = [group.number for group in reversed(catalog.groups)]

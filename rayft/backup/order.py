@@ -96,8 +96,10 @@ def _lead(one: BackupContents, other: BackupContents) -> int:
         created = one.chosen.number - other.chosen.number
         return created or one.chosen.move_count - other.chosen.move_count
     theirs = {group.cluster_id: group.index for group in other.groups[1:]}
-    further = (group.index - theirs.get(group.cluster_id, group.index) for group in one.groups[1:])
-    return one.head.index - other.head.index + sum(further)
+    additional = (
+        group.index - theirs.get(group.cluster_id, group.index) for group in one.groups[1:]
+    )
+    return one.head.index - other.head.index + sum(additional)
 
 
 def _bookmark(backup: BackupContents) -> str:

@@ -39,7 +39,7 @@ def check_server(db: BaseHandle, server: str = "The server") -> None:
     check_release(db.use(SYSTEM_DATABASE).query("SHOW VERSION", read=True).all()[0][0], server)
 
 
-def further_groups(db: BaseHandle) -> list[int]:
+def additional_groups(db: BaseHandle) -> list[int]:
     """The numbers of all groups but the first."""
     return [row["group"] for row in db.query("SHOW GROUPS") if row["group"]]
 

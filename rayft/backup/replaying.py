@@ -164,11 +164,11 @@ class ReplayedBackup(Replica):
             return departed.get(record) or self.numbered(record.number).view()
 
         directory = databases.directory.without_branches()
-        if manifest and directory.catalog.further:
+        if manifest and directory.catalog.additional_groups:
             held = [*filter(self._has_graph, directory), *(r for r in departed if not r.is_branch)]
             manifest = as_part(manifest, directory, held, graph_of, place)
             directory = directory.with_records(sorted(held, key=lambda one: one.number))
-        elif directory.catalog.further:
+        elif directory.catalog.additional_groups:
             raise BackupRefused(
                 "the cluster had several groups at the requested time, but the backup was made "
                 "before those groups were created"

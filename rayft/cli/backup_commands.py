@@ -37,7 +37,7 @@ from rayft.backup.making import (
     note_omissions,
 )
 from rayft.backup.point_in_time import chains_of
-from rayft.backup.remote_directory import further_groups, system_of
+from rayft.backup.remote_directory import additional_groups, system_of
 from rayft.backup.restore_source import chosen_state, newest, restore_state
 from rayft.backup.restoring import PartlyRestored, RestoreOptions
 from rayft.backup.saved import opened_saved
@@ -227,7 +227,7 @@ def backup(target: str, address: str, **flags: Any) -> None:
             maker.archiver = ClusterArchiver(
                 location,
                 lambda group: partial(_archived_log, db.use(system_of(group))),
-                partial(_further_groups, db),
+                partial(_additional_groups, db),
                 report=output.warn,
                 with_passwords=maker.wanted.users,
                 job_of=jobs.archive,
@@ -369,8 +369,8 @@ def _archived_log(db: Database, after: int, archived: int, archived_ms: int) -> 
 
 
 @_refusing()
-def _further_groups(db: Database) -> list[int]:
-    return further_groups(db.use(SYSTEM_DATABASE))
+def _additional_groups(db: Database) -> list[int]:
+    return additional_groups(db.use(SYSTEM_DATABASE))
 
 
 @click.command(cls=_BackupCommand, rewrite=directory_as_address)

@@ -11,7 +11,7 @@ from uuid import uuid4
 import click
 
 from rayft.actors.database.databases.catalog import FIRST_GROUP
-from rayft.backup.remote_directory import further_groups, system_of
+from rayft.backup.remote_directory import additional_groups, system_of
 from rayft.cli.command_client import address_option, connected
 from rayft.cli.subcommand import NOT_DONE_STATUS, Subcommand
 from rayft.cli.text_table import table_lines
@@ -34,13 +34,13 @@ def ping(address: str) -> None:
     If the cluster has several groups, the command writes and reads in each group.
     """
     with connected(address) as db:
-        further = further_groups(db)
+        additional = additional_groups(db)
     failures = 0
-    for group in (FIRST_GROUP, *further):
-        if further:
+    for group in (FIRST_GROUP, *additional):
+        if additional:
             click.echo(f"Group {group}")
         try:
-            failures += _ping_group(address, system_of(group) if further else None)
+            failures += _ping_group(address, system_of(group) if additional else None)
         except click.ClickException as error:
             click.echo(error.message, err=True)
             failures += 1

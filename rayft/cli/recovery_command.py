@@ -166,8 +166,8 @@ def _has_groups(directory: Path) -> bool:
     """Whether a data directory belongs to a cluster with more than one Raft group."""
     own = directory.resolve()
     first = own.parent.parent / own.name
-    is_further = first.is_dir() and own in group_directories(first).values()
-    return is_further or bool(stored_catalog(own).further or group_directories(own))
+    is_additional = first.is_dir() and own in group_directories(first).values()
+    return is_additional or bool(stored_catalog(own).additional_groups or group_directories(own))
 
 
 def _server_id(directory: Path) -> int:

@@ -63,7 +63,7 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
     last_move: int = 0  # the highest id that a move has had
 
     @property
-    def further(self) -> tuple[GroupRecord, ...]:
+    def additional_groups(self) -> tuple[GroupRecord, ...]:
         """All groups but the first."""
         return self.groups[1:]
 

@@ -379,7 +379,7 @@ def _group_for(
                 codes.DATABASE_UNAVAILABLE,
             )
         return group.number
-    if not catalog.further:
+    if not catalog.additional_groups:
         return FIRST_GROUP
     counts = Counter(record.group for record in directory if not record.is_branch)
     with_room = {FIRST_GROUP, *change.reachable}.difference(change.full) or {FIRST_GROUP}

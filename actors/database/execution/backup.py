@@ -167,7 +167,7 @@ class Backups:
             directory = DatabaseDirectory((chosen,), inherited=directory.inherited)
         # The backup of a single database carries the first group's cluster id, so that a restore
         # recognizes the cluster whichever group held the database.
-        if is_of_further_group := bool(only and databases.directory.group):
+        if is_of_additional_group := bool(only and databases.directory.group):
             place = replace(place, cluster_id=databases.users_cluster_id)
         numbers = {record.number for record in directory if databases.get(record.number)}
         branches = tuple(
@@ -186,7 +186,7 @@ class Backups:
         found = map(databases.get, numbers)
         graphs = {one.record.number: past or one.committed() for one in found if one is not None}
         first = databases.directory.numbered(FIRST.number)
-        if first is not None and first.uuid and not is_of_further_group:
+        if first is not None and first.uuid and not is_of_additional_group:
             # This id survives a restore into another cluster.
             place = replace(place, cluster_id=first.uuid.replace("-", ""))
 
@@ -200,7 +200,7 @@ class Backups:
             if manifest and not only and parameters.get("group") == directory.group:
                 saved = directory.with_records(one for one in directory if one.number in graphs)
                 manifest = files.as_part(manifest, directory, saved, graph_of, place)
-            elif directory.catalog.further or directory.group:
+            elif directory.catalog.additional_groups or directory.group:
                 if parameters.get("joins") is not True:
                     raise GraphError(_SEVERAL_GROUPS, code=codes.STATEMENT_ARGUMENT_ERROR)
                 return files.write_databases(directory.with_records(()), graph_of, place, created)

@@ -76,7 +76,11 @@ class Responder:
         The gateway publishes the change to those groups before it answers its client.
         """
         catalog = self._catalog()
-        if catalog.further and not (request.group or reply.head) and reply.status is Status.DONE:
+        if (
+            catalog.additional_groups
+            and not (request.group or reply.head)
+            and reply.status is Status.DONE
+        ):
             reply.head = awaiting_since(catalog, reply.index)
 
     def _after_reply(

@@ -126,7 +126,9 @@ def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog
             )
         if load[server] >= _GROUPS_PER_HOST_MAX:
             raise refused(f"Server {server} is in {load[server]} groups, which is the limit")
-    leading = Counter([first_leader, *(one for g in catalog.further for one in g.servers[:1])])
+    leading = Counter(
+        [first_leader, *(one for g in catalog.additional_groups for one in g.servers[:1])]
+    )
     hosts = {one: change.hosts[one] for one in sorted(servers, key=leading.__getitem__)}
     group = GroupRecord(catalog.next_group, change.uuid, tuple(sorted(servers)))
     return _with_hosts(catalog, group, ChangeHosts(group.number, hosts))

@@ -48,4 +48,4 @@ def awaiting_since(catalog: Catalog, index: int) -> bytes:
     """
     if not 0 < index <= catalog.version:
         return b""
-    return awaiting(group.number for group in catalog.further if group.needed >= index)
+    return awaiting(group.number for group in catalog.additional_groups if group.needed >= index)

@@ -50,7 +50,10 @@ class ClusterBinding:
     def read(self, catalog: Catalog) -> None:
         """Look for new logs in the directories of the groups to which this host belongs."""
         self._catalog = catalog
-        groups = {0, *(one.number for one in catalog.further if self._home in one.servers)}
+        groups = {
+            0,
+            *(one.number for one in catalog.additional_groups if self._home in one.servers),
+        }
         names = {group: self._own.get(group) or self._stored_name(group) for group in groups}
         self.own_groups = {one for one in groups if not (one and self._is_refused(one, names[one]))}
         self._own = {one: names[one] for one in self.own_groups if names[one].cluster_id}

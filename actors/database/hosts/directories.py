@@ -90,13 +90,13 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         problem = str(error)
     blank = ServerIdentity(0, server_id, "", 0)
     first = identity or blank
-    further = dict.fromkeys(group_directories(path), blank)
+    additional = dict.fromkeys(group_directories(path), blank)
     for group, directory in group_directories(path).items():
         with suppress(DirectoryRefused, OSError):  # that group's server reports it
-            further[group] = DataDirectory.inspect(directory, server_id) or blank
-    ancestors = (cluster for one in (first, *further.values()) for cluster in one.recovered_from)
+            additional[group] = DataDirectory.inspect(directory, server_id) or blank
+    ancestors = (cluster for one in (first, *additional.values()) for cluster in one.recovered_from)
     paths = {0: path} | group_directories(path)
-    identities = {0: first} | further
+    identities = {0: first} | additional
     refusals = {one: stored_refusal(paths[one], identities[one].cluster_id) for one in identities}
     last_seen = [seen for one in paths.values() for seen in stored_last_seen(one)]
     return Directory(
@@ -105,7 +105,7 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         name=first.directory,
         cluster_id=first.cluster_id,
         recovered_from=tuple(ancestors),
-        groups={group: one.cluster_id for group, one in further.items()},
+        groups={group: one.cluster_id for group, one in additional.items()},
         address=address,
         is_removed=first.removed,
         problem=problem,
@@ -146,10 +146,10 @@ def with_current_ids(listed: Coordination, own: Member, known: Iterable[Member])
 def with_unlisted(listed: Coordination, known: Iterable[Member]) -> Coordination:
     """The coordination file, and the known members whose addresses and ids it lacks."""
     places = set(map(_place, listed.members))
-    further = (
+    additional = (
         one for one in known if _place(one) not in places and not listed.member(one.server_id)
     )
-    members = sorted((*listed.members, *further), key=lambda one: one.server_id)
+    members = sorted((*listed.members, *additional), key=lambda one: one.server_id)
     return replace(listed, members=tuple(members))
 
 

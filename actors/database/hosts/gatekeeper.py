@@ -165,7 +165,7 @@ class Gatekeeper:
 
 
 def _is_named(other: Introduction) -> bool:
-    """Whether asking would tell no more. A host of further groups may never have a first log."""
+    """Whether asking would tell no more. A host of additional groups may never have a first log."""
     return bool(other.cluster_id or (other.family and not other.group))
 
 

@@ -5,7 +5,7 @@ in its introduction that it is a *replacement*. The leader then proposes what ``
 would for the member at the same address. Both steps are decided by ``next_change``, from the
 membership and from who answers. So the next leader can go on, and needs no record of the offer.
 
-The leader of each further group does the same, once the replacement has started a server there
+The leader of each additional group does the same, once the replacement has started a server there
 (``launch/group_plans.py``).
 """
 
@@ -128,7 +128,8 @@ class Offers:
         """The id with which a host is to start, or the reason why it must wait.
 
         ``asker`` has the id of the host's coordination file. ``taken`` are ids that others have.
-        A host of further groups only asks with the ``cluster_size`` 0: this group will not add it.
+        A host of additional groups only asks with the ``cluster_size`` 0: this group will not add
+        it.
         """
         listed = membership.get(asker.server_id)
         if listed is not None and not listed.address:

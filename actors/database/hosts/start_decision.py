@@ -36,14 +36,14 @@ _EMPTY_IT = (
 
 
 class Directory(Struct, frozen=True):
-    """A ``server_N`` below the durability directory, with that server's further groups."""
+    """A ``server_N`` below the durability directory, with that server's additional groups."""
 
     server_id: int
     path: str
     name: str = ""  # its random id
     cluster_id: str = ""
     recovered_from: tuple[str, ...] = ()  # of all its groups
-    groups: dict[int, str] = {}  # the cluster id of each further group
+    groups: dict[int, str] = {}  # the cluster id of each additional group
     address: str = ""  # the host:rpc_port at which it last ran, if that is known
     is_removed: bool = False
     problem: str = ""  # why no server may use it
@@ -93,7 +93,7 @@ class Start(Struct, frozen=True):
 
     server_id: int
     bootstraps: bool = False
-    withheld: tuple[int, ...] = ()  # the further groups whose directories must not start
+    withheld: tuple[int, ...] = ()  # the additional groups whose directories must not start
     note: str = ""  # for the operator
     last_seen: tuple[Seen, ...] = ()  # by which the server judges whether it was rolled back
     refusals: dict[int, str] = {}  # to be recorded, by group

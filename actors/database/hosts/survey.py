@@ -155,14 +155,14 @@ def endpoints_at(address: str, ports: PortChoice) -> list[str]:
 
 
 def ask_hosts(
-    candidates: Mapping[str, Sequence[str]], further: Collection[str], seconds: float
+    candidates: Mapping[str, Sequence[str]], additional: Collection[str], seconds: float
 ) -> list[HostReport]:
     """The reports with logs at all endpoints, and one for each address that has given none."""
-    endpoints = {*further, *(one for each in candidates.values() for one in each)}
+    endpoints = {*additional, *(one for each in candidates.values() for one in each)}
     calls = {endpoint: ask(endpoint, None) for endpoint in sorted(endpoints)}
     wait([call for each in calls.values() for call in each], seconds)
     answers = {at: report for at, each in calls.items() if (report := report_in(each))}
-    reports = _with_further_groups(answers, calls, seconds)
+    reports = _with_additional_groups(answers, calls, seconds)
     closed = accepting(calls.keys() - answers.keys())
     claimed = {one.address for one in reports}
     for address, each in candidates.items():
@@ -172,7 +172,7 @@ def ask_hosts(
     return reports
 
 
-def _with_further_groups(
+def _with_additional_groups(
     answers: Mapping[str, HostReport], calls: Mapping[str, Calls], seconds: float
 ) -> list[HostReport]:
     """Complete each report with the logs of the host's running servers in additional groups."""
@@ -185,7 +185,7 @@ def _with_further_groups(
     wait(statuses.values(), seconds)
     reports = []
     for endpoint, report in answers.items():
-        further = [
+        additional = [
             running_log(status, group)
             for (at, group), call in statuses.items()
             if at == endpoint and (status := result_of(call))
@@ -193,7 +193,7 @@ def _with_further_groups(
         # A server that does not answer must not pass for one that has lost its data.
         is_whole = all(call.done() for (at, _), call in statuses.items() if at == endpoint)
         state = report.state if is_whole else State.CLOSED
-        logs = (*report.logs, *further)
+        logs = (*report.logs, *additional)
         reports.append(structs.replace(report, state=state, endpoint=endpoint, logs=logs))
     return reports
 

@@ -500,7 +500,7 @@ class ServerProcess:
             self._turned_away[server_id] = newcomer
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
             # A host outside this group only looks removed. Gateways bring it the catalog.
-            return not newcomer.cluster_id or self._is_only_in_further_groups(server_id)
+            return not newcomer.cluster_id or self._is_only_in_additional_groups(server_id)
         if max(newcomer.format, sender.format_in_force) < OLDEST_PEER:
             # The cluster's release is too old for this server, so it stops and the others go on.
             self._end(OUTDATED, skipped_text(server_id))
@@ -510,7 +510,7 @@ class ServerProcess:
             # The first group does not refuse a host that is a member of other groups only. That
             # would stop all servers of the host, although their groups may still use the older
             # format.
-            if not self._settings.group and self._is_only_in_further_groups(server_id):
+            if not self._settings.group and self._is_only_in_additional_groups(server_id):
                 return True
             self._refuse(newcomer, OUTDATED, text)
             return False
@@ -558,10 +558,10 @@ class ServerProcess:
                 self._suspects.pop(suspect.server_id, None)
                 self._meet_server(suspect)
 
-    def _is_only_in_further_groups(self, host: int) -> bool:
+    def _is_only_in_additional_groups(self, host: int) -> bool:
         catalog = self._catalog_file.catalog
         is_member = self._assembly.core.membership.get(host) is not None
-        return not is_member and any(host in group.servers for group in catalog.further)
+        return not is_member and any(host in group.servers for group in catalog.additional_groups)
 
     def _refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
         self._transport.refuse(newcomer, kind, reason)
@@ -587,7 +587,7 @@ class ServerProcess:
             return
         log.error("refused", by=by, kind=kind, reason=reason)
         self._refused_by[by] = reason
-        if kind == LOST and not self._settings.group:  # a further group may add this id again
+        if kind == LOST and not self._settings.group:  # an additional group may add this id again
             store_refusal(self._directory.path, self._directory.identity.cluster_id, reason)
         if kind in (REMOVED, LOST, OUTDATED):
             self._end(kind, reason)
@@ -659,7 +659,7 @@ class ServerProcess:
         status["needs_restart"] = is_due or bool(self._host_report.get("wants_restart"))
         status[FOREIGN_SERVERS] = self._foreign_servers()
         status[CLUSTER_NAME] = self._cluster_name
-        status["sightings"] += self._last_seen_in_further_groups()
+        status["sightings"] += self._last_seen_in_additional_groups()
         status["log"] = to_builtins(self._log_report())
         status["is_witness"] = self._assembly.is_witness
         status[BUILDING_INDEX] = BUILDING_INDEX in dict(self._progress_items())
@@ -681,10 +681,10 @@ class ServerProcess:
         )
         return with_log(report, self._assembly.core.log)
 
-    def _last_seen_in_further_groups(self) -> list[tuple[Any, ...]]:
+    def _last_seen_in_additional_groups(self) -> list[tuple[Any, ...]]:
         """What this host's other servers have seen, since a starting host asks only this one."""
-        further = {} if self._settings.group else group_directories(self._directory.path)
-        return [tuple(seen) for one in further.values() for seen in stored_last_seen(one)]
+        additional = {} if self._settings.group else group_directories(self._directory.path)
+        return [tuple(seen) for one in additional.values() for seen in stored_last_seen(one)]
 
     def _start_problem(self) -> str:
         return self._secrets.start_problem or self._host_report.get(START_PROBLEM, "")

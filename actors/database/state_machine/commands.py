@@ -273,8 +273,10 @@ class CommandQueue:
             payload = users_change(context, replica, self._guard, self._host.new_id())
         if not payload:
             body = _UNCHANGED if payload is None else b""
-            further = self._databases.directory.catalog.further
-            awaited = further if further and body and may_revoke(request, replica.users) else ()
+            additional = self._databases.directory.catalog.additional_groups
+            awaited = (
+                additional if additional and body and may_revoke(request, replica.users) else ()
+            )
             self._answer(context, body, (group.number for group in awaited))
         else:
             self._writer.propose(payload, [done(context)])
@@ -302,7 +304,7 @@ class CommandQueue:
         which may not have received that change yet.
         """
         reply = context.reply(Status.DONE, self._replica.applied_index, body)
-        if self._databases.directory.catalog.further and not context.request.group:
+        if self._databases.directory.catalog.additional_groups and not context.request.group:
             reply.head = awaiting(awaited)
         self._responder.reply(context, reply)
 

@@ -355,7 +355,7 @@ class RoomWatch:
 
     def _disk_refusal(self) -> ErrorText | None:
         voters, directory = self._host.voters(), self._databases.directory
-        group = f" of group {directory.group}" if directory.catalog.further else ""
+        group = f" of group {directory.group}" if directory.catalog.additional_groups else ""
         if self._own.disk_full:
             leader = f"server {self._host.server_id}{group}, which leads,"
             return _disk_text(leader, self._own.disk_free)

@@ -157,8 +157,8 @@ class BackupContents:
     def missing_groups(self) -> list[int]:
         """The groups that did not answer, and whose databases the backup therefore lacks."""
         saved = {state.number for state in self.groups}
-        further = self.directory.catalog.further if saved else ()
-        return [group.number for group in further if group.number not in saved]
+        additional = self.directory.catalog.additional_groups if saved else ()
+        return [group.number for group in additional if group.number not in saved]
 
     @property
     def chosen(self) -> DatabaseRecord | None:

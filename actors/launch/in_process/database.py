@@ -389,7 +389,7 @@ def _check_root(root: Path, own: Path, *, read_only: bool) -> None:
     if DataDirectory.holds_identity(root):
         raise DirectoryRefused(f"{root} is the directory of one server. Open {root.parent}.")
     catalog = stored_catalog(own)
-    if catalog.further or (group_directories(own) and not catalog.version):
+    if catalog.additional_groups or (group_directories(own) and not catalog.version):
         raise DirectoryRefused(
             f"{root} holds a cluster of several groups, of which this would open only the first. "
             "Start it with the command rayft, and use rayft.connect; or restore a backup of it "

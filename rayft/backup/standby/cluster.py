@@ -481,11 +481,11 @@ class StandbyCluster:
 
 def _without_leader(db: BaseHandle, directory: DatabaseDirectory, side: str) -> dict[str, str]:
     """Map each database whose group has no leader to a message. The first group is not checked."""
-    if not (further := [record for record in directory if record.group]):
+    if not (additional := [record for record in directory if record.group]):
         return {}
     rows = in_system(db, "SHOW DATABASES")
     away = {row["name"] for row in rows} - {row["name"] for row in rows if row["writer"]}
-    waiting = (record for record in further if record.name in away)
+    waiting = (record for record in additional if record.name in away)
     return {one.name: f"group {one.group} of the {side} has no leader" for one in waiting}
 
 

@@ -33,7 +33,7 @@ from rayft.actors.database.readers.board import BOARD_BYTES, Board
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.launch.in_process import gateway, server
 from rayft.graph.engine import Engine, QueryLimits
-from tests.servers.promises.further_group import FurtherGroup
+from tests.servers.promises.additional_group import AdditionalGroup
 
 PASSWORD = "a long password"
 WAIT_SECONDS = 60.0
@@ -139,7 +139,7 @@ def running(directory: Path, users: dict[str, str], *, further: bool = False) ->
         )
         if further:
             patch.setattr(server, "Assembly", with_reader)
-            FurtherGroup(db._pool.own_server(), directory / "group_1" / "server_1", cleanup)
+            AdditionalGroup(db._pool.own_server(), directory / "group_1" / "server_1", cleanup)
         for user, role in users.items():
             db.query(f"CREATE USER {user} SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
             db.query(f"CREATE ROLE {role} IF NOT EXISTS")

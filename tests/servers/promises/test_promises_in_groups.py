@@ -1,8 +1,8 @@
-"""Each promise holds on each way in a database of a further group, also if it has moved there."""
+"""Each promise holds on each way in a database of an additional group, also if it has moved there."""
 
 import pytest
 
-from tests.servers.promises.further_group import GROUP
+from tests.servers.promises.additional_group import GROUP
 from tests.servers.promises.server import running
 from tests.servers.promises.test_promises import (
     CASES,
@@ -19,8 +19,8 @@ from tests.servers.promises.test_promises import (
 pytestmark = pytest.mark.extended(needs="whole servers")
 
 ONLY_OPENED = DIRECT  # ``rayft.open`` has no groups
-# A further group gets its users and databases from the first one. So CI checks these promises on
-# each way, and the others on one way. ``make slow`` checks all pairs.
+# An additional group gets its users and databases from the first one. So CI checks these promises
+# on each way, and the others on one way. ``make slow`` checks all pairs.
 OF_THE_FIRST_GROUP = knows_its_user, hides_what_is_denied, has_its_database_and_dialect
 CASES_IN_GROUPS = [
     pytest.param(
@@ -50,5 +50,5 @@ def server(request, tmp_path_factory):
 
 @pytest.mark.sampled(6)
 @pytest.mark.parametrize(("way", "promise"), CASES_IN_GROUPS)
-def test_a_statement_in_a_further_group(server, way, promise):
+def test_a_statement_in_an_additional_group(server, way, promise):
     promise(Check(server, way, promise in HANDED_OVER.get(way, ())))

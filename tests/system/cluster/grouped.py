@@ -1,4 +1,4 @@
-"""A cluster on this machine with further groups."""
+"""A cluster on this machine with additional groups."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

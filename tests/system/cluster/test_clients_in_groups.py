@@ -1,4 +1,4 @@
-"""Real gateways of several processes serve a further group over HTTP and to the handle."""
+"""Real gateways of several processes serve an additional group over HTTP and to the handle."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Further groups as real actors: their start, their restart, and their end."""
+"""Additional groups as real actors: their start, their restart, and their end."""
 
 import json
 import shutil
@@ -67,7 +67,9 @@ def test_hosts_outside_the_first_group_are_replaced_and_restart_without_it() -> 
         run(f"REPLACE SERVER 3 BY 4 AT '127.0.0.1:{rpc + 4}'", "system@1")
         eventually(lambda: run("SHOW GROUPS")[1] == [1, [4], 4, 1, "online"], "4 has taken over")
         kept = place.path / "data_3" / "server_3"
-        eventually(lambda: stored_catalog(kept).further[0].servers == (4,), "host 3 has heard")
+        eventually(
+            lambda: stored_catalog(kept).additional_groups[0].servers == (4,), "host 3 has heard"
+        )
 
         assert hosts[2].stop() == hosts[4].stop() == 0
         start(4).wait_for("^ready: ")
@@ -76,7 +78,7 @@ def test_hosts_outside_the_first_group_are_replaced_and_restart_without_it() -> 
         assert run("SHOW GROUPS YIELD status") == [["no leader"], ["online"]]
 
 
-def test_users_functions_and_the_past_of_a_further_group_survive_restarts() -> None:
+def test_users_functions_and_the_past_of_an_additional_group_survive_restarts() -> None:
     with new_place() as place:
         hosts, ada = place.path / "coordination.json", place.path / "administrator"
         hosts.write_text('[[1, "127.0.0.1", 7001], [2, "127.0.0.1", 7002, "join"]]')

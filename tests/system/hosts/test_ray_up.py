@@ -105,7 +105,7 @@ def test_a_host_that_is_missing_keeps_no_other_one_from_starting() -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-def test_a_host_joins_and_replaces_a_dead_one_of_a_further_group() -> None:
+def test_a_host_joins_and_replaces_a_dead_one_of_an_additional_group() -> None:
     with Rig(hosts=4) as rig:
         cluster = RayCluster(rig, joining=(2, 3, 4))
 

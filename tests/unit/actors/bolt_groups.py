@@ -1,4 +1,4 @@
-"""A ``BoltCluster`` with further groups on the same hosts, behind the same gateways."""
+"""A ``BoltCluster`` with additional groups on the same hosts, behind the same gateways."""
 
 import asyncio
 from typing import Any

@@ -121,7 +121,9 @@ def test_one_backup_has_all_groups_and_fits_into_one(
         site.run("BACKUP DATABASE")
 
 
-def test_denials_come_back_in_further_groups(site: Groups, other: Groups, tmp_path: Path) -> None:
+def test_denials_come_back_in_additional_groups(
+    site: Groups, other: Groups, tmp_path: Path
+) -> None:
     for text in (NEW_USER, "CREATE ROLE clerk", "GRANT ROLE reader, clerk TO bob"):
         site.run(text)
     site.run("DENY READ {text} ON GRAPH one TO clerk")

@@ -66,7 +66,9 @@ class Locator:
     def groups_of_host(self) -> list[int]:
         """The groups in which this gateway's host has a server, whether that runs or not."""
         first = self.deliveries[FIRST_GROUP].view
-        groups = {group.number for group in self.catalog.further if first.home in group.servers}
+        groups = {
+            group.number for group in self.catalog.additional_groups if first.home in group.servers
+        }
         groups.update(
             n for n, one in self.deliveries.items() if n and first.home in one.view.servers
         )

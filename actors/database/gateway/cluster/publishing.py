@@ -89,7 +89,7 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
         timeouts = {n: patience_with(caller.in_group(n), seconds) for n in awaited}
         tries = {
             n: _problem_of(bring(n, catalog), timeouts.get(n, OTHER_SECONDS))
-            for n in (group.number for group in catalog.further)
+            for n in (group.number for group in catalog.additional_groups)
             if n in awaited or caller.in_group(n).view.serving_leader
         }
         problems = dict(zip(tries, await asyncio.gather(*tries.values()), strict=True))

@@ -56,13 +56,13 @@ async def _create(context: CommandContext, action: c.CreateGroup) -> Table:
     # voter.
     initial_voters = hosts.keys() & (action.servers or hosts)
     if known := [one.format for one in running if one.server_id in initial_voters]:
-        formats.require(max(known), min(known), "A further group")
+        formats.require(max(known), min(known), "An additional group")
     zones = {one.server_id: one.zone for one in running}
     change = CreateGroup(secrets.token_hex(16), hosts, action.servers, zones)
     await change_groups(caller, change)
     try:
         catalog = await read_catalog(caller)
-        (group,) = (one for one in catalog.further if one.uuid == change.uuid)
+        (group,) = (one for one in catalog.additional_groups if one.uuid == change.uuid)
     except (*FAILURES, ValueError):
         # The group is already recorded, so the error must not say that nothing was done.
         raise OutcomeUnknown(

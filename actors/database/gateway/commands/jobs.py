@@ -15,7 +15,7 @@ from rayft.graph.errors import GraphError
 async def list_jobs(context: CommandContext) -> list[list[Any]]:
     """List the jobs of all groups, those with problems first.
 
-    A further group that does not answer is left out.
+    An additional group that does not answer is left out.
     """
     callers = map(context.caller.in_group, context.caller.groups())
     found = await asyncio.gather(*map(_jobs_of_group, callers))
@@ -38,7 +38,7 @@ async def _jobs_of_group(caller: Caller) -> Any:
 
 
 async def _may_have(caller: Caller, job: str) -> bool:
-    """Whether a further group must be asked to forget the job with this id or name.
+    """Whether an additional group must be asked to forget the job with this id or name.
 
     A busy leader may list its jobs too late, and still have the job. A silent group without a
     leader is left out, so that it does not hold up the jobs of the others.

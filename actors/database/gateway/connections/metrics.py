@@ -86,7 +86,7 @@ class Metrics:
         scrape.set(metrics.BOLT_CLIENTS, len(self._router.clients) + sibling_clients)
         for group, report in zip(groups, reports, strict=True):
             scrape.add_server(self._router.view.home, report, group if locator.has_groups else None)
-        if locator.catalog.further and locator.has_groups:
+        if locator.catalog.additional_groups and locator.has_groups:
             for group in (one.number for one in locator.catalog.groups):
                 is_serving = self._router.in_group(group).view.is_serving
                 scrape.set(metrics.GROUP_HAS_LEADER, is_serving, group=group)

@@ -150,7 +150,9 @@ class Pages:
         if not (own := self._probe(FIRST_GROUP).address):
             return []
         here = {server for server, address in catalog.addresses.items() if address == own}
-        return [group.number for group in catalog.further if here.intersection(group.servers)]
+        return [
+            group.number for group in catalog.additional_groups if here.intersection(group.servers)
+        ]
 
     def _fails_as_a_whole(self, group: int, path: str) -> bool:
         """Whether a check that has just failed is likely to fail on all hosts of the group."""

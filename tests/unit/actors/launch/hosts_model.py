@@ -273,7 +273,7 @@ class Machine:
         own = self.folder.server_id
         is_replacement = own != self.entry.server_id
         size = Host(self.listed, self.entry, joins=self.joins).cluster_size if is_replacement else 0
-        if not self.folder.catalog.further:
+        if not self.folder.catalog.additional_groups:
             return {0: size}
         first = ServerPlan(
             Member(own, f"db-{self.number}", 7001),

@@ -80,7 +80,7 @@ def test_grants_that_narrow_memgraphs_rules_are_revocations(cluster, monkeypatch
         cluster.run(f"DROP ROLE {role}")
 
 
-def test_a_revocation_ends_an_open_transaction_in_a_further_group(cluster):
+def test_a_revocation_ends_an_open_transaction_in_an_additional_group(cluster):
     cluster.add_user("joe", "editor")
     with cluster.driver(2, auth=("joe", PASSWORD)) as driver, driver.session(database="one") as s:
         transaction = s.begin_transaction()
@@ -103,7 +103,7 @@ def test_a_new_user_does_not_inherit_the_triggers_of_a_dropped_one(cluster):
 
 
 @pytest.mark.slow
-def test_branches_follow_and_protect_a_database_of_a_further_group(cluster):
+def test_branches_follow_and_protect_a_database_of_an_additional_group(cluster):
     cluster.run("CREATE DATABASE old OPTIONS {group: 1}")
     cluster.run("CREATE BRANCH try", "old")
     cluster.run("RENAME DATABASE old TO new")

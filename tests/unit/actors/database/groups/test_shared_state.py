@@ -1,4 +1,4 @@
-"""A further group's copy equals the first group's state, in whatever order copies arrive."""
+"""An additional group's copy equals the first group's state, in whatever order copies arrive."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -114,29 +114,29 @@ def random_change(rng):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_late_and_repeated_copies_leave_a_state_that_the_first_group_had(seed):
-    rng, first, further = Random(seed), Group(CREATE, CREATE), Group()
-    further.follow_up(first)
+    rng, first, additional = Random(seed), Group(CREATE, CREATE), Group()
+    additional.follow_up(first)
     states, copies, versions = {first.directory.catalog.version: first.shared}, [], []
     for _ in range(400):
         with suppress(GraphError):
             first.run(random_change(rng))
         states.setdefault(first.directory.catalog.version, first.shared)
-        known = rng.choice([None, states[further.directory.catalog.version]])
+        known = rng.choice([None, states[additional.directory.catalog.version]])
         copies.append(difference(known, first.shared, 1))
-        further.take(rng.choice(copies[-8:]))
-        for held in [one for one in further.directory if one.group == 1]:
-            further.run(d.CreateBranch("try", held.name, if_taken=d.IfTaken.SKIP))
-        directory = further.directory
+        additional.take(rng.choice(copies[-8:]))
+        for held in [one for one in additional.directory if one.group == 1]:
+            additional.run(d.CreateBranch("try", held.name, if_taken=d.IfTaken.SKIP))
+        directory = additional.directory
         versions.append(directory.catalog.version)
-        assert contents(further.shared) == contents(states[versions[-1]])
+        assert contents(additional.shared) == contents(states[versions[-1]])
         for branch in directory.branches:
             assert branch.name == f"{directory.numbered(branch.parent).name}@try"
             assert branch.number in numbers_of(1)
-    further.follow_up(first)
-    assert contents(further.shared) == contents(first.shared)
+    additional.follow_up(first)
+    assert contents(additional.shared) == contents(first.shared)
     assert versions == sorted(versions) and len(set(versions)) > 50
-    pages = [json.decode(encode_page(page)) for page in further.directory.pages()]
-    assert DatabaseDirectory.of_pages(pages).fields() == further.directory.fields()
+    pages = [json.decode(encode_page(page)) for page in additional.directory.pages()]
+    assert DatabaseDirectory.of_pages(pages).fields() == additional.directory.fields()
 
 
 @pytest.mark.parametrize(
@@ -175,25 +175,25 @@ def test_which_groups_a_change_waits_for(change, awaited):
 
 @pytest.mark.parametrize(("source", "target", "believed"), [(1, 2, 1), (2, 1, 2), (2, 0, 0)])
 def test_a_copy_neither_gives_a_group_a_database_nor_takes_one_away(source, target, believed):
-    first, further = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source)), Group()
-    further.follow_up(first)
+    first, additional = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source)), Group()
+    additional.follow_up(first)
     moved = structs.replace(first.directory.named("sales"), group=target)
     first.run(DirectoryChange((moved,)))
-    further.follow_up(first)
-    assert further.directory.named("sales").group == believed
+    additional.follow_up(first)
+    assert additional.directory.named("sales").group == believed
 
 
 @pytest.mark.parametrize(("source", "target"), [(1, 2), (2, 1)])
 def test_a_group_that_has_lost_a_move_says_so_until_the_database_is_dropped(source, target):
-    first, further = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source)), Group()
-    further.follow_up(first)
+    first, additional = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source)), Group()
+    additional.follow_up(first)
     moved = structs.replace(first.directory.named("sales"), group=target, move_count=1)
     first.run(DirectoryChange((moved,)))
     with pytest.raises(GraphError, match="lost the move of the database 'sales'"):
-        further.follow_up(first)
+        additional.follow_up(first)
     first.run(DirectoryChange(dropped=(moved.number,)))
-    further.follow_up(first)
-    assert further.directory.named("sales") is None
+    additional.follow_up(first)
+    assert additional.directory.named("sales") is None
 
 
 @pytest.mark.parametrize(
@@ -206,10 +206,10 @@ def test_a_group_that_has_lost_a_move_says_so_until_the_database_is_dropped(sour
     ids=["forgotten", "number used again", "another cluster"],
 )
 def test_a_group_keeps_a_database_that_the_first_group_has_lost(history):
-    further = Group()
-    further.follow_up(Group(CREATE, d.CreateDatabase("sales", group=1)))
+    additional = Group()
+    additional.follow_up(Group(CREATE, d.CreateDatabase("sales", group=1)))
     with pytest.raises(GraphError, match="the first group has lost"):
-        further.follow_up(Group(*history))
+        additional.follow_up(Group(*history))
 
 
 @pytest.mark.parametrize(
@@ -250,9 +250,9 @@ def test_a_host_bootstraps_a_group_only_until_that_has_started(started):
 
 def test_groups_leaders_and_databases_are_spread():
     first = Group(*[CREATE] * 5)
-    further = first.directory.catalog.further
-    assert [one.initial_voters for one in further[:3]] == [(4, 5, 6), (1, 2, 3), (4, 5, 6)]
-    assert sorted(one.servers[0] for one in further) == [2, 3, 4, 5, 6]
+    additional = first.directory.catalog.additional_groups
+    assert [one.initial_voters for one in additional[:3]] == [(4, 5, 6), (1, 2, 3), (4, 5, 6)]
+    assert sorted(one.servers[0] for one in additional) == [2, 3, 4, 5, 6]
     first.run(*(d.CreateDatabase(f"db{number}", reachable=(1, 3)) for number in range(5)))
     assert [record.group for record in first.directory] == [0, 1, 3, 0, 1, 3]
     alone = Membership((MemberEntry(1, MemberRole.VOTER, HOSTS[1]),), 1)
@@ -294,7 +294,9 @@ def test_refusals(change, told):
 def test_new_groups_take_the_least_loaded_hosts_of_different_zones(zones, initial_voters):
     by_host = {host: zone.strip() for host, zone in zip(HOSTS, zones, strict=True)}
     first = Group(*(g.CreateGroup(uuid, HOSTS, zones=by_host) for uuid in "ab"))
-    assert [group.initial_voters for group in first.directory.catalog.further] == initial_voters
+    assert [
+        group.initial_voters for group in first.directory.catalog.additional_groups
+    ] == initial_voters
 
 
 def test_a_group_that_is_far_behind_gets_the_whole_state():

@@ -117,7 +117,7 @@ def test_an_older_server_and_this_one_do_not_run_together(in_force, who, remedy)
     server._cluster = lambda: ClusterName("")
     server._cluster_name = ""
     server._tell_decision = lambda *_, **__: None
-    server._is_only_in_further_groups = lambda _: False
+    server._is_only_in_additional_groups = lambda _: False
     server._end = lambda *decision: ended.update({"this server": decision})
     server._refuse = lambda _, *decision: ended.update({"the newcomer": decision})
     server.introduce([Introduction("server", 2, 1, None, format=LAST - 1)])

@@ -19,7 +19,7 @@ from rayft.actors.launch.in_process.server import ADDRESS, SERVER_ID, InProcessS
 GROUP = 1
 
 
-class FurtherGroup:
+class AdditionalGroup:
     """Runs the group until ``cleanup`` closes.
 
     It is also the ``ServerLinks`` of the group's server.
