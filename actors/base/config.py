@@ -330,7 +330,8 @@ def _check_cluster_size(file: str, size: int) -> None:
         message = f"{size} servers are listed, but at most {SERVERS_MAX} are allowed"
         remedy = (
             "use 3 or 5 servers: every write waits for a majority of them, so more servers make "
-            f'it slower and hardly safer. End the entries of hosts for additional groups with "{JOIN}"'
+            f"it slower and hardly safer. End the entries of hosts for additional groups with "
+            f'"{JOIN}"'
         )
         raise ConfigurationError(file, f"entry {SERVERS_MAX + 1}", message, remedy)
 

@@ -65,7 +65,7 @@ def zone_tolerance(
 
 
 def worst_of(groups: Sequence[ZoneTolerance | None]) -> ZoneTolerance:
-    """The tolerance of a cluster, which needs all its groups. None is a group without a decision."""
+    """Combine the tolerances of a cluster's groups. None stands for an unknown tolerance."""
     judged = [group or ZoneTolerance(None) for group in groups]
     needed = tuple(sorted({zone for group in judged for zone in group.needed}))
     unplaced = tuple(sorted({server for group in judged for server in group.unplaced}))

@@ -41,7 +41,7 @@ def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
 
 
 def _size_for_replacement(first: ServerPlan, group: GroupRecord, catalog: Catalog) -> int:
-    """The number of a group's hosts if it lists an earlier id at a replacement's address, else 0."""
+    """Return a group's size if it lists an earlier id at the replacement's address, else 0."""
     places = {one: catalog.addresses.get(one, "") for one in group.servers}
     earlier = [place for one, place in places.items() if one < first.member.server_id]
     return len(set(places.values())) if first.cluster_size and first.address in earlier else 0

@@ -681,7 +681,7 @@ def _as_decided(server: ServerPlan, listing: Listing | None, start: Start | None
 
 
 def _bootstrapped_once(servers: Sequence[ServerPlan], root: Path) -> tuple[ServerPlan, ...]:
-    """Keep the empty servers of one machine from bootstrapping a cluster beside a member's directory."""
+    """Keep a machine's empty servers from bootstrapping a cluster beside a member's directory."""
     directories = read_directories(root)
     planned = {server.member.server_id for server in servers}
     held = [one for one in directories if one.has_data]

@@ -430,7 +430,7 @@ class Supervisor:
 
     def _new_server(self, plan: ServerPlan) -> None:
         raft, server_id = self._plan.raft, plan.member.server_id
-        voters = plan.founders or self._plan.coordination.founders
+        voters = plan.initial_voters or self._plan.coordination.initial_voters
         settings = ServerSettings(
             server_id=server_id,
             voters=voters if plan.bootstraps and not plan.joins else (),
@@ -881,7 +881,7 @@ class Supervisor:
                 continue
             members = {server_id for server_id, _, _ in status["members"]}
             listed = {
-                *self._plan.coordination.founders,
+                *self._plan.coordination.initial_voters,
                 *(self._plan.coordination.joining & members),
             }
             if not members and plan.joins and not self._launched:
@@ -986,11 +986,11 @@ class Supervisor:
 
     def _note_members(self, status: dict[str, Any]) -> None:
         members = {server_id for server_id, _, _ in status["members"]}
-        members = members or set(self._plan.coordination.founders)
+        members = members or set(self._plan.coordination.initial_voters)
         self._misses_members = bool(members - {status["server_id"], *status["connected"]})
         if status["members"]:
-            # Until the leader has logged the founders' addresses, use those of the coordination
-            # file.
+            # Until the leader has logged the initial voters' addresses, use those of the
+            # coordination file.
             places = {
                 server_id: address or self._places.get(server_id, "")
                 for server_id, _, address in status["members"]

@@ -20,7 +20,8 @@ class GroupRecord(Struct, frozen=True, omit_defaults=True):
 
     number: int
     uuid: str = ""
-    founders: tuple[int, ...] = ()  # the voters with which its log begins
+    # The voters with which the group's log begins.
+    initial_voters: tuple[int, ...] = field(default=(), name="founders")
     # The ids of the hosts that should run this group. The first of them should lead.
     servers: tuple[int, ...] = ()
     # Whether the group's log already holds its members and a copy of the shared state.

@@ -25,7 +25,7 @@ OFFER_SECONDS = 120.0
 
 
 class Replacement(Struct, frozen=True):
-    """An empty server. ``cluster_size`` is the number of initial voters in its coordination file."""
+    """An empty server. ``cluster_size`` counts the initial voters in its coordination file."""
 
     server_id: int
     address: str

@@ -78,7 +78,7 @@ def _contradicts(
 
 
 def _incarnation_id(incarnations: Sequence[IncarnationRecord], incarnation: int) -> str:
-    """The id of an incarnation; empty if the server was alone then, or of a release without such ids."""
+    """Return an incarnation's random id, or an empty string if none was recorded."""
     return next(
         (incarnation_id for number, incarnation_id, _ in incarnations if number == incarnation), ""
     )
@@ -114,7 +114,7 @@ def _has_other_commits(raft_log: RaftLog, history: History) -> bool:
 
 
 class RollbackGuard:
-    """One server's incarnations and its last-seen records of others. Any thread may call its methods."""
+    """Keeps a server's incarnations and its last-seen records of peers. It is thread-safe."""
 
     def __init__(self, disk: Disk, identity: ServerIdentity) -> None:
         self._disk = disk
@@ -177,7 +177,7 @@ class RollbackGuard:
     def _ignore(
         self, seen: LastSeen, incarnation: int, incarnations: Sequence[IncarnationRecord]
     ) -> tuple[LastSeen, ...]:
-        """Return the evidence against a peer: the first incarnation that it has lost, and ``seen``."""
+        """Ignore a peer. Return the evidence: the first incarnation that it lost, and ``seen``."""
         known = self._peer_incarnations.get(seen.server_id, ())
         incarnation_id = _incarnation_id(incarnations, incarnation)
         if incarnation >= seen.incarnation or incarnation_id != _incarnation_id(known, incarnation):
@@ -189,7 +189,7 @@ class RollbackGuard:
     def is_certain(
         self, seen: LastSeen, incarnation: int, incarnations: Sequence[IncarnationRecord]
     ) -> bool:
-        """Whether an introduction that contradicts a last-seen record cannot just be an outdated one."""
+        """Whether an introduction that contradicts ``seen`` proves a rollback, and is not late."""
         known = _incarnation_id(self._peer_incarnations.get(seen.server_id, ()), incarnation)
         return incarnation >= seen.incarnation or known not in (
             "",
@@ -204,7 +204,7 @@ class RollbackGuard:
         return incarnation == seen.incarnation != self._suspects.get(server_id)
 
     def observe(self, durable: Mapping[int, int]) -> tuple[LastSeen, ...]:
-        """Take a leader's committed and durable index of each member; return their last-seen records."""
+        """Record each member's committed and durable index, and return the last-seen records."""
         with self._lock:
             peers = sorted(durable.keys() & self._last_seen.keys())
             for peer in peers:

@@ -147,7 +147,7 @@ class Roster:
         return is_chosen or self._is_own(server_id, decisions.command)
 
     def is_refused(self, group: int, incarnation: IncarnationName) -> bool:
-        """Whether the gateway's own server refuses an incarnation, or else the others agree on that."""
+        """Whether the own server refuses an incarnation or, while it is down, the others do."""
         known = self._groups[group]
         if known.own is not None and incarnation in known.own.refused:
             return True
@@ -206,7 +206,7 @@ class Roster:
         return any(incarnation in one.accepted for one in self._words(group))
 
     def _words(self, group: int) -> list[PeerDecisions]:
-        """The decisions of other servers, except for directories that the own one would not take."""
+        """Return the decisions of the other servers whose directories the own server accepts."""
         known = self._groups[group]
         listed = self._own_list(group)
         refused = known.own.refused if known.own else ()

@@ -84,7 +84,7 @@ class Host(Struct, frozen=True):
 
     @property
     def cluster_size(self) -> int:
-        """The number of voters up to which a replacement here may be added, if it replaces nobody."""
+        """The number of voters up to which this host may be added, if it replaces nobody."""
         return 1 if self.joins else len(self.listed.initial_voters)
 
 

@@ -302,18 +302,18 @@ class Channels:
                     time.sleep(RETRY_SECONDS[0])
                     continue
                 self._greet(accepted)
-            self._turn_out()
+            self._close_overdue_handshakes()
 
     def _greet(self, accepted: socket.socket) -> None:
         if not is_same_user(accepted):
             accepted.close()
             return
-        unauthenticated = (time.monotonic(), accepted)
+        pending = (time.monotonic(), accepted)
         with self._lock:
-            self._unauthenticated.append(unauthenticated)
-        _in_thread("channel", lambda: self._serve(unauthenticated))
+            self._unauthenticated.append(pending)
+        _in_thread("channel", lambda: self._serve(pending))
 
-    def _turn_out(self) -> None:
+    def _close_overdue_handshakes(self) -> None:
         """Close unauthenticated connections that timed out or exceed the limit, oldest first."""
         oldest = time.monotonic() - UNAUTHENTICATED_SECONDS_MAX
         with self._lock:
@@ -324,9 +324,9 @@ class Channels:
                 with suppress(OSError):  # the socket's thread sees the end, and closes it
                     self._unauthenticated.popleft()[1].shutdown(socket.SHUT_RDWR)
 
-    def _serve(self, unauthenticated: tuple[float, socket.socket]) -> None:
+    def _serve(self, pending: tuple[float, socket.socket]) -> None:
         """Authenticate an accepted connection, and pass it to the handler for its kind of peer."""
-        accepted = unauthenticated[1]
+        accepted = pending[1]
         connection = None
         try:
             tune(accepted)
@@ -340,8 +340,8 @@ class Channels:
             return
         finally:
             with self._lock:
-                if unauthenticated in self._unauthenticated:
-                    self._unauthenticated.remove(unauthenticated)
+                if pending in self._unauthenticated:
+                    self._unauthenticated.remove(pending)
         if greeting.caller is CallerKind.SERVER:
             self._poller.add(connection, frame_cutter(self._take_from_server), connection.release)
         elif greeting.caller is CallerKind.READER:

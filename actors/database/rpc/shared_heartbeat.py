@@ -29,7 +29,7 @@ class HeartbeatRecord(NamedTuple):
 
 
 class HeartbeatWriter:
-    """The writing side of a server's heartbeat. Processes of the same user and host open ``path``."""
+    """Writes a server's heartbeat. Processes of the same user and host can open ``path``."""
 
     def __init__(self, directory: Path) -> None:
         if sys.platform == "linux":

@@ -468,7 +468,7 @@ class Administrator:
     # ----------------------------------------------------------------- recording members
 
     def _note_places(self) -> None:
-        """Propose to record a missing or stale place of a member, or else to admit a replacement."""
+        """Propose to correct a member's recorded address, or else to admit a replacement."""
         if self._now < self._note_at or self._notes or not self._is_settled():
             return
         self._note_at = self._now + NOTE_RETRY_SECONDS

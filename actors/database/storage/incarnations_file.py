@@ -1,4 +1,4 @@
-"""The file in which a server lists its own incarnations, and those of its peers that it has accepted.
+"""The file in which a server lists its incarnations, and those that it accepted of its peers.
 
 The server writes it (``hosts/rollbacks.py``). The host's gateway and the next incarnation read it,
 too.

@@ -1,4 +1,4 @@
-"""Each promise holds on each way in a database of an additional group, also if it has moved there."""
+"""Each promise holds on each way in a database of an additional group, also after a move."""
 
 import pytest
 

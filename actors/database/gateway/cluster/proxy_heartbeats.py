@@ -1,8 +1,8 @@
 """Reports a stalled server as alive to its peers ("proxy heartbeats"), so that it is not timed out.
 
 One call that holds the interpreter's lock, such as a sort or a user's function, stops all threads
-of a server, and so its heartbeats. The gateway is another process. It checks the server's liveness
-record, the *heartbeat* (``rpc/shared_heartbeat.py``), a little over a heartbeat interval after it
+of a server, and so its heartbeats. The gateway is another process. It checks the server's heartbeat
+in shared memory (``rpc/shared_heartbeat.py``), a little over a heartbeat interval after it
 was due. If the heartbeat is late and the process runs, it tells the other servers once in each
 interval. They then do not time the server out (``raft/stalls.py``).
 
@@ -29,7 +29,7 @@ LOGGED_MS_MIN = 500
 
 
 class HeartbeatSource(Protocol):
-    """Reads a server's heartbeat: a ``rpc.shared_heartbeat.HeartbeatReader``, or the simulator's substitute."""
+    """Reads a server's heartbeat. This is a ``HeartbeatReader``, or a fake in the simulator."""
 
     def read(self) -> HeartbeatRecord: ...
 
@@ -39,11 +39,12 @@ class HeartbeatSource(Protocol):
 async def send_proxy_heartbeats(
     server: Introduction, heartbeat: HeartbeatSource, router: Router, clock: Callable[[], float]
 ) -> None:
-    """Send proxy heartbeats for one incarnation of the gateway's server whenever it stalls, until it is lost.
+    """Send proxy heartbeats whenever the gateway's server stalls, until that incarnation ends.
 
     ``clock`` is the same clock that the server reads.
     """
-    view, proxy_heartbeat_ms = router.view, 0
+    view = router.view
+    stalled_ms = 0
     while (known := view.servers.get(server.server_id)) and known.introduction is server:
         # Read the clock before the heartbeat. Otherwise a pause of this process would look like a
         # stall of the server.
@@ -51,22 +52,18 @@ async def send_proxy_heartbeats(
         beat = heartbeat.read()
         late_ms = now_ms - beat.due_ms
         if _needs_proxy_heartbeat(late_ms, beat) and heartbeat.is_running():
-            proxy_heartbeat_ms = late_ms
+            stalled_ms = late_ms
             for peer in view.servers:
                 if peer != server.server_id:
                     proxy_heartbeat = ProxyHeartbeat(
                         server=server.server_id, server_term=beat.term, leader=beat.leader
                     )
                     router.notify(proxy_heartbeat, peer)
-        elif proxy_heartbeat_ms:
-            if proxy_heartbeat_ms >= LOGGED_MS_MIN:
-                outcome = (
-                    "goes on" if late_ms < proxy_heartbeat_ms else "gets no more proxy heartbeats"
-                )
-                log.warning(
-                    f"the server was stalled, and {outcome}", seconds=proxy_heartbeat_ms / 1000
-                )
-            proxy_heartbeat_ms = 0
+        elif stalled_ms:
+            if stalled_ms >= LOGGED_MS_MIN:
+                outcome = "goes on" if late_ms < stalled_ms else "gets no more proxy heartbeats"
+                log.warning(f"the server was stalled, and {outcome}", seconds=stalled_ms / 1000)
+            stalled_ms = 0
         await asyncio.sleep(_pause_ms(late_ms, beat) / 1000)
 
 

@@ -464,10 +464,10 @@ def test_the_files_of_the_project_are_the_defaults() -> None:
     assert load_coordination(ROOT / "coordination.json") == local_coordination()
 
 
-def test_hosts_that_join_are_no_founders_and_may_be_many() -> None:
+def test_hosts_that_join_are_no_initial_voters_and_may_be_many() -> None:
     joining = [[number, f"10.0.1.{number}", 7001, "join"] for number in range(10, 107)]
     found = parse_coordination(servers(*joining, *THREE))
-    assert (found.founders, len(found.members), found.warnings) == ((1, 2, 3), 100, ())
+    assert (found.initial_voters, len(found.members), found.warnings) == ((1, 2, 3), 100, ())
 
 
 @pytest.mark.parametrize(

@@ -48,7 +48,7 @@ UNAVAILABLE = ActorUnavailableError("the connection broke", None)
 
 @pytest.fixture
 def watched(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    """A supervisor, its child with a paused process, what it says, and the replacements it starts."""
+    """A supervisor, its child with a paused process, its output, and the replacements it starts."""
     plan, said, started = plan_launch(parse([f"--durability_directory={tmp_path}/data"])), [], []
     supervisor = Supervisor(plan, {}, said.append, local=True)
     monkeypatch.setattr(supervisor, "_in_background", lambda work, *given: work(*given))

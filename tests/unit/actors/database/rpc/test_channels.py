@@ -183,23 +183,23 @@ def test_who_does_not_read_holds_up_nobody(server: Server, monkeypatch: pytest.M
 
 
 @pytest.mark.parametrize("said", [b"GET / HTTP/1.1\r\n\r\n" * 5, bytes(57), b"\x16\x03\x01" * 40])
-def test_unauthenticated_are_not_heard(server: Server, said: bytes) -> None:
-    unauthenticated = connection.open_socket(server.channels.endpoints[-1])
-    assert unauthenticated is not None
-    with unauthenticated:
-        unauthenticated.settimeout(20)
-        unauthenticated.sendall(said)
-        assert _rest(unauthenticated) in (b"", b"\x15\x03")  # TLS says why: an alert
+def test_unauthenticated_connections_are_not_heard(server: Server, said: bytes) -> None:
+    caller = connection.open_socket(server.channels.endpoints[-1])
+    assert caller is not None
+    with caller:
+        caller.settimeout(20)
+        caller.sendall(said)
+        assert _rest(caller) in (b"", b"\x15\x03")  # TLS says why: an alert
     assert not server.mailbox.submitted
 
 
 def test_a_wrong_secret_is_noticed_by_either_end(server: Server) -> None:
     greeting = Greeting.new(CallerKind.SERVER, 3)
     assert dial(server.channels.endpoints[-1:], bytes(32), greeting) is None
-    unauthenticated = connection.open_socket(server.channels.endpoints[-1])
-    assert unauthenticated is not None
-    with unauthenticated:  # one that does not mind what the server says
-        one = Connection(unauthenticated, _encryption(unauthenticated))
+    caller = connection.open_socket(server.channels.endpoints[-1])
+    assert caller is not None
+    with caller:  # one that does not mind what the server says
+        one = Connection(caller, _encryption(caller))
         one.send(greeting.encode())
         one.receive_exactly(64)
         one.send(bytes(32) + encode_frame(FrameKind.PEER, 0, 0, b"vote"))
@@ -226,22 +226,22 @@ def test_systems_without_abstract_sockets_use_loopback(monkeypatch: pytest.Monke
 def test_tls_wants_a_certificate_of_the_cluster(certificates: None) -> None:
     server = Server(1, free_port())
     eventually(lambda: _answers(server))
-    unauthenticated = connection.open_socket(server.channels.endpoints[-1])
-    assert unauthenticated is not None
+    caller = connection.open_socket(server.channels.endpoints[-1])
+    assert caller is not None
     context = ssl.create_default_context(cafile=os.environ["RAY_TLS_CA_CERT"])
     with (
-        unauthenticated,
-        context.wrap_socket(unauthenticated, server_hostname="127.0.0.1") as encrypted,
+        caller,
+        context.wrap_socket(caller, server_hostname="127.0.0.1") as encrypted,
         pytest.raises(OSError, match="certificate required"),
     ):
         encrypted.recv(64)
 
 
-def _rest(unauthenticated: socket.socket) -> bytes:
+def _rest(caller: socket.socket) -> bytes:
     """The first bytes of what is said before the end."""
     data = b""
     try:
-        while piece := unauthenticated.recv(100):
+        while piece := caller.recv(100):
             data += piece
     except ConnectionResetError:
         pass
@@ -250,16 +250,16 @@ def _rest(unauthenticated: socket.socket) -> bytes:
 
 def test_who_says_nothing_is_turned_out(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(channels, "UNAUTHENTICATED_MAX", 4)
-    unauthenticated = [connection.open_socket(server.channels.endpoints[-1]) for _ in range(5)]
-    assert unauthenticated[0] is not None
-    unauthenticated[0].settimeout(20)
-    assert unauthenticated[0].recv(1) == b"", "the oldest goes when there are too many"
+    callers = [connection.open_socket(server.channels.endpoints[-1]) for _ in range(5)]
+    assert callers[0] is not None
+    callers[0].settimeout(20)
+    assert callers[0].recv(1) == b"", "the oldest goes when there are too many"
     server.dial().release()
     monkeypatch.setattr(channels, "UNAUTHENTICATED_SECONDS_MAX", 0.0)
-    for unauthenticated in unauthenticated[1:]:
-        assert unauthenticated is not None
-        unauthenticated.settimeout(20)
-        assert unauthenticated.recv(1) == b""
+    for caller in callers[1:]:
+        assert caller is not None
+        caller.settimeout(20)
+        assert caller.recv(1) == b""
 
 
 def test_threads_that_send_at_once_do_not_mix_their_messages(server: Server) -> None:
