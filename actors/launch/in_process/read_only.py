@@ -55,7 +55,7 @@ READING_REQUESTS: Final = frozenset(
         requests.ShowMyself,
         requests.Backup,
         requests.Administer,
-        requests.ProxyHeartbeat,
+        requests.Vouch,
     }
 )
 
