@@ -31,7 +31,7 @@ from rayft.graph.cypher.reports.remark_notifications import is_empty, notificati
 from rayft.graph.cypher.reports.vector_lengths import length_warnings
 from rayft.graph.cypher.runtime.budget import Budget, MemoryReservation, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
-from rayft.graph.cypher.statements.division import one_part
+from rayft.graph.cypher.statements.division import one_partition
 from rayft.graph.cypher.statements.measurements import RunValues
 from rayft.graph.cypher.statements.prepared import Executable, Prepared
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
@@ -222,15 +222,15 @@ class Transaction:
         self,
         prepared: Prepared,
         parameters: Mapping[str, Any] | None = None,
-        part: tuple[int, int] = (0, 1),
+        partition: tuple[int, int] = (0, 1),
     ) -> Result:
-        """Run one statement. For a read, ``part`` selects a partition as (index, count).
+        """Run one statement. For a read, ``partition`` selects a partition as (index, count).
 
         Raises:
             GraphError: the statement failed and so did the transaction. A read may fail later,
                 while its result is pulled; that does not fail the transaction.
         """
-        if part[1] == 1 and (small := self.run_small(prepared, parameters, may_wait=True)):
+        if partition[1] == 1 and (small := self.run_small(prepared, parameters, may_wait=True)):
             return small
         self._declined = None
         if self.failed:
@@ -248,7 +248,7 @@ class Transaction:
             raise missing_parameter(*(expected - merged.keys()))
         was_empty = is_empty(self.base)
         try:
-            result = self._dispatch(prepared, merged, part)
+            result = self._dispatch(prepared, merged, partition)
         except OverflowError as error:
             raise CypherArgumentError("An integer is out of the range of 64 bits.") from error
         self.failed = False
@@ -257,7 +257,7 @@ class Transaction:
         return result
 
     def _dispatch(
-        self, prepared: Prepared, parameters: Mapping[str, Any], part: tuple[int, int] = (0, 1)
+        self, prepared: Prepared, parameters: Mapping[str, Any], partition: tuple[int, int] = (0, 1)
     ) -> Result:
         changes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
         if changes and self.read_only:
@@ -274,7 +274,9 @@ class Transaction:
         if prepared.mode is Mode.RUN:
             # All partitions of a read need the same plan, regardless of what their servers ran
             # before. So a partitioned read is not planned for its parameter values.
-            plan_it = partial(prepared.shape.fitting, self.root, values if part[1] == 1 else None)
+            plan_it = partial(
+                prepared.shape.fitting, self.root, values if partition[1] == 1 else None
+            )
         else:
             plan_it = partial(prepared.shape.explained, self.root, values)
         executable = supervised(self._check_limits, plan_it)
@@ -291,7 +293,7 @@ class Transaction:
         if prepared.kind == "write":
             with CacheShare(self.limits.memory_bytes_max):
                 return self._write(prepared, executable, parameters)
-        return self._read(prepared, executable, parameters, part)
+        return self._read(prepared, executable, parameters, partition)
 
     def plan(self, prepared: Prepared, parameters: Mapping[str, Any]) -> None:
         """Make a query's plan for a later run, within the limits. Raises ``GraphError``."""
@@ -436,15 +438,15 @@ class Transaction:
         prepared: Prepared,
         executable: Executable,
         parameters: Mapping[str, Any],
-        part: tuple[int, int],
+        partition: tuple[int, int],
     ) -> Result:
         execution = self._execution(prepared, parameters)
         execution.context.check_deleted = False  # only writes can meet deleted entities
         execution.context.is_read_only = True
         division, limits = executable.division, self.limits
         is_constant = self.read_only or (self._shared and self.write_set.empty)
-        if part[1] > 1:
-            chunks = one_part(executable.plan, executable.operator, execution, *part)
+        if partition[1] > 1:
+            chunks = one_partition(executable.plan, executable.operator, execution, *partition)
         elif division is not None and limits.workers is not None and is_constant:
             chunks = division.rows(execution, limits, is_asked=prepared.is_parallel)
         else:

@@ -411,7 +411,7 @@ class Executor:
         assert transaction is not None and prepared is not None, "it is set up"
         work = transaction.work or _closed(transaction)
         if not short:
-            context.result = work.run(prepared, context.parameters, _part(context.request))
+            context.result = work.run(prepared, context.parameters, _partition(context.request))
         elif type(context.request) is not ReadPart:
             context.result = work.run_small(prepared, context.parameters)
         return self._leave_short_lane(context) if context.result is None else self._answer
@@ -553,7 +553,7 @@ class Executor:
             .limited(chunk_rows=1)
             .new_transaction(transaction.view.root)
         )
-        return work.run(prepared, context.parameters, _part(context.request))
+        return work.run(prepared, context.parameters, _partition(context.request))
 
     @property
     def waiting_count(self) -> int:
@@ -601,8 +601,8 @@ class Executor:
             transaction.context = found
         return found
 
-    def part_context(self) -> StatementContext:
-        """The context for a part of another process's parallel read, which has no user."""
+    def morsel_context(self) -> StatementContext:
+        """The context for a morsel of another process's parallel read, which has no user."""
         return self.binder.unbound.limited(memory=self.memory)
 
     def context_before_view(self, waiting: RequestContext) -> StatementContext:
@@ -784,5 +784,5 @@ def _closed(transaction: OpenTransaction) -> NoReturn:
     raise (transaction.aborted or transaction_gone)()
 
 
-def _part(request: object) -> tuple[int, int]:
+def _partition(request: object) -> tuple[int, int]:
     return (request.part, request.parts) if isinstance(request, ReadPart) else (0, 1)

@@ -34,9 +34,9 @@ class Load(NamedTuple):
     wait_seconds: float = 0.0  # for how long the oldest task has waited for a slot
 
 
-class PartWorkers(Workers, Protocol):
+class MorselWorkers(Workers, Protocol):
     def common_view(self, transaction: Any, /) -> Any:
-        """A ``View`` that all servers can provide, for a parallel read (``parts/exchange.py``)."""
+        """A ``View`` that all servers can provide, for a parallel read (``morsels/exchange.py``)."""
 
 
 def _now_in_whole_microseconds() -> int:
@@ -49,7 +49,7 @@ class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a query thread
     query_load: Callable[[], Load] = Load
     usage: Usage = field(default_factory=Usage)  # the query threads add their time to it
-    workers: PartWorkers | None = None  # run the parts of a parallel read
+    workers: MorselWorkers | None = None  # run the morsels of a parallel read
     spill_files: SpillFiles | None = None  # hold the rows that do not fit in memory
     clock: Callable[[], float] = server_clock  # monotonic seconds
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread

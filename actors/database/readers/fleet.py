@@ -15,13 +15,13 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
 from rayft.actors.database.execution.stages import Stage
-from rayft.actors.database.parts.relay import Relay
+from rayft.actors.database.morsels.relay import Relay
 from rayft.actors.database.readers import messages
 from rayft.actors.database.readers.board import Board, Posting
 from rayft.actors.database.readers.link import ReaderCall, ReaderLauncher, ReaderLink
 from rayft.actors.database.readers.sizing import KEPT_SECONDS, Demand, readers_max
 from rayft.actors.database.rpc.codec import encode_requests
-from rayft.actors.database.rpc.part_notes import PartNote
+from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.peer_messages import ViewsWanted
 from rayft.actors.database.rpc.replies import ReaderList, Reply, Status
 from rayft.actors.database.rpc.requests import FindDatabase, Request, statement_of
@@ -41,7 +41,7 @@ START_BYTES_MIN = 96 * 2**20
 STARTED_AT_ONCE_MAX = 4
 # The fractions of query memory up to which readers are started: for whole reads, and for helping
 # with parallel reads.
-READS_SHARE, PARTS_SHARE = 0.5, 0.25
+READS_SHARE, MORSELS_SHARE = 0.5, 0.25
 # A parallel read counts as running for this time after its last request for helpers.
 GOES_ON_SECONDS = 0.5
 # The delay before a reader is started, indexed by the number of consecutive readers that died
@@ -109,10 +109,11 @@ class Fleet:
         now = self._clock()
         return [link for link in self.links if link.is_ready(now)]
 
-    def part_takers(self, only_ready: bool) -> dict[int, Callable[[PartNote], None]]:
+    def morsel_takers(self, only_ready: bool) -> dict[int, Callable[[MorselMessage], None]]:
         """The functions that send messages about parallel reads to readers, by reader number."""
         return {
-            link.number: link.send_parts for link in (self.ready() if only_ready else self.links)
+            link.number: link.send_morsel_message
+            for link in (self.ready() if only_ready else self.links)
         }
 
     def storage_items(self) -> list[tuple[str, int]]:
@@ -214,7 +215,7 @@ class Fleet:
         now, read_seconds = self._clock(), self._executor.query_log.read_seconds
         wanted = self._demand.wanted(self._long_reads(), read_seconds, most, now)
         wanted = min(wanted, max(self._affordable(READS_SHARE), 1))
-        wanted = max(wanted, min(self._wanted_for_parts(), most))
+        wanted = max(wanted, min(self._wanted_for_morsels(), most))
         self._resize(wanted if given is None else given, now)
         if not (links := self.links):
             return
@@ -227,12 +228,12 @@ class Fleet:
         self._announce()
         self._want_views([view for link in links for view in link.report.held])
 
-    def _wanted_for_parts(self) -> int:
+    def _wanted_for_morsels(self) -> int:
         """The number of readers for parallel reads. It grows while one runs and memory allows."""
         if not self._relay.has_long_reads(KEPT_SECONDS):
             return 0
         wanted = len(self.links) + STARTED_AT_ONCE_MAX * self._relay.has_long_reads(GOES_ON_SECONDS)
-        return min(wanted, self._affordable(PARTS_SHARE))
+        return min(wanted, self._affordable(MORSELS_SHARE))
 
     def _affordable(self, share: float) -> int:
         """How many readers fit into a share of the memory that the server leaves to queries."""
@@ -344,7 +345,7 @@ class Fleet:
                 call := link.calls.pop(message.call, None)
             ):
                 call.then(message.reply)
-        elif isinstance(message, messages.Parts):
+        elif isinstance(message, messages.ParallelRead):
             self._relay.send(message.note, link.number)
         elif isinstance(message, messages.Logged):
             # This is the server loop, which must not wait for a disk.

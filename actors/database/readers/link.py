@@ -7,8 +7,8 @@ from typing import Protocol
 from msgspec import Struct
 
 from rayft.actors.database.readers.board import Board
-from rayft.actors.database.readers.messages import Parts, Report, ToReader, encode
-from rayft.actors.database.rpc.part_notes import PartNote
+from rayft.actors.database.readers.messages import ParallelRead, Report, ToReader, encode
+from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.replies import Reply
 
 # A reader whose last report is older than this gets no further reads.
@@ -62,8 +62,8 @@ class ReaderLink:
     def send(self, message: ToReader) -> None:
         self.process.send(encode(message))
 
-    def send_parts(self, note: PartNote) -> None:
-        self.send(Parts(note))
+    def send_morsel_message(self, note: MorselMessage) -> None:
+        self.send(ParallelRead(note))
 
     def is_heard(self, now: float) -> bool:
         return now - self.heard_at < SILENT_SECONDS

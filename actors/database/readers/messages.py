@@ -9,7 +9,7 @@ from msgspec import Struct, msgpack
 
 from rayft.actors.database.admission.usage import Overload
 from rayft.actors.database.execution.query_log import TextTotals
-from rayft.actors.database.rpc.part_notes import PartNote
+from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.raft.messages import Entry
 
@@ -95,10 +95,10 @@ class Logged(_Message):
     fields: dict[str, Any]
 
 
-class Parts(_Message):
-    """A message about a parallel read, in either direction (``parts/``)."""
+class ParallelRead(_Message):
+    """A message about a parallel read, in either direction (``morsels/``)."""
 
-    note: PartNote
+    note: MorselMessage
 
 
 class Damaged(_Message):
@@ -107,8 +107,8 @@ class Damaged(_Message):
     name: bytes
 
 
-ToReader = Asked | Entries | IndexTold | Tick | Parts
-ToServer = Answer | EntriesWanted | IndexWanted | Report | Logged | Damaged | Parts
+ToReader = Asked | Entries | IndexTold | Tick | ParallelRead
+ToServer = Answer | EntriesWanted | IndexWanted | Report | Logged | Damaged | ParallelRead
 
 encode = msgpack.Encoder().encode
 # Both raise ``ValueError`` if the message is damaged.

@@ -32,8 +32,8 @@ from rayft.actors.database.execution.request_rules import accept, proceed
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.scheduler import Outcome
 from rayft.actors.database.execution.stages import Stage
-from rayft.actors.database.parts.assembly import reader_exchange
-from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
+from rayft.actors.database.morsels.assembly import reader_exchange
+from rayft.actors.database.morsels.threads import NO_THREADS, MorselThreads
 from rayft.actors.database.readers import messages, moving
 from rayft.actors.database.readers.board import Board
 from rayft.actors.database.readers.following import Following, Waiting
@@ -103,22 +103,22 @@ class Reader(Keeper):
         runtime: Runtime,
         links: ReaderLinks,
         new_engine: NewEngine,
-        part_threads: PartThreads = NO_THREADS,
+        morsel_threads: MorselThreads = NO_THREADS,
     ) -> None:
         snapshots = SnapshotStore(disk, read_only=True, keeper=self)
         self.follower = LogFollower(snapshots)
         self.allowed_bytes = 0  # the memory allowance from the server's last tick
         runtime = replace(runtime, log_query=lambda fields: self._send(messages.Logged(fields)))
         self._views = KeptViews(lambda: self.follower.replica, runtime.clock)
-        self.parts = reader_exchange(
+        self.morsels = reader_exchange(
             runtime,
-            part_threads,
+            morsel_threads,
             self._views,
             lambda task: links.submit(task),
-            lambda: self.executor.part_context(),
-            lambda note: self._send(messages.Parts(note)),
+            lambda: self.executor.morsel_context(),
+            lambda note: self._send(messages.ParallelRead(note)),
         )
-        runtime = self.parts.within(runtime)
+        runtime = self.morsels.within(runtime)
         self.executor = Executor(
             runtime,
             self._reply,
@@ -183,8 +183,8 @@ class Reader(Keeper):
             submit(partial(self._following.on_index, message.number, message.index))
         elif isinstance(message, messages.Entries):
             submit(partial(self._following.on_entries, message))
-        elif isinstance(message, messages.Parts):
-            self.parts.receive(message.note)
+        elif isinstance(message, messages.ParallelRead):
+            self.morsels.receive(message.note)
         elif isinstance(message, messages.Asked):
             (request,) = decode_requests(message.request)
             request.id = message.call
@@ -425,7 +425,7 @@ class Reader(Keeper):
         process = executor.runtime.process_memory
         running = sum(one.stage is Stage.RUNNING for one in transactions)
         self._is_borrowing = is_borrowing or running > 0 or any(t.cursors for t in transactions)
-        self._is_borrowing |= self.parts.helper.is_helping
+        self._is_borrowing |= self.morsels.helper.is_helping
         # A report that asks for memory repeats the previous count of running statements. Otherwise
         # the server would mistake one brief statement in a query thread for sustained load.
         if not is_borrowing:
@@ -480,7 +480,7 @@ class Reader(Keeper):
         self._measure_lane(now)
         self._following.sweep(tick.committed)
         self._transactions.sweep(now)
-        self.parts.helper.sweep()
+        self.morsels.helper.sweep()
         self._views.sweep({})
         executor.sweep(now)
         executor.renew_views(self._newest_view)

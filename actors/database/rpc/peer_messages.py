@@ -17,7 +17,7 @@ identifies its type::
     0xDC views wanted  of each view: database i64, index u64
     0xDD health        MessagePack (``health/figures.py``)
     0xDE last seen     MessagePack (``hosts/rollbacks.py``)
-    0xDF parts         MessagePack (``part_notes.py``)
+    0xDF morsels       MessagePack (``morsel_messages.py``)
     0xE0 history       MessagePack (``hosts/rollbacks.py``)
 
 Like all messages between servers, notes may be lost, duplicated or delayed, so requests are
@@ -30,17 +30,17 @@ from typing import Any
 from msgspec import DecodeError, Struct, msgpack, structs
 
 from rayft.actors.database.health.figures import HealthNote, Probe, ProbeReply
-from rayft.actors.database.rpc.part_notes import PartNote
+from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.storage.incarnations_file import LastSeen
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC
-_HEALTH, _LAST_SEEN, _PARTS, _HISTORY = range(0xDD, 0xE1)
+_HEALTH, _LAST_SEEN, _MORSELS, _HISTORY = range(0xDD, 0xE1)
 _PACKED_DECODERS: dict[int, msgpack.Decoder[Any]] = {
     _REPAIR: msgpack.Decoder(RepairNote),
     _HEALTH: msgpack.Decoder(HealthNote),
-    _PARTS: msgpack.Decoder(PartNote),
+    _MORSELS: msgpack.Decoder(MorselMessage),
 }
 _CHUNK_FORM = struct.Struct("<BQQQQ")
 _CONNECTED_HEAD = struct.Struct("<BQB")
@@ -173,7 +173,7 @@ Note = (
     | LastSeenRecords
     | History
     | RepairNote
-    | PartNote
+    | MorselMessage
     | HealthNote
 )
 
@@ -217,8 +217,8 @@ def encode_note(note: Note) -> bytes:
         case ImageChunk():
             head = _CHUNK_FORM.pack(_CHUNK, note.index, note.term, note.offset, note.total)
             return head + note.data
-        case PartNote():
-            return bytes((_PARTS,)) + msgpack.encode(note)
+        case MorselMessage():
+            return bytes((_MORSELS,)) + msgpack.encode(note)
         case Probe() | ProbeReply():
             return bytes((_HEALTH,)) + msgpack.encode(note)
         case LastSeenRecords():

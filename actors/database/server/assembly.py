@@ -17,10 +17,10 @@ from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.hosts.rollbacks import RollbackGuard
-from rayft.actors.database.parts.assembly import server_exchange
-from rayft.actors.database.parts.exchange import Exchange
-from rayft.actors.database.parts.relay import Relay
-from rayft.actors.database.parts.threads import NO_THREADS
+from rayft.actors.database.morsels.assembly import server_exchange
+from rayft.actors.database.morsels.exchange import Exchange
+from rayft.actors.database.morsels.relay import Relay
+from rayft.actors.database.morsels.threads import NO_THREADS
 from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
@@ -168,9 +168,9 @@ class Assembly:
             self._send_image,
         )
         kept_views = KeptViews(lambda: self.replica, around.clock)
-        self.parts, self.relay = self._build_parts(host, kept_views)
+        self.morsels, self.relay = self._build_exchange(host, kept_views)
         self.executor = Executor(
-            self.parts.within(around),
+            self.morsels.within(around),
             self._links.reply,
             mailbox.statements.submit,
             settings.queries,
@@ -269,15 +269,15 @@ class Assembly:
         )
         return HealthMonitor(self.core, wishes, ports)
 
-    def _build_parts(self, host: ServerHost, kept_views: KeptViews) -> tuple[Exchange, Relay]:
+    def _build_exchange(self, host: ServerHost, kept_views: KeptViews) -> tuple[Exchange, Relay]:
         has_graph = self.case is None and not self.is_witness
         return server_exchange(
             self._around,
-            self._around.part_threads if has_graph else NO_THREADS,
+            self._around.morsel_threads if has_graph else NO_THREADS,
             kept_views,
             host,
-            lambda: self.executor.part_context(),
-            lambda only_ready: self.fleet.part_takers(only_ready),
+            lambda: self.executor.morsel_context(),
+            lambda only_ready: self.fleet.morsel_takers(only_ready),
             self._reachable_members,
         )
 
@@ -331,7 +331,7 @@ class Assembly:
             unarchived=unarchived,
             dismiss=self._around.dismiss,
             become=self._become,
-            on_parts=self.relay.deliver,
+            on_morsel_message=self.relay.deliver,
             on_evidence=self._hear_evidence,
             on_membership=self._share_machine,
             post=self.fleet.post,
@@ -470,7 +470,7 @@ class Assembly:
         self.fleet.sweep(self._share_machine())
         self.machine.reading.shed()
         self.reclaimer.sweep()
-        self.parts.helper.sweep()
+        self.morsels.helper.sweep()
         submit = self.mailbox.machine.submit
         submit(self._scrubber.sweep)
         if self.machine.has_graph:

@@ -10,7 +10,7 @@ from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
-from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
+from rayft.actors.database.morsels.threads import NO_THREADS, MorselThreads
 from rayft.actors.database.readers.link import ReaderLauncher
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.traffic import Traffic
@@ -81,7 +81,7 @@ class ServerEnvironment(Runtime):
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     reader_launcher: ReaderLauncher | None = None  # None if this server cannot have reader actors
-    part_threads: PartThreads = NO_THREADS
+    morsel_threads: MorselThreads = NO_THREADS
     cores: int = 1  # the cores that the servers of this machine share
 
     @property

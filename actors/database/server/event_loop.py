@@ -20,7 +20,7 @@ from rayft.actors.base.addresses import directories_of
 from rayft.actors.base.confinement import LOOP, confined_to
 from rayft.actors.database.health.figures import HealthNote
 from rayft.actors.database.rpc import envelope
-from rayft.actors.database.rpc.part_notes import PartNote
+from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.peer_messages import (
     Connected,
     FreshnessAsked,
@@ -174,7 +174,7 @@ class RaftServer:
         administrator: executes statements about the cluster.
         dismiss: tells a server that it is no member any more.
         become: called when a leader asks this server, before adding it, to be a witness or not.
-        on_parts: receives the messages about parts of parallel reads.
+        on_morsel_message: receives the messages about morsels of parallel reads.
         on_evidence: receives what a peer has seen of the servers' directories, or has committed.
         on_membership: is called when the membership has changed.
         post: is called with the newly committed entries, before the core's output has any effect.
@@ -192,14 +192,14 @@ class RaftServer:
         unarchived: RaftLog | None = None,
         dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
-        on_parts: Callable[[PartNote], None] = lambda note: None,
+        on_morsel_message: Callable[[MorselMessage], None] = lambda note: None,
         on_evidence: Callable[[LastSeenRecords | History], None] = lambda note: None,
         on_membership: Callable[[], object] = lambda: None,
         post: Callable[[Sequence[Entry]], None] = lambda entries: None,
     ) -> None:
         self.core = core
         self.unarchived = unarchived  # see ``committed_entries.unarchived_log``
-        self._become, self._on_parts, self._post = become, on_parts, post
+        self._become, self._on_morsel_message, self._post = become, on_morsel_message, post
         self._on_membership = on_membership
         self._on_evidence = on_evidence
         self._log = log
@@ -345,8 +345,8 @@ class RaftServer:
             self._asked(sender, note)
         elif isinstance(note, KindWanted):
             self._become(note.witness)
-        elif isinstance(note, PartNote):
-            self._on_parts(note)
+        elif isinstance(note, MorselMessage):
+            self._on_morsel_message(note)
         elif isinstance(note, HealthNote):
             self._administrator.health.on_note(sender, note, self._now_ms)
         elif isinstance(note, LastSeenRecords | History):

@@ -21,7 +21,7 @@ from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
 from rayft.actors.database.execution.runtime import Runtime, Task
-from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.morsels.threads import MorselThreads
 from rayft.actors.database.readers.board import open_board
 from rayft.actors.database.readers.reader import Reader
 from rayft.actors.database.readers.sizing import usable_cores
@@ -141,7 +141,7 @@ class _ReaderLoop:
             spill_files=SpillFiles(directory.path),
         )
         disk, engines = FileDisk(directory), engine_with_tasks()
-        threads = PartThreads(usable_cores())
+        threads = MorselThreads(usable_cores())
         self._reader = Reader(disk, open_board(board), settings, runtime, self, engines, threads)
 
     def start(self) -> None:

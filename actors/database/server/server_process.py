@@ -64,7 +64,7 @@ from rayft.actors.database.hosts.gatekeeper import SILENT_SWEEPS_MAX, Gatekeeper
 from rayft.actors.database.hosts.log_reports import stored_origin, with_log
 from rayft.actors.database.hosts.replacement import Replacement
 from rayft.actors.database.hosts.report import LogReport
-from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.morsels.threads import MorselThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.bridge import Switchboard, bridge_secrets
@@ -244,7 +244,7 @@ class ServerProcess:
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
             usage=self._query_threads.usage,
-            part_threads=PartThreads(usable_cores()),
+            morsel_threads=MorselThreads(usable_cores()),
             fail=self._fail,
             pause=self._query_threads.pause,
             process_memory=RealMemory(),

@@ -1,8 +1,8 @@
 """Finds a database's view as of a log index, in a replica that goes on applying entries.
 
 A transaction that moves from a reader process to a server needs such a view
-(``readers/moving.py``), and so do the parts of another process's read (``parts/helper.py``). If the
-index is not applied yet, the caller waits. The view at an earlier index is found
+(``readers/moving.py``), and so do the morsels of another process's read (``morsels/helper.py``). If
+the index is not applied yet, the caller waits. The view at an earlier index is found
 
 * if the database has not been written since;
 * among the *recent* views. A leader keeps those while the cluster has readers, since it has made

@@ -20,7 +20,7 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import QueryThreads
 from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.database.gateway.cluster.client import READ_ONLY_BIT
-from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.morsels.threads import MorselThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
@@ -103,7 +103,7 @@ class InProcessServer:
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
             usage=self._query_threads.usage,
-            part_threads=PartThreads(usable_cores()),
+            morsel_threads=MorselThreads(usable_cores()),
             fail=fail,
             spawn=self._spawn,
             pause=self._query_threads.pause,

@@ -12,7 +12,7 @@ from rayft.graph.cypher.operators.access_union import AccessUnionOperator
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.gather import GatherOperator
 from rayft.graph.cypher.operators.index_scans import IndexTarget
-from rayft.graph.cypher.operators.parallel_parts import InPartOperator
+from rayft.graph.cypher.operators.morsels import InMorselOperator
 from rayft.graph.cypher.operators.row_counts import PredicateEstimate
 from rayft.graph.storage.schema import POINT, RANGE
 from rayft.graph.values.vector import Kind
@@ -167,7 +167,7 @@ def _gather(compiler: Compiler, plan: p.Gather, outer: Columns) -> tuple[Operato
 
 def _in_part(compiler: Compiler, plan: p.InPart, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    return InPartOperator(source, plan.variable), columns
+    return InMorselOperator(source, plan.variable), columns
 
 
 METHODS: Methods = {

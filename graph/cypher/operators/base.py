@@ -65,8 +65,8 @@ class Execution:
     # argument rows for which the limit cut off a trail (None: all rows).
     hops_max: int | None = None
     cut: list[IntArray | None] = field(default_factory=list)
-    # In a parallel read: the scan that is divided (``parallel_parts.py``), and its range of ids.
-    part: tuple[Operator, int, int] | None = None
+    # In a parallel read: the scan that is divided (``morsels.py``), and its range of ids.
+    morsel: tuple[Operator, int, int] | None = None
     # In a plan that runs in stages: the rows of the previous stage.
     previous: Sequence[Chunk] = ()
     # Restricts trails to the relationships of some candidate walks, for each argument row. The
@@ -78,9 +78,9 @@ class Execution:
 
     def ids_of(self, scan: Operator) -> tuple[int, int | None]:
         """The range of ids that a scan covers: (start, stop), or (0, None) if it is not divided."""
-        if self.part is None or self.part[0] is not scan:
+        if self.morsel is None or self.morsel[0] is not scan:
             return 0, None
-        return self.part[1:]
+        return self.morsel[1:]
 
     def shorter(self, maximum: int | None) -> int | None:
         """The lower of a pattern's ``maximum`` and this run's ``hops_max``. None means no limit."""
@@ -126,7 +126,7 @@ class Execution:
             rows,
             self.hops_max,
             self.cut,
-            self.part,
+            self.morsel,
             self.previous,
             self.within,
             self.ascending,

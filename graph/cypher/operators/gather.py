@@ -1,10 +1,10 @@
-"""The ``Gather`` operator, which runs the parts (id ranges) of a parallel read on workers.
+"""The ``Gather`` operator, which runs the morsels (id ranges) of a parallel read on workers.
 
-Rows are output in the order of the parts, no matter which part finishes first, so the answer does
-not depend on the workers. The statement's thread keeps each worker supplied. It runs a part itself
-if a worker has returned the part unfinished, or if there is no worker.
+Rows are output in the order of the morsels, no matter which morsel finishes first, so the answer
+does not depend on the workers. The statement's thread keeps each worker supplied. It runs a morsel
+itself if a worker has returned the morsel unfinished, or if there is no worker.
 
-The memory of all parts counts towards the statement's limit. While the statement waits, it sums
+The memory of all morsels counts towards the statement's limit. While the statement waits, it sums
 their memory. If the sum exceeds its remaining budget, it stops the workers and runs the rest
 itself.
 """
@@ -19,10 +19,10 @@ from msgspec import Struct, field, msgpack, structs
 
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.cypher.operators.base import Execution, UnaryOperator, slices
-from rayft.graph.cypher.operators.parallel_parts import (
+from rayft.graph.cypher.operators.morsels import (
     IdRange,
-    PartOutcome,
-    PartRun,
+    MorselOutcome,
+    MorselRun,
     id_ranges,
     in_range,
     pages_of,
@@ -30,19 +30,19 @@ from rayft.graph.cypher.operators.parallel_parts import (
 from rayft.graph.cypher.operators.paths.methods.advice import LISTING_ADVICE, lists_long_paths
 from rayft.graph.cypher.plan import Gather
 from rayft.graph.cypher.runtime.budget import QueryLimits
-from rayft.graph.cypher.runtime.part_codec import pack_tree, pack_value
-from rayft.graph.cypher.runtime.workers import PartQueue
+from rayft.graph.cypher.runtime.morsel_codec import pack_tree, pack_value
+from rayft.graph.cypher.runtime.workers import MorselQueue
 from rayft.graph.errors import GraphError
 from rayft.graph.values.vector import Chunk, Kind
 
-# A read is split into ``_LINEAR_PARTS`` parts per worker, or into ``_OTHER_PARTS`` per worker if
-# the parts repeat some of each other's work. ``_PARTS_MAX`` limits the total.
-_LINEAR_PARTS = 16  # randomized: 1..4
-_OTHER_PARTS = 4  # randomized: 1..4
-_PARTS_MAX = 1_024
-# The minimum expected duration of a part, since starting one takes a millisecond or two.
-_PART_SECONDS_MIN = 0.015
-# No further part starts while the buffered rows of finished parts exceed this size.
+# A read is split into ``_LINEAR_MORSELS`` morsels per worker, or into ``_OTHER_MORSELS`` per worker
+# if the morsels repeat some of each other's work. ``_MORSELS_MAX`` limits the total.
+_LINEAR_MORSELS = 16  # randomized: 1..4
+_OTHER_MORSELS = 4  # randomized: 1..4
+_MORSELS_MAX = 1_024
+# The minimum expected duration of a morsel, since starting one takes a millisecond or two.
+_MORSEL_SECONDS_MIN = 0.015
+# No further morsel starts while the buffered rows of finished morsels exceed this size.
 _WAITING_BYTES_MAX = 64 << 20  # randomized: 1..2_000
 # The interval at which a waiting statement checks its limits.
 _LOOK_SECONDS = 0.02
@@ -53,7 +53,7 @@ class NotDivided(Exception):
 
 
 class Task(Struct, array_like=True):
-    """One part of a parallel read, serialized for a worker in another process."""
+    """One morsel of a parallel read, serialized for a worker in another process."""
 
     plan: bytes
     ids: IdRange
@@ -65,17 +65,17 @@ class Task(Struct, array_like=True):
 
 
 class DivisionTrial(Protocol):
-    """Decides whether parallel execution pays, by timing the middle part of the read.
+    """Decides whether parallel execution pays, by timing the middle morsel of the read.
 
     Its methods raise ``NotDivided`` to switch to serial execution.
     """
 
-    is_doubtful: bool  # if set, no other part starts until the middle part has been judged
+    is_doubtful: bool  # if set, no other morsel starts until the middle morsel has been judged
 
     def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
-        """Called repeatedly while the trial part, one of ``count``, is still running."""
+        """Called repeatedly while the trial morsel, one of ``count``, is still running."""
 
-    def judge(self, plan: Gather, count: int, outcome: PartOutcome | None) -> None: ...
+    def judge(self, plan: Gather, count: int, outcome: MorselOutcome | None) -> None: ...
 
 
 class _Flag:
@@ -88,7 +88,7 @@ class _Flag:
 class DividedRun(Struct):
     """The state shared by the gathers of one run. It is stored in ``Context.cache``."""
 
-    queue: PartQueue
+    queue: MorselQueue
     limits: QueryLimits
     thread_seconds: Callable[[], float]
     # None means that the statement runs in parallel whether or not that pays.
@@ -98,7 +98,7 @@ class DividedRun(Struct):
     stops: list[_Flag] = field(default_factory=list)  # the stop flag of each gather
 
     def close(self) -> None:
-        """Stop the parts of all ``Gather`` operators, even of one abandoned after an error."""
+        """Stop the morsels of all ``Gather`` operators, even of one abandoned after an error."""
         for stop in self.stops:
             stop.is_set = True
         self.queue.close()
@@ -123,15 +123,15 @@ class GatherOperator(UnaryOperator):
             gathering.stop_workers()
 
 
-class _GatherPart:
+class _GatherMorsel:
     """One id range of a parallel read, as a job for the workers (``runtime/workers.py``)."""
 
     __slots__ = ("_gathering", "_outcome", "_run", "_sent", "ids", "is_back", "is_put", "worker")
 
     def __init__(self, gathering: _Gathering, ids: IdRange) -> None:
         self._gathering = gathering
-        self._run: PartRun | None = None
-        self._outcome: PartOutcome | None = None
+        self._run: MorselRun | None = None
+        self._outcome: MorselOutcome | None = None
         self._sent = b""
         self.ids = ids
         self.is_put = self.is_back = False
@@ -149,7 +149,7 @@ class _GatherPart:
         run = self._run = gathering.new_run(worker)
         try:
             self._outcome = run.outcome(gathering.input, self.ids, gathering.shared.thread_seconds)
-        except Exception:  # the statement's thread reruns the part, and raises any real error
+        except Exception:  # the statement's thread reruns the morsel, and raises any real error
             self._run = None
 
     def task(self) -> bytes:
@@ -158,11 +158,11 @@ class _GatherPart:
     def finish(self, worker: str, outcome: bytes) -> None:
         self.worker, self._sent = worker, outcome
 
-    def outcome(self) -> PartOutcome | None:
-        """The result of a returned part; None if the worker did not complete it."""
+    def outcome(self) -> MorselOutcome | None:
+        """The result of a returned morsel; None if the worker did not complete it."""
         if self._sent and self._outcome is None:
             with suppress(GraphError, ValueError):
-                self._outcome = PartOutcome.decode(self._sent)
+                self._outcome = MorselOutcome.decode(self._sent)
         return self._outcome
 
 
@@ -180,11 +180,12 @@ class _Gathering:
             self.shared.limits,
             cancelled=self.is_stopped,
             memory=None,
-            # Workers never spill. The statement's thread reruns a part that does not fit in memory.
+            # Workers never spill. The statement's thread reruns a morsel that does not fit in
+            # memory.
             disk_bytes_max=0,
             memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
         )
-        self._parts: list[_GatherPart] = []  # the parts whose rows have not been yielded yet
+        self._morsels: list[_GatherMorsel] = []  # the morsels whose rows have not been yielded yet
         self._undone = 0
 
     @cached_property
@@ -200,24 +201,24 @@ class _Gathering:
             context.refuses_float_sums,
         )
 
-    def new_run(self, worker: str) -> PartRun:
+    def new_run(self, worker: str) -> MorselRun:
         context = replace(self._execution.context, cache=self._caches.setdefault(worker, {}))
-        return PartRun(context, self._limits, is_profiled=self._execution.profile is not None)
+        return MorselRun(context, self._limits, is_profiled=self._execution.profile is not None)
 
     def rows(self) -> Iterator[Chunk]:
         execution, plan, shared = self._execution, self._operator.plan, self.shared
         self._check_keys()
-        count = (_LINEAR_PARTS if plan.is_linear else _OTHER_PARTS) * self._size
+        count = (_LINEAR_MORSELS if plan.is_linear else _OTHER_MORSELS) * self._size
         if shared.seconds:
-            count = min(count, max(int(shared.seconds / _PART_SECONDS_MIN), 2 * self._size))
-        ranges = id_ranges(execution, plan.entity, plan.label, min(count, _PARTS_MAX))
-        parts = [_GatherPart(self, ids) for ids in ranges]
+            count = min(count, max(int(shared.seconds / _MORSEL_SECONDS_MIN), 2 * self._size))
+        ranges = id_ranges(execution, plan.entity, plan.label, min(count, _MORSELS_MAX))
+        morsels = [_GatherMorsel(self, ids) for ids in ranges]
         if shared.trial is not None:
-            self._try(shared.trial, parts)
-        self._parts = parts
+            self._try(shared.trial, morsels)
+        self._morsels = morsels
         for ids in ranges:
-            outcome = self._await(self._parts[0]) if self._parts else None
-            worker = self._parts.pop(0).worker if self._parts else ""
+            outcome = self._await(self._morsels[0]) if self._morsels else None
+            worker = self._morsels.pop(0).worker if self._morsels else ""
             if outcome is not None:
                 self._supply(None)
                 yield from self._rows_of(outcome, worker)
@@ -226,15 +227,15 @@ class _Gathering:
             yield from in_range(self.input, execution, ids)
             if execution.profile is not None:
                 seconds = max(shared.thread_seconds() - began, 0.0)
-                execution.profile.add_part(self._operator.number, "", seconds)
+                execution.profile.add_morsel(self._operator.number, "", seconds)
 
-    def _try(self, trial: DivisionTrial, parts: list[_GatherPart]) -> None:
-        middle = parts[len(parts) // 2]
+    def _try(self, trial: DivisionTrial, morsels: list[_GatherMorsel]) -> None:
+        middle = morsels[len(morsels) // 2]
         plan = self._operator.plan
         now = self._execution.budget.seconds
-        self._parts, began = [middle] if trial.is_doubtful else parts, now()
-        outcome = self._await(middle, lambda: trial.watch(plan, len(parts), now() - began))
-        trial.judge(plan, len(parts), outcome)
+        self._morsels, began = [middle] if trial.is_doubtful else morsels, now()
+        outcome = self._await(middle, lambda: trial.watch(plan, len(morsels), now() - began))
+        trial.judge(plan, len(morsels), outcome)
 
     def _check_keys(self) -> None:
         """Raise ``NotDivided`` unless the plan's unique keys identify every scanned node.
@@ -248,11 +249,11 @@ class _Gathering:
                 if values.kind not in (Kind.INT, Kind.STRING) or values.null_mask().any():
                     raise NotDivided
 
-    def _rows_of(self, outcome: PartOutcome, worker: str) -> Iterator[Chunk]:
+    def _rows_of(self, outcome: MorselOutcome, worker: str) -> Iterator[Chunk]:
         budget, profile = self._execution.budget, self._execution.profile
         self.shared.workers_seconds += outcome.seconds
         if profile is not None:
-            profile.add_part(self._operator.number, worker, outcome.seconds)
+            profile.add_morsel(self._operator.number, worker, outcome.seconds)
             profile.add(
                 outcome.measured, 0 if worker in self._caches else self._operator.number + 1
             )
@@ -262,23 +263,23 @@ class _Gathering:
             yield from slices(chunk, self._execution.chunk_rows)
         budget.returned(outcome.values_bytes, holdings)
 
-    def _supply(self, needed: _GatherPart | None) -> None:
-        """Queue parts until each worker has one running and one waiting."""
-        queue, parts = self.shared.queue, self._parts
+    def _supply(self, needed: _GatherMorsel | None) -> None:
+        """Queue morsels until each worker has one running and one waiting."""
+        queue, morsels = self.shared.queue, self._morsels
         room = 2 * queue.size
         if room and needed is not None and not needed.is_put:
             needed.is_put = True
             queue.put(needed)
-        room -= sum([part.is_put and not part.is_back for part in parts])
-        if sum([part.held_bytes for part in parts if part.is_back]) < _WAITING_BYTES_MAX:
-            for part in [part for part in parts if not part.is_put][: max(room, 0)]:
-                part.is_put = True
-                queue.put(part)
+        room -= sum([morsel.is_put and not morsel.is_back for morsel in morsels])
+        if sum([morsel.held_bytes for morsel in morsels if morsel.is_back]) < _WAITING_BYTES_MAX:
+            for morsel in [morsel for morsel in morsels if not morsel.is_put][: max(room, 0)]:
+                morsel.is_put = True
+                queue.put(morsel)
 
     def _await(
-        self, needed: _GatherPart, watch: Callable[[], None] = lambda: None
-    ) -> PartOutcome | None:
-        """Wait for a part's result. None means that this thread must run the part itself."""
+        self, needed: _GatherMorsel, watch: Callable[[], None] = lambda: None
+    ) -> MorselOutcome | None:
+        """Wait for a morsel's result. None means that this thread must run the morsel itself."""
         budget, charged = self._execution.budget, 0
         try:
             while not needed.is_back:
@@ -286,10 +287,10 @@ class _Gathering:
                 self._supply(needed)
                 if not needed.is_put:
                     return None
-                for part in self.shared.queue.take(_LOOK_SECONDS):
-                    assert isinstance(part, _GatherPart), "a queue gives back what it was given"
-                    part.is_back = True
-                held = sum([part.held_bytes for part in self._parts])
+                for morsel in self.shared.queue.take(_LOOK_SECONDS):
+                    assert isinstance(morsel, _GatherMorsel), "a queue gives back what it was given"
+                    morsel.is_back = True
+                held = sum([morsel.held_bytes for morsel in self._morsels])
                 if held - charged > budget.left_bytes:
                     self.stop_workers()
                     return None
@@ -305,5 +306,5 @@ class _Gathering:
         return outcome
 
     def stop_workers(self) -> None:
-        """Drop what workers have done or are doing. This thread runs the remaining parts."""
-        self.is_stopped.is_set, self._parts = True, []
+        """Drop what workers have done or are doing. This thread runs the remaining morsels."""
+        self.is_stopped.is_set, self._morsels = True, []

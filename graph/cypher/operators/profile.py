@@ -30,14 +30,15 @@ class Measured(Struct):
 class Profile:
     """The measurements of one run, keyed by operator number."""
 
-    __slots__ = ("_at_work", "_clock", "_since", "operators", "parts", "plan")
+    __slots__ = ("_at_work", "_clock", "_since", "morsels", "operators", "plan")
 
     def __init__(self, clock: Callable[[], float] | None) -> None:
         self.operators: dict[int, Measured] = {}
-        # ``plan`` is the parallel plan, if one has run. ``parts`` has the processor seconds of the
-        # parts, keyed by Gather operator and worker. The worker "" is the statement's own thread.
+        # ``plan`` is the parallel plan, if one has run. ``morsels`` has the processor seconds of
+        # the morsels, keyed by Gather operator and worker. The worker "" is the statement's own
+        # thread.
         self.plan: Plan | None = None
-        self.parts: dict[int, dict[str, list[float]]] = {}
+        self.morsels: dict[int, dict[str, list[float]]] = {}
         self._clock = clock
         self._at_work: list[Measured] = []
         self._since = 0.0
@@ -74,14 +75,14 @@ class Profile:
 
     def begin(self, plan: Plan | None) -> None:
         """Reset the measurements for a run of a parallel ``plan``, or of the serial plan (None)."""
-        self.plan, self.operators, self.parts = plan, {}, {}
+        self.plan, self.operators, self.morsels = plan, {}, {}
 
-    def add_part(self, gather: int, worker: str, seconds: float) -> None:
-        self.parts.setdefault(gather, {}).setdefault(worker, []).append(seconds)
+    def add_morsel(self, gather: int, worker: str, seconds: float) -> None:
+        self.morsels.setdefault(gather, {}).setdefault(worker, []).append(seconds)
 
-    def add(self, part: dict[int, Measured], first: int) -> None:
-        """Add a parallel part's measurements, offsetting its operator numbers by ``first``."""
-        for number, more in part.items():
+    def add(self, morsel: dict[int, Measured], first: int) -> None:
+        """Add a parallel morsel's measurements, offsetting its operator numbers by ``first``."""
+        for number, more in morsel.items():
             measured = self.operators.setdefault(first + number, Measured())
             measured.rows += more.rows
             measured.seconds += more.seconds

@@ -9,12 +9,13 @@ from rayft.graph.cypher.plan.base import Step
 
 @dataclass(frozen=True, slots=True)
 class Gather(Step):
-    """Runs ``input`` once for each range of ids (a *part*), and combines the rows of all parts.
+    """Runs ``input`` once for each range of ids (a *morsel*), and combines the rows of all morsels.
 
     Attributes:
         entity, label: the ranges cover the nodes or relationships (``entity``) with this label or
             type, or all of them if ``label`` is None.
-        is_linear: a part's work is proportional to its size. Otherwise parts may repeat some work.
+        is_linear: a morsel's work is proportional to its size. Otherwise morsels may repeat some
+            work.
         unique_keys: unique properties by which ``input`` identifies the scanned nodes, so every
             one of these nodes must have them.
     """

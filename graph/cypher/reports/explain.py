@@ -148,8 +148,8 @@ def _operators(
             _show_measured(described, measured, profile)
             if not has_run:
                 described["args"]["Executed"] = False
-            if numbers[id(node)] in profile.parts:
-                _show_parts(described["args"], profile.parts[numbers[id(node)]])
+            if numbers[id(node)] in profile.morsels:
+                _show_morsels(described["args"], profile.morsels[numbers[id(node)]])
         siblings.append(described)
         stack.extend((each, earlier, described["children"]) for each in p.children(node)[::-1])
     return top[0]
@@ -211,8 +211,8 @@ def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -
         node["time"] = arguments["Time"] = int(measured.seconds * 1e9)
 
 
-def _show_parts(arguments: dict[str, Any], seconds: dict[str, list[float]]) -> None:
-    """Report how many parts of a parallel read each worker ran, and its CPU time in nanoseconds."""
+def _show_morsels(arguments: dict[str, Any], seconds: dict[str, list[float]]) -> None:
+    """Report how many morsels of a parallel read each worker ran, and its CPU time in nanoseconds."""
     workers = {
         worker or "statement": {"Parts": len(own), "Time": int(sum(own) * 1e9)}
         for worker, own in sorted(seconds.items())

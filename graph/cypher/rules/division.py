@@ -1,4 +1,4 @@
-"""Builds the parallel plan of a read, which splits its first scan into id ranges (*parts*).
+"""Builds the parallel plan of a read, which splits its first scan into id ranges (*morsels*).
 
 ``MATCH (m:Message)-->(t) RETURN t.name, count(*) AS n ORDER BY n LIMIT 5``::
 
@@ -9,10 +9,10 @@
                                  Expand
                                  NodeLabelScan m
 
-Each part runs all steps that handle rows independently. It also runs an aggregation if a grouping
-key identifies the scanned node, because then no group spans two parts. If the next step is an
-aggregation, a DISTINCT or an ORDER BY with LIMIT, it runs in two phases: in each part, and then
-over the results of all parts.
+Each morsel runs all steps that handle rows independently. It also runs an aggregation if a grouping
+key identifies the scanned node, because then no group spans two morsels. If the next step is an
+aggregation, a DISTINCT or an ORDER BY with LIMIT, it runs in two phases: in each morsel, and then
+over the results of all morsels.
 
 Precondition: the plan only reads, and calls nothing that is random or has an effect. So any step
 may run again. This rewrite is not in ``RULES``, since only long-running statements use it.
@@ -39,7 +39,7 @@ _Identities = dict[str, str | None]
 
 _SCANS = (p.AllNodesScan, p.NodeLabelScan, p.RelationshipScan)
 _LOOKUPS = (p.IndexIn, p.IndexRange, p.IndexSeek)
-# The steps allowed below the first scan. Every part runs them in full.
+# The steps allowed below the first scan. Every morsel runs them in full.
 _CHEAP = (p.Extend, p.Filter, p.Project, p.Prune, p.Unwind)
 # The steps that share no work between their input rows.
 _LINEAR: tuple[type, ...] = (*_CHEAP, p.Aggregation, p.Argument, p.Distinct, p.Limit, p.Sort, p.Top)
@@ -54,7 +54,7 @@ def is_pure(plan: p.Plan) -> bool:
 
 
 def is_row_by_row(plan: p.Plan) -> bool:
-    """Whether a plan is a scan followed by row-wise steps, so that its parts need no merging."""
+    """Whether a plan is a scan followed by row-wise steps, so that its morsels need no merging."""
     leaf, chain = split_chain(plan)
     first = _first_scan(chain) if isinstance(leaf, p.Argument) else None
     if first is None or not isinstance(chain[first], _SCANS) or has_state(plan):
@@ -73,8 +73,8 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
         is_held = any(isinstance(step, (p.Aggregation, p.Sort, p.Top)) for step in chain)
         if not is_held or _is_limited(chain):
             return plan
-        parts = tuple(divided(part, is_unique) for part in leaf.parts)
-        return stacked(chain, replace(leaf, parts=parts))
+        branches = tuple(divided(branch, is_unique) for branch in leaf.parts)
+        return stacked(chain, replace(leaf, parts=branches))
     chain = [step for each in chain for step in _anchored(each)]
     first = _first_scan(chain)
     if first is None or not isinstance(leaf, p.Argument):
@@ -100,8 +100,8 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
         below = p.InPart(below, scan.variable, rows=scan.rows)
     is_linear = first == 0 and _is_linear(scan, chain[first + 1 : end])
 
-    def gather(part: p.Plan) -> p.Plan:
-        return p.Gather(part, entity, label, is_linear, tuple(unique_keys), rows=part.rows)
+    def gather(morsel: p.Plan) -> p.Plan:
+        return p.Gather(morsel, entity, label, is_linear, tuple(unique_keys), rows=morsel.rows)
 
     below = stacked(chain[first + 1 : end], below)
     if end == len(chain):
@@ -151,7 +151,7 @@ def _is_limited(above: list[p.Step]) -> bool:
 
 
 def _is_linear(scan: p.Plan, chain: list[p.Step]) -> bool:
-    """Whether splitting a scan and its steps into parts leaves the total work no larger.
+    """Whether splitting a scan and its steps into morsels leaves the total work no larger.
 
     That is false for a bare scan or a scan for one property value, which the store may answer
     without reading each node.
@@ -181,7 +181,7 @@ def _identities(step: p.Plan, known: _Identities, is_unique: Callable[[str], boo
 
 
 def _merged(step: p.Step, gather: Callable[[p.Plan], p.Plan]) -> p.Plan:
-    """Put ``gather`` below a step that needs all rows. The parts pre-reduce them if possible."""
+    """Put ``gather`` below a step that needs all rows. The morsels pre-reduce them if possible."""
     if isinstance(step, p.Aggregation):
         return in_two_steps(step, gather)
     if isinstance(step, p.Distinct):

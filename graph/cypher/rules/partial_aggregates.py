@@ -1,4 +1,4 @@
-"""Splits an aggregation for parallel execution: a partial one per part, and a final merge.
+"""Splits an aggregation for parallel execution: a partial one per morsel, and a final merge.
 
 ``RETURN k, count(*) AS n, avg(x) AS a, count(DISTINCT y) AS d``::
 
@@ -7,8 +7,8 @@
     Aggregation k, y, count(*) AS n, partial_sum(x) AS s, count(x) AS c
 
 The argument of a DISTINCT aggregate becomes an additional grouping key of the partial aggregation.
-If an aggregate needs every value, as ``collect`` and ``stDev`` do, the parts only compute keys and
-arguments.
+If an aggregate needs every value, as ``collect`` and ``stDev`` do, the morsels only compute keys
+and arguments.
 """
 
 from collections.abc import Callable

@@ -1,15 +1,15 @@
-"""Chooses between running a read serially and dividing it into parts that run in parallel.
+"""Chooses between running a read serially and dividing it into morsels that run in parallel.
 
 Row estimates are often wrong by orders of magnitude, so measured times decide. A parallel run is
 *tried* if the read was slow before. On the first run, it is tried if many rows are expected and the
-parts repeat no work. A sample part from the middle then shows whether the parallel run is faster.
-If it is not, the parts are stopped and the read runs serially. The read also runs serially if its
-divided plan fails before the first row, since that plan may need more memory, or overflow in a
-partial sum.
+morsels repeat no work. A sample morsel from the middle then shows whether the parallel run is
+faster. If it is not, the morsels are stopped and the read runs serially. The read also runs
+serially if its divided plan fails before the first row, since that plan may need more memory, or
+overflow in a partial sum.
 
-The answer must not depend on those times. So only a read whose parts give the same rows in the same
-order is tried (``rules/repeatable.py``). With ``CYPHER runtime=parallel`` any read is divided, even
-if that is slower.
+The answer must not depend on those times. So only a read whose morsels give the same rows in the
+same order is tried (``rules/repeatable.py``). With ``CYPHER runtime=parallel`` any read is divided,
+even if that is slower.
 """
 
 from collections.abc import Callable, Generator, Iterator
@@ -19,7 +19,7 @@ from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
 from rayft.graph.cypher.operators.gather import DividedRun, NotDivided
-from rayft.graph.cypher.operators.parallel_parts import PartOutcome, equal_range, in_range
+from rayft.graph.cypher.operators.morsels import MorselOutcome, equal_range, in_range
 from rayft.graph.cypher.plan import Gather, Plan
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.rules.division import divided, is_pure, is_row_by_row
@@ -38,27 +38,28 @@ _MANY_ROWS = 500_000
 # A first run is slow because it fills caches. Its time serves as the baseline for parallel runs
 # only if it is at least this long.
 _WARM_SECONDS = 5.0
-# The time that the statement's thread needs to merge one row of a part, and the maximum share of
+# The time that the statement's thread needs to merge one row of a morsel, and the maximum share of
 # the total time that merging may take.
 _MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
-# If parts repeat each other's work, a parallel run must be predicted to take at most this share of
-# the serial time. The margin is needed because the prediction is optimistic: it ignores waiting for
-# the GIL, and is based on the middle part, which has no hubs.
+# If morsels repeat each other's work, a parallel run must be predicted to take at most this share
+# of the serial time. The margin is needed because the prediction is optimistic: it ignores waiting
+# for the GIL, and is based on the middle morsel, which has no hubs.
 _TIME_SHARE = 0.65
 # A parallel run that keeps fewer cores than this busy may be slower than a serial run, because its
-# parts repeat work.
+# morsels repeat work.
 _CLEAR_GAIN = 2
 # The backoff after a parallel run brought no gain: the initial and maximum number of serial runs
 # before the next attempt. It doubles each time.
 _PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
 
 
-def one_part(
+def one_partition(
     plan: Plan, operator: Operator, execution: Execution, number: int, count: int
 ) -> Iterator[Chunk]:
-    """Yield the rows of part ``number`` of ``count``. A client such as Ray Data joins the parts.
+    """Yield the rows of partition ``number`` of ``count``. A client such as Ray Data joins the
+    partitions.
 
-    If the parts' rows could not simply be concatenated, part 0 returns the whole result.
+    If the partitions' rows could not simply be concatenated, partition 0 returns the whole result.
     """
     if is_row_by_row(plan):
         ids = equal_range(operator, execution.context.root, number, count)
@@ -94,7 +95,7 @@ class _Timer:
 
 
 class _SpeedupTrial:
-    """Raises ``NotDivided`` if a sample part shows that a parallel run would not pay.
+    """Raises ``NotDivided`` if a sample morsel shows that a parallel run would not pay.
 
     ``seconds`` is the time of a serial run, or 0 if that is unknown.
     """
@@ -108,7 +109,7 @@ class _SpeedupTrial:
         if not plan.is_linear and count * elapsed_seconds > self._workers * self._seconds:
             raise NotDivided
 
-    def judge(self, plan: Gather, count: int, outcome: PartOutcome | None) -> None:
+    def judge(self, plan: Gather, count: int, outcome: MorselOutcome | None) -> None:
         if outcome is None or count < 2:
             raise NotDivided
         seconds, rows = count * outcome.seconds, count * sum(c.length for c in outcome.rows)
@@ -146,7 +147,7 @@ class Division:
         assert limits.workers is not None, "a read without workers runs its operators"
         may_divide = execution.argument is ONE_ROW and execution.chunk_rows > 1
         if may_divide and (is_asked or self._may_pay(execution.context.root)):
-            is_done = yield from self._in_parts(execution, limits, is_asked)
+            is_done = yield from self._in_morsels(execution, limits, is_asked)
             if is_done:
                 return
         timer = _Timer(limits.workers.thread_seconds, execution.budget.seconds)
@@ -179,7 +180,7 @@ class Division:
         is_warm = self._runs > 1 or self._seconds >= _WARM_SECONDS
         return found is not None and found.is_repeatable and (found.is_linear or is_warm)
 
-    def _in_parts(
+    def _in_morsels(
         self, execution: Execution, limits: QueryLimits, is_asked: bool
     ) -> Generator[Chunk, None, bool]:
         """Try to run the read in parallel, and yield its rows.

@@ -1,10 +1,10 @@
-"""Workers for tests, which run the parts of a read in any order and in any place, or lose them."""
+"""Workers for tests, which run the morsels of a read in any order and in any place, or lose them."""
 
 from random import Random
 
 from msgspec import structs
 
-from rayft.graph.cypher.statements.remote_parts import run_task
+from rayft.graph.cypher.statements.remote_morsels import run_task
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError
 
@@ -12,9 +12,9 @@ PARALLEL = "CYPHER runtime=parallel "
 
 
 class ShuffledWorkers:
-    """They are their own queue. Parts run when the statement waits for them.
+    """They are their own queue. Morsels run when the statement waits for them.
 
-    Each part has one of ``fates``: ``here``, ``sent`` (by way of bytes) or ``lost``. Each look at
+    Each morsel has one of ``fates``: ``here``, ``sent`` (by way of bytes) or ``lost``. Each look at
     the processor time adds ``step`` seconds to it.
     """
 
@@ -38,22 +38,22 @@ class ShuffledWorkers:
         self.opened += 1
         return self
 
-    def put(self, part):
-        self.waiting.append(part)
+    def put(self, morsel):
+        self.waiting.append(morsel)
 
     def take(self, timeout_seconds):
-        part = self.waiting.pop(self._random.randrange(len(self.waiting)))
+        morsel = self.waiting.pop(self._random.randrange(len(self.waiting)))
         fate = self._random.choice(self.fates)
         if fate == "here":
-            part.run(f"thread {self._random.randrange(2)}")
+            morsel.run(f"thread {self._random.randrange(2)}")
         elif fate == "sent":
-            task, seconds = part.task(), self.thread_seconds
+            task, seconds = morsel.task(), self.thread_seconds
             try:
-                part.finish("far", run_task(task, self.root, self.limits, seconds))
+                morsel.finish("far", run_task(task, self.root, self.limits, seconds))
             except GraphError:
                 fate = "failed"
         self.done.append(fate)
-        return [part]
+        return [morsel]
 
     def close(self):
         self.waiting.clear()

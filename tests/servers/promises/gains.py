@@ -13,7 +13,7 @@ from statistics import median
 import pytest
 
 from rayft.actors.database.gateway.cluster.readers import Readers
-from rayft.actors.database.parts.exchange import Exchange
+from rayft.actors.database.morsels.exchange import Exchange
 from rayft.actors.database.state_machine.commit import intake
 from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.graph.cypher.codegen import NEVER

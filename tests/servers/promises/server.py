@@ -26,8 +26,8 @@ from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.database.gateway.cluster import delivery
 from rayft.actors.database.gateway.commands import tables
-from rayft.actors.database.parts import coordinator, exchange
-from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.morsels import coordinator, exchange
+from rayft.actors.database.morsels.threads import MorselThreads
 from rayft.actors.database.readers import following, link, reader
 from rayft.actors.database.readers.board import BOARD_BYTES, Board
 from rayft.actors.database.rpc.codec import decode_requests
@@ -61,7 +61,7 @@ class _ReaderThreads:
 
     def assemble(self, assemble, settings, directory, links, mailbox, around, inform):
         settings = replace(settings, queries=replace(settings.queries, readers=1))
-        around = replace(around, reader_launcher=self, part_threads=PartThreads(2))
+        around = replace(around, reader_launcher=self, morsel_threads=MorselThreads(2))
         self.assembly = assemble(settings, directory, links, mailbox, around, inform)
         self.reply = links.reply
         return self.assembly
@@ -74,7 +74,7 @@ class _ReaderThreads:
         runtime = Runtime(run_reads=self._queries.submit, spill_files=SpillFiles())
         self.send = lambda data: assembly.mailbox.requests.submit(partial(receive, data))
         disk, settings = assembly.directory.disk, assembly.settings.queries
-        self.reader = reader.Reader(disk, board, settings, runtime, self, Engine, PartThreads(1))
+        self.reader = reader.Reader(disk, board, settings, runtime, self, Engine, MorselThreads(1))
         return SimpleNamespace(send=self._receive, stop=lambda: None)
 
     def _receive(self, data):

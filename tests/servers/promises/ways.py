@@ -19,9 +19,9 @@ from rayft.actors.base import limits
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.gateway.cluster.readers import Readers
-from rayft.actors.database.parts import helper
-from rayft.actors.database.parts.exchange import Exchange
-from rayft.actors.database.parts.threads import NO_THREADS
+from rayft.actors.database.morsels import helper
+from rayft.actors.database.morsels.exchange import Exchange
+from rayft.actors.database.morsels.threads import NO_THREADS
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.commit.runs import WriteRunner
 from rayft.actors.database.state_machine.commit.triggers import Firer
@@ -30,7 +30,7 @@ from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.graph.cypher.codegen import ADAPTIVE, NEVER, Policy, run
 from rayft.graph.cypher.codegen.policy import Generated
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
-from rayft.graph.cypher.operators.parallel_parts import PartRun
+from rayft.graph.cypher.operators.morsels import MorselRun
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.traversal import cheapest
 from tests.queries.randomized.settings import always_counting
@@ -234,7 +234,7 @@ def _in_parts(client, value):
 
 def parts_in_threads(client, value):
     client.patch.setattr(Exchange, "_shared_view", lambda *_: None)
-    client.count(PartRun, "outcome")
+    client.count(MorselRun, "outcome")
     return _in_parts(client, value)
 
 

@@ -17,7 +17,7 @@ from actor_fakes import MemoryDisk
 from neo4j.time import DateTime
 
 from rayft.actors.base.addresses import ServerLocation
-from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
+from rayft.actors.database.morsels.threads import NO_THREADS, MorselThreads
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import RaftInfo, Request
 from rayft.actors.database.server.administration_server import PeerMet
@@ -275,7 +275,7 @@ class LittleCluster:
         """Fields of ``ServerEnvironment`` that a subclass gives a server."""
         return {}
 
-    def part_threads(self, is_alive: Callable[[], bool]) -> PartThreads:
+    def morsel_threads(self, is_alive: Callable[[], bool]) -> MorselThreads:
         """The threads in which a reader runs parts of reads."""
         return NO_THREADS
 

@@ -77,7 +77,7 @@ class LittleReader:
             process_memory=self.memory,
         )
         settings = server.assembly.settings.queries
-        threads = server.cluster.part_threads(lambda: self.alive)
+        threads = server.cluster.morsel_threads(lambda: self.alive)
         self.reader = Reader(server.disk, board, settings, runtime, self, Engine, threads)
         self.lane = _Worker("lane", _raise, self.reader.finish)
         self.submit = self.lane.submit

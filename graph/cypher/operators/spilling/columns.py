@@ -20,7 +20,7 @@ from msgspec import msgpack
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE
-from rayft.graph.cypher.runtime.part_codec import pack_value, unpack_value
+from rayft.graph.cypher.runtime.morsel_codec import pack_value, unpack_value
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cells.heap_texts import HeapTexts
 from rayft.graph.values.arrays import distinct_objects
@@ -46,7 +46,7 @@ _SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
 _SHARING_ROWS = 8
 # Pinned shared values may use 1 / ``_PINNED_PARTS`` of the remaining memory.
 _PINNED_PARTS = 4
-# Extension types of MessagePack, beside those of ``part_codec.py``.
+# Extension types of MessagePack, beside those of ``morsel_codec.py``.
 _PINNED, _TEXT = 64, 65
 _NUMBERS = frozenset((type(None), bool, int, float))
 

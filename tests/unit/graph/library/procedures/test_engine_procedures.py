@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from rayft.graph.cypher.operators.parallel_parts import pages_of
+from rayft.graph.cypher.operators.morsels import pages_of
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import CypherError, GraphError, LimitError

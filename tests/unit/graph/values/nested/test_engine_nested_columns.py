@@ -13,7 +13,7 @@ from rayft.graph.cypher.expressions.calls import CallNode
 from rayft.graph.cypher.expressions.lambdas import ComprehensionNode, ReduceNode
 from rayft.graph.cypher.expressions.membership_columns import _ElementIndex
 from rayft.graph.cypher.functions import plain_lists
-from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
+from rayft.graph.cypher.runtime.morsel_codec import PackedChunk, pack_chunk, unpack_chunk
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from rayft.actors.database.execution.spill_files import SpillFiles
-from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.morsels.threads import MorselThreads
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.operators.spilling import groups, hashes, join, sorter
 from rayft.graph.cypher.runtime.budget import Budget
@@ -287,7 +287,7 @@ def test_the_threads_of_a_statement_have_its_share_of_the_cache():
     DECODED.clear()
     with CacheShare(800):
         for expected in True, False:
-            PartThreads(1).submit(lambda: answers.put(DECODED.admits(cache, 100, 100)))
+            MorselThreads(1).submit(lambda: answers.put(DECODED.admits(cache, 100, 100)))
             assert answers.get(timeout=60) == expected
 
 

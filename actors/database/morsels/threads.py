@@ -1,4 +1,4 @@
-"""The thread pool for the parts of parallel reads, and a check of whether it speeds a read up.
+"""The thread pool for the morsels of parallel reads, and a check of whether it speeds a read up.
 
 The threads gain speed because NumPy and SciPy release the interpreter's lock. They are not
 scheduled with the query threads, so a statement gets them only while it is the only long one. It
@@ -16,23 +16,24 @@ from rayft.actors.base.thread_pool import ThreadPool
 from rayft.actors.database.execution.query_threads import has_other_long_tasks
 from rayft.actors.database.execution.runtime import Task
 
-# Parts hold the GIL for at least a third of their time, so more threads than this would only wait.
+# Morsels hold the GIL for at least a third of their time, so more threads than this would only
+# wait.
 THREADS_MAX = 4
-# After parts have run for ``JUDGED_SECONDS`` in total, a statement keeps the threads only if they
+# After morsels have run for ``JUDGED_SECONDS`` in total, a statement keeps the threads only if they
 # have kept ``CORES_MIN`` cores busy on average.
 JUDGED_SECONDS, CORES_MIN = 0.4, 1.15
 
 
-class PartThreads:
+class MorselThreads:
     """A pool of up to ``count`` threads for parallel reads; idle ones exit. Thread-safe."""
 
     def __init__(self, cores: int, new_pool: Callable[[int, str], Executor] = ThreadPool) -> None:
         self.count = min(cores, THREADS_MAX)
-        self._new_pool, self._pool = new_pool, new_pool(self.count, "part")
+        self._new_pool, self._pool = new_pool, new_pool(self.count, "morsel")
 
-    def one(self) -> PartThreads:
+    def one(self) -> MorselThreads:
         """Return a separate pool with one thread, or with none if this pool has none."""
-        return PartThreads(min(self.count, 1), self._new_pool)
+        return MorselThreads(min(self.count, 1), self._new_pool)
 
     def submit(self, task: Task, done: Callable[[float, float], None] = lambda *_: None) -> None:
         """Run a task, and then call ``done`` with its processor time and its elapsed time."""
@@ -40,7 +41,7 @@ class PartThreads:
         self._pool.submit(copy_context().run, _run, task, done, current_own_log())
 
 
-NO_THREADS = PartThreads(0)  # for a process that takes no part in parallel reads
+NO_THREADS = MorselThreads(0)  # for a process that takes no morsel in parallel reads
 
 
 def _run(task: Task, done: Callable[[float, float], None], own_log: OwnLog | None) -> None:
@@ -54,7 +55,7 @@ def _run(task: Task, done: Callable[[float, float], None], own_log: OwnLog | Non
 
 
 class ThreadGain:
-    """Measures whether running one statement's parts in ``count`` threads speeds it up."""
+    """Measures whether running one statement's morsels in ``count`` threads speeds it up."""
 
     def __init__(self, count: int) -> None:
         self._count = count

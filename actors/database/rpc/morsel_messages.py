@@ -1,7 +1,7 @@
-"""Messages that distribute the parts of a parallel read among processes (``parts/``).
+"""Messages that distribute the morsels of a parallel read among processes (``morsels/``).
 
 The *coordinator* is the process that runs the statement, and a
-*helper* runs parts for it. Messages may be lost or duplicated. Fields are serialized by position,
+*helper* runs morsels for it. Messages may be lost or duplicated. Fields are serialized by position,
 so append new ones, with defaults.
 """
 
@@ -32,7 +32,7 @@ class _NoteBody(Struct, array_like=True, frozen=True):
 class Hold(_NoteBody, tag=1, frozen=True):
     """Asks a helper to keep a database's state as of a log index, and to answer with ``Holding``.
 
-    The coordinator repeats this message while parts run. Index 0 asks to keep all states of the
+    The coordinator repeats this message while morsels run. Index 0 asks to keep all states of the
     database for a moment, since one of them is about to be requested.
     """
 
@@ -53,28 +53,28 @@ class Holding(_NoteBody, tag=2, frozen=True):
 
     hold: Hold
     applied: int  # the helper's log index
-    # How many parts the helper runs at once; None until it has applied the requested index.
+    # How many morsels the helper runs at once; None until it has applied the requested index.
     slots: int | None
-    running: list[int]  # the parts that the helper has received and not yet answered
+    running: list[int]  # the morsels that the helper has received and not yet answered
 
 
-class RunPart(_NoteBody, tag=3, frozen=True):
+class RunMorsel(_NoteBody, tag=3, frozen=True):
     number: int
-    task: bytes  # see ``graph/cypher/statements/remote_parts.py``
+    task: bytes  # see ``graph/cypher/statements/remote_morsels.py``
 
 
-class PartDone(_NoteBody, tag=4, frozen=True):
+class MorselDone(_NoteBody, tag=4, frozen=True):
     number: int
-    outcome: bytes  # empty if the coordinator has to run the part itself
+    outcome: bytes  # empty if the coordinator has to run the morsel itself
 
 
 class Release(_NoteBody, tag=5, frozen=True):
-    """Stop the parts of a read, and drop its state."""
+    """Stop the morsels of a read, and drop its state."""
 
 
-class PartNote(Struct, array_like=True, frozen=True):
+class MorselMessage(Struct, array_like=True, frozen=True):
     """A note between two processes. The sender's relay fills in its address."""
 
     to: Address
-    body: Hold | Holding | RunPart | PartDone | Release
+    body: Hold | Holding | RunMorsel | MorselDone | Release
     sender: Address = HERE

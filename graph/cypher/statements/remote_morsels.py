@@ -1,7 +1,7 @@
-"""Runs one part of a parallel read for another process (``cypher/operators/gather.py``).
+"""Runs one morsel of a parallel read for another process (``cypher/operators/gather.py``).
 
 The task holds the plan, since two processes may plan one statement differently. It also holds the
-user's restrictions, so that all parts see the same graph even if a privilege has changed since.
+user's restrictions, so that all morsels see the same graph even if a privilege has changed since.
 """
 
 from collections.abc import Callable
@@ -15,11 +15,11 @@ from rayft.graph.cypher import plan, syntax
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.gather import Task
-from rayft.graph.cypher.operators.parallel_parts import PartRun
+from rayft.graph.cypher.operators.morsels import MorselRun
 from rayft.graph.cypher.rules.division import is_pure
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.part_codec import classes_in, unpack_tree, unpack_value
+from rayft.graph.cypher.runtime.morsel_codec import classes_in, unpack_tree, unpack_value
 from rayft.graph.storage.store import Root
 
 _PLANS_MAX = 16
@@ -28,12 +28,12 @@ _PLANS_MAX = 16
 def run_task(
     task: bytes, root: Root, limits: QueryLimits, thread_seconds: Callable[[], float]
 ) -> bytes:
-    """Run a task, and return its encoded outcome for ``WorkerPart.finish``.
+    """Run a task, and return its encoded outcome for ``Morsel.finish``.
 
     ``root`` must be the same state of the graph that the sender of the task reads.
 
     Raises:
-        GraphError: the part has failed, or has rows that cannot be sent.
+        GraphError: the morsel has failed, or has rows that cannot be sent.
         ValueError: the task is malformed, or its plan is of another version.
     """
     asked = msgpack.decode(task, type=Task)
@@ -48,7 +48,7 @@ def run_task(
     unused = Random(0)  # noqa: S311  # a pure plan uses no random numbers
     context = Context(graph, parameters, now, unused, begun=begun)
     context.refuses_float_sums = asked.refuses_float_sums
-    run = PartRun(context, limits, is_profiled=asked.is_profiled)
+    run = MorselRun(context, limits, is_profiled=asked.is_profiled)
     outcome = run.outcome(_operator(asked.plan), asked.ids, thread_seconds)
     return outcome.encode()
 
@@ -57,5 +57,5 @@ def run_task(
 def _operator(packed: bytes) -> Operator:
     found = unpack_tree(msgpack.decode(packed), classes_in(plan, syntax))
     if not isinstance(found, plan.Plan) or not is_pure(found):
-        raise ValueError("the plan of a part of a parallel read must be read-only")
+        raise ValueError("the plan of a morsel of a parallel read must be read-only")
     return compile_plan(found, {}, {})

@@ -4,11 +4,11 @@ from collections.abc import Callable, Collection
 
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.statement_context import StatementContext
-from rayft.actors.database.parts.exchange import Exchange
-from rayft.actors.database.parts.helper import Helper
-from rayft.actors.database.parts.relay import Readers, Relay
-from rayft.actors.database.parts.threads import PartThreads
-from rayft.actors.database.rpc.part_notes import PartNote
+from rayft.actors.database.morsels.exchange import Exchange
+from rayft.actors.database.morsels.helper import Helper
+from rayft.actors.database.morsels.relay import Readers, Relay
+from rayft.actors.database.morsels.threads import MorselThreads
+from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.peer_messages import SendNote
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.kept_views import KeptViews
@@ -16,7 +16,7 @@ from rayft.actors.database.state_machine.kept_views import KeptViews
 
 def server_exchange(
     runtime: Runtime,
-    threads: PartThreads,
+    threads: MorselThreads,
     views: KeptViews,
     host: Host,
     context: Callable[[], StatementContext],
@@ -39,11 +39,11 @@ def server_exchange(
 
 def reader_exchange(
     runtime: Runtime,
-    threads: PartThreads,
+    threads: MorselThreads,
     views: KeptViews,
     in_lane: Callable[[Task], None],
     context: Callable[[], StatementContext],
-    send: Callable[[PartNote], None],
+    send: Callable[[MorselMessage], None],
 ) -> Exchange:
     """Build a reader's ``Exchange``.
 

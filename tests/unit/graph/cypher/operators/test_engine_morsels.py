@@ -1,4 +1,4 @@
-"""Reads in parts: what is divided and when, and the limits and rights that hold in a part.
+"""Reads in morsels: what is divided and when, and the limits and rights that hold in a morsel.
 
 ``tests/queries/differential/test_divided.py`` compares the answers of random statements.
 """
@@ -9,11 +9,11 @@ import pytest
 from msgspec import msgpack
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.operators import parallel_parts as parts
+from rayft.graph.cypher.operators import morsels as morsels
 from rayft.graph.cypher.operators.gather import Task
-from rayft.graph.cypher.runtime.part_codec import pack_tree
+from rayft.graph.cypher.runtime.morsel_codec import pack_tree
 from rayft.graph.cypher.statements import division
-from rayft.graph.cypher.statements.remote_parts import run_task
+from rayft.graph.cypher.statements.remote_morsels import run_task
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from tests.queries.differential.divided import PARALLEL, ShuffledWorkers
@@ -86,7 +86,7 @@ def test_explain_shows_where_a_plan_is_divided(graph, text, around):
 
 
 @pytest.mark.parametrize("fate", ["here", "sent", "lost"])
-def test_profile_shows_the_parts_and_the_rows_of_all_of_them(graph, fate):
+def test_profile_shows_the_morsels_and_the_rows_of_all_of_them(graph, fate):
     text = "MATCH (a:A) WHERE a.k > 0 RETURN sum(a.i)"
     rows, shown = _profiled(graph, text, ShuffledWorkers(graph.root, fates=[fate]))
     assert rows == graph.run(text)
@@ -126,7 +126,7 @@ def test_values_and_their_order_are_the_same_by_way_of_bytes(graph, items):
         "MATCH (a:A) WITH a.few AS few, sum(a.k) AS n RETURN few, n ORDER BY n DESC, few LIMIT 2",
     ],
 )
-def test_what_parts_would_get_wrong_runs_in_one_piece(graph, text):
+def test_what_morsels_would_get_wrong_runs_in_one_piece(graph, text):
     rows, shown = _profiled(graph, text)
     assert rows == graph.run(text) and "Gather" not in shown
 
@@ -138,7 +138,7 @@ def test_what_parts_would_get_wrong_runs_in_one_piece(graph, text):
         ("a.i, length(p) AS n ORDER BY n DESC LIMIT 1", "BestPaths", 1),
     ],
 )
-def test_a_method_for_paths_runs_in_parts(result, operator, count):
+def test_a_method_for_paths_runs_in_morsels(result, operator, count):
     text = f"MATCH p = (a:A)-[:R*]->(b) RETURN {result}"
     chain = Graph(
         "UNWIND range(0, 59) AS i CREATE (:A {i: i})",
@@ -152,7 +152,7 @@ def test_a_method_for_paths_runs_in_parts(result, operator, count):
 @pytest.mark.parametrize(
     "tail", ["sum(1 / (a.i - 150))", "1 / (a.i - 150)", "a ORDER BY a LIMIT -size([1])"]
 )
-def test_an_error_in_a_part_is_that_of_the_statement(graph, tail):
+def test_an_error_in_a_morsel_is_that_of_the_statement(graph, tail):
     text = f"MATCH (a:A) RETURN {tail}"
     with pytest.raises(GraphError) as whole:
         graph.run(text)
@@ -161,8 +161,8 @@ def test_an_error_in_a_part_is_that_of_the_statement(graph, tail):
     assert divided.value.code == whole.value.code
 
 
-def test_a_part_with_many_rows_is_streamed_by_the_statement(graph, monkeypatch):
-    monkeypatch.setattr(parts, "ROWS_BYTES_MAX", 2_000)
+def test_a_morsel_with_many_rows_is_streamed_by_the_statement(graph, monkeypatch):
+    monkeypatch.setattr(morsels, "ROWS_BYTES_MAX", 2_000)
     text = "MATCH (a:A) UNWIND range(0, CASE a.i WHEN 50 THEN 999 ELSE 0 END) AS x RETURN x"
     rows, shown = _profiled(graph, text, ShuffledWorkers(graph.root, fates=["here"]))
     assert rows == graph.run(text) and shown["Gather"]["Workers"]["statement"]["Parts"] == 1
@@ -171,17 +171,17 @@ def test_a_part_with_many_rows_is_streamed_by_the_statement(graph, monkeypatch):
 @pytest.mark.parametrize("value", ["[x IN range(1, 300) | x / 2.0]", "apoc.text.repeat('x', 4000)"])
 def test_a_worker_does_not_hold_many_large_stored_values(graph, monkeypatch, value):
     graph.run(f"MATCH (a:A) SET a.large = {value}")
-    monkeypatch.setattr(parts, "ROWS_BYTES_MAX", 10_000)
+    monkeypatch.setattr(morsels, "ROWS_BYTES_MAX", 10_000)
     workers = ShuffledWorkers(graph.root, fates=["here"])
     rows, shown = _profiled(graph, "MATCH (a:A) RETURN a.large", workers)
     assert len(rows) == 200 and set(shown["Gather"]["Workers"]) == {"statement"}
 
 
-def test_parts_stop_when_a_step_above_them_fails(graph):
+def test_morsels_stop_when_a_step_above_them_fails(graph):
     class InOrder(ShuffledWorkers):
-        def put(self, part):
-            self.waiting.append(part)
-            self.done.append(part)
+        def put(self, morsel):
+            self.waiting.append(morsel)
+            self.done.append(morsel)
 
         def take(self, timeout_seconds):
             self.waiting[0].run("thread")
@@ -196,13 +196,13 @@ def test_parts_stop_when_a_step_above_them_fails(graph):
     assert kept.value and workers.done[-1].outcome() is None
 
 
-def test_parts_count_towards_the_memory_of_their_statement(graph):
+def test_morsels_count_towards_the_memory_of_their_statement(graph):
     text = "MATCH (a:A) UNWIND range(1, 500) AS x RETURN x ORDER BY x"
     with pytest.raises(LimitError, match="memory budget"):
         _result(graph, PARALLEL + text, memory_bytes_max=500_000).rows()
 
 
-def test_a_statement_goes_on_alone_if_its_parts_together_take_too_much(graph):
+def test_a_statement_goes_on_alone_if_its_morsels_together_take_too_much(graph):
     class Backwards(ShuffledWorkers):
         def take(self, timeout_seconds):
             self.waiting[-1].run("thread")
@@ -214,7 +214,7 @@ def test_a_statement_goes_on_alone_if_its_parts_together_take_too_much(graph):
 
 
 @pytest.mark.parametrize("limit", ["deadline", "termination"])
-def test_a_stopped_statement_stops_its_parts(graph, limit):
+def test_a_stopped_statement_stops_its_morsels(graph, limit):
     class Stalled(ShuffledWorkers):
         def take(self, timeout_seconds):
             self.done += self.waiting
@@ -227,13 +227,13 @@ def test_a_stopped_statement_stops_its_parts(graph, limit):
     with pytest.raises(LimitError, match=r"timeout|terminated"):
         _result(graph, PARALLEL + COUNT, workers, **limits).rows()
     assert len(workers.done) == 4 and not workers.waiting
-    for part in workers.done:
-        part.run("late")
-        assert part.outcome() is None
+    for morsel in workers.done:
+        morsel.run("late")
+        assert morsel.outcome() is None
 
 
 def _opened(graph, text, seconds, runs):
-    """For each of some runs, how many parts the workers ran."""
+    """For each of some runs, how many morsels the workers ran."""
     found = []
     for _ in range(runs):
         workers = ShuffledWorkers(graph.root, fates=["here"])
@@ -276,7 +276,7 @@ OPTIONAL = "MATCH (a:A) OPTIONAL MATCH (a)-[:R]->(b) WHERE b.k = 1"
 @pytest.mark.parametrize("fate", ["here", "sent"])
 def test_without_the_option_each_run_has_the_same_rows(graph, monkeypatch, text, is_divided, fate):
     monkeypatch.setattr(division._SpeedupTrial, "judge", lambda *_: None)
-    ended = []  # the runs in parts
+    ended = []  # the runs in morsels
     monkeypatch.setattr(division.Division, "_learn", lambda *run: ended.append(run))
     whole = graph.fork().run(text)
     for _ in range(3):
@@ -286,7 +286,7 @@ def test_without_the_option_each_run_has_the_same_rows(graph, monkeypatch, text,
     assert bool(ended) == is_divided
 
 
-def test_a_later_branch_of_a_union_may_have_what_parts_would_get_wrong(graph):
+def test_a_later_branch_of_a_union_may_have_what_morsels_would_get_wrong(graph):
     large = "CASE WHEN a.i < 100 THEN 1 ELSE -1 END * 4611686018427387905"
     text = f"RETURN 1 AS n UNION ALL MATCH (a:A) RETURN sum({large}) AS n"
     assert _result(graph, PARALLEL + text).rows() == [(1,), (0,)]
@@ -300,14 +300,14 @@ def test_a_statement_that_took_long_is_divided(graph):
     assert _opened(graph, LINEAR, 0.5, 3) == [0, 29, 29]
 
 
-def test_a_first_run_with_many_rows_is_judged_by_one_part(graph, monkeypatch):
+def test_a_first_run_with_many_rows_is_judged_by_one_morsel(graph, monkeypatch):
     monkeypatch.setattr(division, "_MANY_ROWS", 100)
     assert _opened(graph, LINEAR, 0.001, 2) == [1, 0]
     assert _opened(graph, LINEAR + " AS s", 0.5, 1) == [29]
 
 
 @pytest.mark.parametrize(("busy_cores", "second_run"), [(1.5, 0), (8, 29)])
-def test_parts_that_gain_little_are_compared_with_one_piece(
+def test_morsels_that_gain_little_are_compared_with_one_piece(
     graph, monkeypatch, busy_cores, second_run
 ):
     monkeypatch.setattr(division, "_MANY_ROWS", 100)
@@ -330,7 +330,7 @@ def test_a_trial_that_takes_too_long_is_not_waited_for(graph):
     assert 0 < len(workers.done) < 10
 
 
-def test_parts_that_repeat_all_work_are_given_up(graph):
+def test_morsels_that_repeat_all_work_are_given_up(graph):
     first, second, tried, *later = _opened(graph, "MATCH (a:A), (b:A) RETURN max(a.k * b.k)", 1, 5)
     assert first == second == 0 < tried and later == [0, 0]
 

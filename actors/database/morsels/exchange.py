@@ -13,10 +13,10 @@ from typing import Any
 from rayft.actors.database.execution.context import OpenTransaction
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.runtime import Runtime
-from rayft.actors.database.parts.coordinator import Coordinator, Inbox, Poll
-from rayft.actors.database.parts.helper import Helper
-from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
-from rayft.actors.database.rpc.part_notes import Hold, PartNote, Release, RunPart
+from rayft.actors.database.morsels.coordinator import Coordinator, Inbox, Poll
+from rayft.actors.database.morsels.helper import Helper
+from rayft.actors.database.morsels.threads import NO_THREADS, MorselThreads
+from rayft.actors.database.rpc.morsel_messages import Hold, MorselMessage, Release, RunMorsel
 
 # The timeouts for the helpers' first answers: ``FAR_SECONDS`` if all servers are asked, and
 # ``NEAR_SECONDS`` if only this server's processes are.
@@ -38,9 +38,9 @@ class Exchange:
     def __init__(
         self,
         runtime: Runtime,
-        threads: PartThreads,
+        threads: MorselThreads,
         helper: Helper,
-        send: Callable[[PartNote], None],
+        send: Callable[[MorselMessage], None],
         has_helpers: Callable[[bool], bool],
         beside_readers: int,
     ) -> None:
@@ -53,12 +53,12 @@ class Exchange:
         """A copy of ``runtime`` with this exchange as its workers; unchanged without threads."""
         return replace(runtime, workers=self) if self._threads.count else runtime
 
-    def receive(self, note: PartNote) -> None:
+    def receive(self, note: MorselMessage) -> None:
         body = note.body
         if isinstance(body, Hold):
             self.helper.on_hold(note.sender, body, is_own=body.read in self._inboxes)
-        elif isinstance(body, RunPart):
-            self.helper.on_part(body)
+        elif isinstance(body, RunMorsel):
+            self.helper.on_morsel(body)
         elif isinstance(body, Release):
             self.helper.on_release(body.read)
         elif (inbox := self._inboxes.get(body.read)) is not None:

@@ -1,4 +1,4 @@
-"""Serializes plans and rows for MessagePack, so that another process can run part of a read.
+"""Serializes plans and rows for MessagePack, so that another process can run a morsel of a read.
 
 Nothing is unpickled. A plan is rebuilt from a fixed list of frozen classes, and a column of numbers
 or ids is sent as its array. Within values, MessagePack extension types carry entity references, and

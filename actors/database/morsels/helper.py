@@ -1,4 +1,4 @@
-"""Helps with another process's parallel read: keeps its snapshot, and runs parts of it.
+"""Helps with another process's parallel read: keeps its snapshot, and runs morsels of it.
 
 A helper's context has no user. Each task carries its statement's restrictions and budget.
 """
@@ -13,24 +13,24 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.statement_context import StatementContext
-from rayft.actors.database.parts.threads import PartThreads
-from rayft.actors.database.rpc.part_notes import (
+from rayft.actors.database.morsels.threads import MorselThreads
+from rayft.actors.database.rpc.morsel_messages import (
     Address,
     Hold,
     Holding,
-    PartDone,
-    PartNote,
-    RunPart,
+    MorselDone,
+    MorselMessage,
+    RunMorsel,
 )
 from rayft.actors.database.state_machine.kept_views import KeptViews
-from rayft.graph.cypher.statements.remote_parts import run_task
+from rayft.graph.cypher.statements.remote_morsels import run_task
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 
 # A read is dropped when its coordinator has been silent for longer than this.
 SILENT_SECONDS = 30.0
-# The maximum numbers of parallel reads that a process helps with, and of running parts per read.
-READS_MAX, PARTS_MAX = 64, 64
+# The maximum numbers of parallel reads that a process helps with, and of running morsels per read.
+READS_MAX, MORSELS_MAX = 64, 64
 
 
 class _Read(Struct, eq=False):
@@ -44,10 +44,10 @@ class _Read(Struct, eq=False):
 
 
 class Helper:
-    """Runs parts of the parallel reads that other processes coordinate. Thread-safe.
+    """Runs morsels of the parallel reads that other processes coordinate. Thread-safe.
 
     Args:
-        threads: the thread pool for the parts. It is empty on a witness, which has no graph.
+        threads: the thread pool for the morsels. It is empty on a witness, which has no graph.
         in_lane: queues a task for the thread that applies the log. This also wakes that thread,
             so that it applies any deferred entries.
         context: returns a context without a user, whose memory is charged to the process's pool.
@@ -56,11 +56,11 @@ class Helper:
     def __init__(
         self,
         runtime: Runtime,
-        threads: PartThreads,
+        threads: MorselThreads,
         views: KeptViews,
         in_lane: Callable[[Task], None],
         context: Callable[[], StatementContext],
-        send: Callable[[PartNote], None],
+        send: Callable[[MorselMessage], None],
     ) -> None:
         self.views, self.in_lane = views, in_lane
         self._runtime = runtime
@@ -119,20 +119,20 @@ class Helper:
         hold: Hold,
         applied: int,
         slots: int | None,
-        parts: list[int] | None = None,
+        morsels: list[int] | None = None,
     ) -> None:
-        self._send(PartNote(to, Holding(hold.read, hold, applied, slots, parts or [])))
+        self._send(MorselMessage(to, Holding(hold.read, hold, applied, slots, morsels or [])))
 
-    def on_part(self, part: RunPart) -> None:
+    def on_morsel(self, morsel: RunMorsel) -> None:
         with self._lock:
-            read = self._reads.get(part.read)
-            if read is None or read.root is None or len(read.running) >= PARTS_MAX:
-                # Drop the part: the next ``Holding`` omits it, so the coordinator reassigns it.
+            read = self._reads.get(morsel.read)
+            if read is None or read.root is None or len(read.running) >= MORSELS_MAX:
+                # Drop the morsel: the next ``Holding`` omits it, so the coordinator reassigns it.
                 return
-            read.running.add(part.number)
-        self._threads.submit(partial(self._run, read, read.root, part))
+            read.running.add(morsel.number)
+        self._threads.submit(partial(self._run, read, read.root, morsel))
 
-    def _run(self, read: _Read, root: Root, part: RunPart) -> None:
+    def _run(self, read: _Read, root: Root, morsel: RunMorsel) -> None:
         outcome = b""
         own = self._context().limited(
             deadline_s=read.heard_at + read.hold.seconds_left,
@@ -140,15 +140,17 @@ class Helper:
         )
         try:
             if not read.is_dropped:
-                outcome = run_task(part.task, root, own.limits, own.runtime.thread_time)
+                outcome = run_task(morsel.task, root, own.limits, own.runtime.thread_time)
         except GraphError, OverflowError, UnicodeError:
-            pass  # the coordinator runs the part itself, and reports any error
+            pass  # the coordinator runs the morsel itself, and reports any error
         except Exception as error:
-            log.warning("a part of another process's read is handed back", error=repr(error))
+            log.warning("a morsel of another process's read is handed back", error=repr(error))
         if not read.is_dropped:
-            self._send(PartNote(read.coordinator, PartDone(part.read, part.number, outcome)))
+            self._send(
+                MorselMessage(read.coordinator, MorselDone(morsel.read, morsel.number, outcome))
+            )
         with self._lock:
-            read.running.discard(part.number)
+            read.running.discard(morsel.number)
 
     def on_release(self, number: int) -> None:
         with self._lock:

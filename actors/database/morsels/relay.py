@@ -9,13 +9,20 @@ from math import inf
 
 from msgspec import structs
 
-from rayft.actors.database.rpc.part_notes import EVERY, OWN, Address, Hold, PartDone, PartNote
+from rayft.actors.database.rpc.morsel_messages import (
+    EVERY,
+    OWN,
+    Address,
+    Hold,
+    MorselDone,
+    MorselMessage,
+)
 
-Send = Callable[[PartNote], None]
+Send = Callable[[MorselMessage], None]
 Readers = Callable[[bool], Mapping[int, Send]]
 
 # The rate limit for rows sent to other servers, since they share connections with Raft's messages.
-# A part whose result exceeds the limit is handed back to the coordinator without its result.
+# A morsel whose result exceeds the limit is handed back to the coordinator without its result.
 BYTES_PER_SECOND, BURST_BYTES = 32 << 20, 4 << 20
 # A parallel read that has run for this time would benefit from more readers.
 LONG_SECONDS = 1.0
@@ -36,7 +43,7 @@ class Relay:
         own: Send,
         readers: Readers,
         peers: Callable[[], Collection[int]],
-        to_peer: Callable[[int, PartNote], None],
+        to_peer: Callable[[int, MorselMessage], None],
         clock: Callable[[], float],
     ) -> None:
         self._long_read_at = -inf
@@ -53,22 +60,22 @@ class Relay:
         """Whether a read in the server's process can ask any other process for help."""
         return bool(self._readers(True) or (is_asked and self._peers()))
 
-    def send(self, note: PartNote, reader: int = OWN) -> None:
+    def send(self, note: MorselMessage, reader: int = OWN) -> None:
         """Forward a message from the server's own process, or from one of its readers."""
         to, body, sender = note.to, note.body, Address(self._id, reader)
         servers = [*self._peers(), self._id] if to.server == EVERY else [to.server or self._id]
         if isinstance(body, Hold):
             body = structs.replace(body, servers=len(servers))
-        elif isinstance(body, PartDone) and servers != [self._id]:
+        elif isinstance(body, MorselDone) and servers != [self._id]:
             body = body if self._may_send(len(body.outcome)) else structs.replace(body, outcome=b"")
         for server in servers:
-            addressed = PartNote(Address(server, to.reader), body, sender)
+            addressed = MorselMessage(Address(server, to.reader), body, sender)
             if server == self._id:
                 self.deliver(addressed)
             else:
                 self._to_peer(server, addressed)
 
-    def deliver(self, note: PartNote) -> None:
+    def deliver(self, note: MorselMessage) -> None:
         """Deliver a message to its recipients among this server and its readers."""
         body, reader = note.body, note.to.reader
         readers = self._readers(reader == EVERY)

@@ -1,10 +1,10 @@
-"""Assigns the parts of one run of a parallel read, in the process that has the statement.
+"""Assigns the morsels of one run of a parallel read, in the process that has the statement.
 
 This process's threads count as one worker. Each *helper*, another process that has the same state
-of the graph, is a further worker. A part goes to the worker with the fewest parts per thread. While
-it waits, the coordinator keeps resending its ``Hold`` message, and each helper answers with the
-parts that it is running. The coordinator thus notices both lost messages and lost helpers, and
-reassigns their parts.
+of the graph, is a further worker. A morsel goes to the worker with the fewest morsels per thread.
+While it waits, the coordinator keeps resending its ``Hold`` message, and each helper answers with
+the morsels that it is running. The coordinator thus notices both lost messages and lost helpers,
+and reassigns their morsels.
 """
 
 import threading
@@ -18,37 +18,37 @@ from queue import Empty, SimpleQueue
 
 from msgspec import Struct, field, structs
 
-from rayft.actors.database.parts.threads import PartThreads, ThreadGain
-from rayft.actors.database.rpc.part_notes import (
+from rayft.actors.database.morsels.threads import MorselThreads, ThreadGain
+from rayft.actors.database.rpc.morsel_messages import (
     EVERY,
     HERE,
     OWN,
     Address,
     Hold,
     Holding,
-    PartDone,
-    PartNote,
+    MorselDone,
+    MorselMessage,
     Release,
-    RunPart,
+    RunMorsel,
 )
-from rayft.graph.cypher.runtime.workers import WorkerPart
+from rayft.graph.cypher.runtime.workers import Morsel
 from rayft.graph.errors import GraphError
 
-# The coordinator resends its ``Hold`` message every ``REPEAT_SECONDS``. The parts of a helper that
-# is silent for ``SILENT_SECONDS`` are reassigned.
+# The coordinator resends its ``Hold`` message every ``REPEAT_SECONDS``. The morsels of a helper
+# that is silent for ``SILENT_SECONDS`` are reassigned.
 REPEAT_SECONDS, SILENT_SECONDS = 0.1, 1.5
 # The reordering window: a message may be overtaken by one that was sent up to this time later.
 OVERTAKEN_SECONDS = 0.5
 # The size limit of an encoded task. A task with larger parameters is not worth sending to helpers
-# with each part.
+# with each morsel.
 TASK_BYTES_MAX = 256 << 10
-# A part that was lost this many times may itself be the cause, so it is handed back for the
+# A morsel that was lost this many times may itself be the cause, so it is handed back for the
 # statement to run.
 LOSSES_MAX = 2
 
-# A coordinator's queue. It receives helpers' messages, and each part that a local thread has
+# A coordinator's queue. It receives helpers' messages, and each morsel that a local thread has
 # finished, with its processor time and elapsed time.
-Inbox = SimpleQueue[PartNote | tuple[WorkerPart, float, float]]
+Inbox = SimpleQueue[MorselMessage | tuple[Morsel, float, float]]
 
 
 class Poll:
@@ -58,7 +58,11 @@ class Poll:
     """
 
     def __init__(
-        self, hold: Hold, inbox: Inbox, send: Callable[[PartNote], None], clock: Callable[[], float]
+        self,
+        hold: Hold,
+        inbox: Inbox,
+        send: Callable[[MorselMessage], None],
+        clock: Callable[[], float],
     ) -> None:
         self.answers: dict[Address, Holding] = {}
         self.hold, self.inbox, self.send = hold, inbox, send
@@ -76,7 +80,9 @@ class Poll:
             return None
         left, self._sent_age = self.hold.seconds_left - age, age
         self.send(
-            PartNote(self.everyone, structs.replace(self.hold, age_seconds=age, seconds_left=left))
+            MorselMessage(
+                self.everyone, structs.replace(self.hold, age_seconds=age, seconds_left=left)
+            )
         )
         return age
 
@@ -89,7 +95,7 @@ class Poll:
             self.repeat(REPEAT_SECONDS / 4)
             with suppress(Empty):
                 note = self.inbox.get(timeout=REPEAT_SECONDS / 4)
-                if isinstance(note, PartNote) and isinstance(note.body, Holding):
+                if isinstance(note, MorselMessage) and isinstance(note.body, Holding):
                     self.answers[note.sender] = note.body
 
     def _is_complete(self) -> bool:
@@ -100,9 +106,9 @@ class Poll:
 
 
 class _Sent(Struct):
-    part: WorkerPart
+    morsel: Morsel
     losses: int = 0
-    age_seconds: float = 0.0  # the age of the read when the part was sent
+    age_seconds: float = 0.0  # the age of the read when the morsel was sent
 
 
 class _Worker(Struct):
@@ -110,7 +116,7 @@ class _Worker(Struct):
     is_near: bool = False
     # The age of the read when the oldest unanswered ``Hold`` was sent.
     unanswered_since: float | None = None
-    parts: dict[int, _Sent] = field(default_factory=dict)
+    morsels: dict[int, _Sent] = field(default_factory=dict)
 
 
 class Coordinator:
@@ -126,7 +132,7 @@ class Coordinator:
 
     def __init__(
         self,
-        threads: PartThreads,
+        threads: MorselThreads,
         poll: Poll | None,
         *,
         is_asked: bool,
@@ -139,7 +145,7 @@ class Coordinator:
         self._inbox: Inbox = SimpleQueue() if poll is None else poll.inbox
         self._numbers = count()
         self._waiting: deque[_Sent] = deque()
-        self._back: list[WorkerPart] = []
+        self._back: list[Morsel] = []
         self._running_here = 0
         self._helpers: dict[Address, _Worker] = {}
         self._can_send = True
@@ -156,11 +162,11 @@ class Coordinator:
         threads = self._threads.count if self._is_asked or self._gain.pays() else 0
         return max(threads - near, self._beside_readers if near else 0)
 
-    def put(self, part: WorkerPart) -> None:
-        self._waiting.append(_Sent(part))
+    def put(self, morsel: Morsel) -> None:
+        self._waiting.append(_Sent(morsel))
         self._assign()
 
-    def take(self, timeout_seconds: float) -> list[WorkerPart]:
+    def take(self, timeout_seconds: float) -> list[Morsel]:
         with suppress(Empty):
             self._receive(self._inbox.get(timeout=0 if self._back else timeout_seconds))
             while True:
@@ -173,89 +179,90 @@ class Coordinator:
 
     def close(self) -> None:
         if self._poll is not None:
-            self._poll.send(PartNote(self._poll.everyone, Release(self._poll.hold.read)))
+            self._poll.send(MorselMessage(self._poll.everyone, Release(self._poll.hold.read)))
         self._closed()
-        # Break the reference cycle: parts refer to their run, which refers to this queue.
+        # Break the reference cycle: morsels refer to their run, which refers to this queue.
         self._waiting, self._back, self._helpers = deque(), [], {}
         self._poll, self._inbox = None, SimpleQueue()
 
-    # --- assigning parts ----------------------------------------------------------
+    # --- assigning morsels ----------------------------------------------------------
 
     def _assign(self) -> None:
-        """Assign waiting parts to the least loaded workers.
+        """Assign waiting morsels to the least loaded workers.
 
-        A worker may get one part more than it has threads, so that it is not idle between parts.
+        A worker may get one morsel more than it has threads, so that it is not idle between
+        morsels.
         """
         while self._waiting:
             here = self._slots_here()
             loads = [
-                ((len(helper.parts) + 1) / helper.slots, address)
+                ((len(helper.morsels) + 1) / helper.slots, address)
                 for address, helper in self._helpers.items()
-                if 0 < helper.slots >= len(helper.parts)
+                if 0 < helper.slots >= len(helper.morsels)
             ]
             if here and self._running_here < here + (here == self._threads.count):
                 loads.append(((self._running_here + 1) / here, HERE))
             if not self.size:
-                self._back.append(self._waiting.popleft().part)
+                self._back.append(self._waiting.popleft().morsel)
             elif not loads:
                 return
             elif (address := min(loads)[1]) == HERE:
-                self._run_here(self._waiting.popleft().part)
+                self._run_here(self._waiting.popleft().morsel)
             else:
                 self._send(address)
 
-    def _run_here(self, part: WorkerPart) -> None:
+    def _run_here(self, morsel: Morsel) -> None:
         def done(seconds: float, elapsed: float) -> None:
-            inbox.put((part, seconds, elapsed))
+            inbox.put((morsel, seconds, elapsed))
 
         inbox = self._inbox
         self._running_here += 1
-        self._threads.submit(partial(_run, part), done)
+        self._threads.submit(partial(_run, morsel), done)
 
     def _send(self, address: Address) -> None:
-        """Send the first waiting part to a helper.
+        """Send the first waiting morsel to a helper.
 
         If its task is too large or cannot be encoded, stop using helpers for this run.
         """
         assert self._poll is not None, "helpers have answered it"
         task = b""
         with suppress(GraphError, ValueError):
-            task = self._waiting[0].part.task()
+            task = self._waiting[0].morsel.task()
         if not 0 < len(task) <= TASK_BYTES_MAX:
             self._can_send = False
             for helper in self._helpers.values():
                 helper.slots = 0
             return
         sent, number = self._waiting.popleft(), next(self._numbers)
-        sent.age_seconds, self._helpers[address].parts[number] = self._poll.age_seconds, sent
-        self._poll.send(PartNote(address, RunPart(self._poll.hold.read, number, task)))
+        sent.age_seconds, self._helpers[address].morsels[number] = self._poll.age_seconds, sent
+        self._poll.send(MorselMessage(address, RunMorsel(self._poll.hold.read, number, task)))
 
     # --- collecting results ----------------------------------------------------------
 
-    def _receive(self, message: PartNote | tuple[WorkerPart, float, float]) -> None:
-        if not isinstance(message, PartNote):
+    def _receive(self, message: MorselMessage | tuple[Morsel, float, float]) -> None:
+        if not isinstance(message, MorselMessage):
             self._running_here -= 1
             self._back.append(message[0])
             self._gain.add(*message[1:])
         elif isinstance(body := message.body, Holding):
             self._on_holding(message.sender, body)
-        elif isinstance(body, PartDone):
+        elif isinstance(body, MorselDone):
             helper = self._helpers.get(message.sender, _Worker())
             helper.unanswered_since = None
-            if (sent := helper.parts.pop(body.number, None)) is not None:
-                sent.part.finish(_name(message.sender), body.outcome)
-                self._back.append(sent.part)
+            if (sent := helper.morsels.pop(body.number, None)) is not None:
+                sent.morsel.finish(_name(message.sender), body.outcome)
+                self._back.append(sent.morsel)
 
     def _on_holding(self, sender: Address, holding: Holding) -> None:
         helper = self._helpers.setdefault(sender, _Worker())
         helper.slots = (holding.slots or 0) * self._can_send
         helper.is_near, helper.unanswered_since = holding.hold.is_near, None
         before = holding.hold.age_seconds - OVERTAKEN_SECONDS
-        old = {number for number, sent in helper.parts.items() if sent.age_seconds < before}
+        old = {number for number, sent in helper.morsels.items() if sent.age_seconds < before}
         self._lose(helper, old.difference(holding.running))
 
     def _look_at_helpers(self, age_seconds: float) -> None:
-        """Reassign the parts of helpers that no longer answer.
+        """Reassign the morsels of helpers that no longer answer.
 
         ``age_seconds`` is the age of the read at which the latest ``Hold`` was sent.
         """
@@ -264,19 +271,19 @@ class Coordinator:
                 helper.unanswered_since = age_seconds
             elif age_seconds - helper.unanswered_since > SILENT_SECONDS:
                 helper.slots = 0
-                self._lose(helper, set(helper.parts))
+                self._lose(helper, set(helper.morsels))
 
     def _lose(self, helper: _Worker, numbers: set[int]) -> None:
-        for sent in map(helper.parts.pop, sorted(numbers, reverse=True)):
+        for sent in map(helper.morsels.pop, sorted(numbers, reverse=True)):
             sent.losses += 1
             if sent.losses < LOSSES_MAX:
                 self._waiting.appendleft(sent)
             else:
-                self._back.append(sent.part)
+                self._back.append(sent.morsel)
 
 
-def _run(part: WorkerPart) -> None:
-    part.run(f"thread {threading.get_native_id()}")
+def _run(morsel: Morsel) -> None:
+    morsel.run(f"thread {threading.get_native_id()}")
 
 
 def _name(address: Address) -> str:

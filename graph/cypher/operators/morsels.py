@@ -1,7 +1,7 @@
-"""Runs one *part* of a parallel read: the plan with its first scan limited to a range of ids.
+"""Runs one *morsel* of a parallel read: the plan with its first scan limited to a range of ids.
 
-Each row of the read comes from exactly one part (``rules/division.py``). A part that a worker runs
-has a budget of its own, and buffers its rows until the statement takes them.
+Each row of the read comes from exactly one morsel (``rules/division.py``). A morsel that a worker
+runs has a budget of its own, and buffers its rows until the statement takes them.
 """
 
 from collections.abc import Callable, Iterator, Sized
@@ -20,7 +20,7 @@ from rayft.graph.cypher.operators.profile import Measured, Profile, ProfiledBudg
 from rayft.graph.cypher.operators.scans import NodeScanOperator, RelationshipScanOperator
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
+from rayft.graph.cypher.runtime.morsel_codec import PackedChunk, pack_chunk, unpack_chunk
 from rayft.graph.errors import LimitError
 from rayft.graph.storage.adjacency.hubs import ChargedLists
 from rayft.graph.storage.reading.interface import GraphReads
@@ -29,15 +29,15 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind
 
 # A half-open range of ids: (start, stop).
 IdRange = tuple[int, int]
-# A part with a larger result is left to the statement's own thread, which can stream it.
+# A morsel with a larger result is left to the statement's own thread, which can stream it.
 ROWS_BYTES_MAX = 16 << 20  # randomized: 200..1e5
 _SAMPLED_ROWS, _SAMPLED_LEVELS = 8, 3
 _PAGE_IDS = 1 << 17  # randomized: 1..16
 _END = 1 << 62
 
 
-class InPartOperator(UnaryOperator):
-    """Keeps the rows whose node is in the id range of the current part of a parallel read."""
+class InMorselOperator(UnaryOperator):
+    """Keeps the rows whose node is in the id range of the current morsel of a parallel read."""
 
     variable: str
 
@@ -54,7 +54,7 @@ def _first_scan(operator: Operator) -> Operator:
     """The lowest operator of the plan that can be restricted to a range of ids."""
     found = None
     while isinstance(operator, UnaryOperator):
-        if isinstance(operator, (InPartOperator, NodeScanOperator, RelationshipScanOperator)):
+        if isinstance(operator, (InMorselOperator, NodeScanOperator, RelationshipScanOperator)):
             found = operator
         operator = operator.input
     assert found is not None, "only a plan that begins with a scan is divided"
@@ -63,13 +63,13 @@ def _first_scan(operator: Operator) -> Operator:
 
 def in_range(operator: Operator, execution: Execution, ids: IdRange) -> Iterator[Chunk]:
     """Run a plan with its first scan restricted to the range ``ids``."""
-    return operator.stream(replace(execution, part=(_first_scan(operator), *ids)))
+    return operator.stream(replace(execution, morsel=(_first_scan(operator), *ids)))
 
 
 def equal_range(operator: Operator, root: GraphReads, number: int, count: int) -> IdRange:
     """Split the id space into ``count`` equally wide ranges, and return range ``number``.
 
-    Each part can compute its range without coordinating with the other parts.
+    Each morsel can compute its range without coordinating with the other morsels.
     """
     of_nodes = isinstance(_first_scan(operator), NodeScanOperator)
     end = root.next_node_id if of_nodes else root.next_relationship_id
@@ -109,12 +109,12 @@ class _PackedOutcome(Struct, array_like=True):
     measured: dict[int, Measured]
 
 
-class PartOutcome(Struct):
-    """The result of one part."""
+class MorselOutcome(Struct):
+    """The result of one morsel."""
 
     rows: list[Chunk]
     values_bytes: int  # the size of the long strings and lists in the rows
-    seconds: float  # the processor time that the part took
+    seconds: float  # the processor time that the morsel took
     measured: dict[int, Measured]  # for PROFILE
 
     def encode(self) -> bytes:
@@ -126,18 +126,18 @@ class PartOutcome(Struct):
         return msgpack.encode(_PackedOutcome(rows, self.values_bytes, self.seconds, self.measured))
 
     @staticmethod
-    def decode(data: bytes) -> PartOutcome:
+    def decode(data: bytes) -> MorselOutcome:
         """Deserialize a result.
 
         Raises ``GraphError`` or ``ValueError`` if the bytes are malformed.
         """
         packed = msgpack.decode(data, type=_PackedOutcome)
         rows = [unpack_chunk(chunk) for chunk in packed.rows]
-        return PartOutcome(rows, packed.values_bytes, packed.seconds, packed.measured)
+        return MorselOutcome(rows, packed.values_bytes, packed.seconds, packed.measured)
 
 
-class PartRun:
-    """A worker's run of one part, under its own limits. Other threads may read ``budget``."""
+class MorselRun:
+    """A worker's run of one morsel, under its own limits. Other threads may read ``budget``."""
 
     __slots__ = ("_execution", "budget")
 
@@ -151,8 +151,8 @@ class PartRun:
 
     def outcome(
         self, operator: Operator, ids: IdRange, seconds: Callable[[], float]
-    ) -> PartOutcome:
-        """Run the part to its end. Raises what its operators raise, and ``LimitError``."""
+    ) -> MorselOutcome:
+        """Run the morsel to its end. Raises what its operators raise, and ``LimitError``."""
         began, budget, profile = seconds(), self.budget, self._execution.profile
         rows, size_bytes = [], 0
         with ChargedLists(budget):
@@ -162,15 +162,15 @@ class PartRun:
                 size_bytes += more
                 if size_bytes > ROWS_BYTES_MAX:
                     raise LimitError(
-                        "A part of a parallel read has more rows than a worker can buffer."
+                        "A morsel of a parallel read has more rows than a worker can buffer."
                     )
-        # The recheck that raises a deferred error may run outside this part. So fail the part,
+        # The recheck that raises a deferred error may run outside this morsel. So fail the morsel,
         # which makes the statement's own thread run it again.
         if has_deferred_error(self._execution):
-            raise LimitError("A predicate has failed for a row in a part of a parallel read.")
+            raise LimitError("A predicate has failed for a row in a morsel of a parallel read.")
         budget.lift()  # lazy lists in the rows still check this budget when they are read later
         measured = {} if profile is None else profile.operators
-        return PartOutcome(
+        return MorselOutcome(
             rows, max(budget.used_bytes - size_bytes, 0), seconds() - began, measured
         )
 
