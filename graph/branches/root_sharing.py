@@ -6,8 +6,8 @@ import numpy as np
 
 from rayft.graph.branches.diff import diff
 from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.base.chunk_map import ChunkMap
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.base.part_map import PartMap
 from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES
 from rayft.graph.storage.cells.tables import CellTable
@@ -15,7 +15,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.segments import Segment
 from rayft.graph.storage.schema import NODE, IndexInfo
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.part_directories import Unopened
+from rayft.graph.storage.stored.chunk_directories import Unopened
 from rayft.graph.storage.writes.index_maintenance import FILL_ROWS_MAX
 
 # The overhead in bytes of the Python objects for a chunk or group, an edit, and a dictionary slot.
@@ -68,15 +68,17 @@ def _held_segments(root: Root) -> set[Segment]:
     return {part.segment for part in parts if part.segment.head.held}
 
 
-def _own_parts[T](
-    old: dict[int, T] | PartMap[T], new: dict[int, T] | PartMap[T]
+def _own_chunks[T](
+    old: dict[int, T] | ChunkMap[T], new: dict[int, T] | ChunkMap[T]
 ) -> tuple[int, list[tuple[T | None, T]]]:
-    """Return the bytes of the mapping ``new``, and (old, new) pairs of its unshared parts."""
+    """Return the bytes of the mapping ``new``, and (old, new) pairs of its unshared chunks."""
     if isinstance(new, Unopened):
         return new.size_bytes, []
     # Copy both mappings, since another thread may write to them.
     before = {} if isinstance(old, Unopened) else old.copy()
-    pairs = [(before.get(n), part) for n, part in new.copy().items() if before.get(n) is not part]
+    pairs = [
+        (before.get(n), chunk) for n, chunk in new.copy().items() if before.get(n) is not chunk
+    ]
     return _SLOT_BYTES * len(new), pairs
 
 
@@ -85,7 +87,7 @@ def _table_bytes(old: CellTable[Any], new: CellTable[Any]) -> int:
     size = sum([_array_bytes(old.arrays.get(name), array) for name, array in arrays])
     if old.sparse is new.sparse:
         return size
-    listed, pairs = _own_parts(old.sparse.chunks, new.sparse.chunks)
+    listed, pairs = _own_chunks(old.sparse.chunks, new.sparse.chunks)
     for other, chunk in pairs:
         size += _PIECE_BYTES + CELL_BYTES * chunk.edit_count
         if chunk.rows.extent is None and (other is None or other.rows is not chunk.rows):
@@ -96,7 +98,7 @@ def _table_bytes(old: CellTable[Any], new: CellTable[Any]) -> int:
 def _array_bytes(old: Chunked | None, new: Chunked) -> int:
     if old is new:
         return 0
-    size, pairs = _own_parts({} if old is None else old.chunks, new.chunks)
+    size, pairs = _own_chunks({} if old is None else old.chunks, new.chunks)
     for other, chunk in pairs:
         if not chunk.is_read:
             continue
@@ -117,7 +119,7 @@ def _adjacency_bytes(old: Adjacency, new: Adjacency) -> int:
     if old is new:
         return 0
     (before, _), (groups, buffered_bytes) = old.unbuffered(), new.unbuffered()
-    size, pairs = _own_parts(before, groups)
+    size, pairs = _own_chunks(before, groups)
     size += buffered_bytes
     for other, group in pairs:
         size += _PIECE_BYTES + _EDIT_BYTES * group.latest_count

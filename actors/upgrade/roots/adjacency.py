@@ -1,6 +1,6 @@
 """Reads storage version 2, which has an adjacency for each type and direction.
 
-There, the entries of one type in a group of nodes are a part (``stored/part_directories.py``) of
+There, the entries of one type in a group of nodes are a part (``stored/chunk_directories.py``) of
 their own::
 
     a run:     a block of 4,097 offsets, and then each entry's relationship and neighbour
@@ -35,8 +35,8 @@ from rayft.graph.storage.base.blocks import (
 )
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS
+from rayft.graph.storage.stored.chunk_directories import ChunkRecord, read_chunks
 from rayft.graph.storage.stored.groups import malformed_patch, nodes_of
-from rayft.graph.storage.stored.part_directories import StoredPart, read_parts
 
 _PATCH_HEAD = struct.Struct("<qH")
 # A block's number of entries has this bit if the block is a tail.
@@ -98,7 +98,7 @@ class _ConvertedRun(AdjacencyRun):
         return 0
 
 
-def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> AdjacencyGroup:
+def _opened_group(parts: dict[int, ChunkRecord], shared: Shared) -> AdjacencyGroup:
     """Open a version 2 group, which has a main run, a tail and a patch for each type.
 
     The main runs of all types become one run, the tails a second, and the patches a third. Forks
@@ -122,7 +122,7 @@ def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> AdjacencyGrou
                 dead += its_dead
                 nodes_with_dead |= nodes_of(patch[end:], its_dead)
     kinds = [tuple([piece for piece in kind if piece.size]) for kind in (runs, tails, patches)]
-    converted = [shared.part(kind, partial(_ConvertedRun, kind)) for kind in kinds if kind]
+    converted = [shared.get_or_make(kind, partial(_ConvertedRun, kind)) for kind in kinds if kind]
     group = AdjacencyGroup(None, tuple(converted))
     if dead > group.size:
         raise malformed_patch()
@@ -132,13 +132,13 @@ def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> AdjacencyGrou
 
 def open_sides(topology: Topology, type_count: int, side_count: int, top: DirectoryReader) -> None:
     """Open the next ``side_count`` adjacencies in the directory ``top`` into an empty topology."""
-    found: dict[tuple[int, int], dict[int, StoredPart]] = defaultdict(dict)
+    found: dict[tuple[int, int], dict[int, ChunkRecord]] = defaultdict(dict)
     for _ in range(side_count):
         place = top.number()
         if place >= 2 * type_count:
             raise top.malformed()
         direction, type_number = divmod(place, type_count)
-        for number, part in read_parts(top):
+        for number, part in read_chunks(top):
             found[direction, number][type_number] = part
     for (direction, number), parts in found.items():
         topology.sides()[direction].groups[number] = _opened_group(parts, top.shared)

@@ -32,8 +32,8 @@ from rayft.graph.storage.adjacency.runs import (
     concatenated,
     taken,
 )
+from rayft.graph.storage.base.chunk_map import ChunkMap, forked_chunks
 from rayft.graph.storage.base.distinct import numbered
-from rayft.graph.storage.base.part_map import PartMap, forked_parts
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_MASK
 from rayft.graph.storage.cells.chunked import Epoch, is_scattered, pieces, sorted_by_chunk
 from rayft.graph.storage.cells.packing import NO_PACKS
@@ -85,8 +85,8 @@ class Adjacency:
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
         self.packing = NO_PACKS
-        # This may also be a lazily loaded mapping from ``stored/part_directories.py``.
-        self.groups: dict[int, AdjacencyGroup] | PartMap[AdjacencyGroup] | BufferedGroups = {}
+        # This may also be a lazily loaded mapping from ``stored/chunk_directories.py``.
+        self.groups: dict[int, AdjacencyGroup] | ChunkMap[AdjacencyGroup] | BufferedGroups = {}
         # Maps a selection of types to (flat copy, whether it is up to date for this adjacency). An
         # up-to-date copy has stale marks only from other forks, and they can be ignored.
         self._copies: dict[Selection, tuple[GroupsCopy, bool]] = {}
@@ -97,7 +97,7 @@ class Adjacency:
     def copy(self, epoch: Epoch) -> Adjacency:
         twin = Adjacency.__new__(Adjacency)
         twin.epoch, groups = epoch, self.groups
-        twin.groups = groups.fork() if type(groups) is BufferedGroups else forked_parts(groups)
+        twin.groups = groups.fork() if type(groups) is BufferedGroups else forked_chunks(groups)
         twin._copies, twin._debts = self._copies.copy(), self._debts
         twin.packing = self.packing
         return twin
@@ -548,7 +548,7 @@ class Adjacency:
         groups, size_bytes = self.unbuffered()
         return size_bytes + sum([8_192 * len(one.runs) + 12 * one.size for one in groups.values()])
 
-    def unbuffered(self) -> tuple[dict[int, AdjacencyGroup] | PartMap[AdjacencyGroup], int]:
+    def unbuffered(self) -> tuple[dict[int, AdjacencyGroup] | ChunkMap[AdjacencyGroup], int]:
         """Return the groups without their buffered entries, and the buffer's size in bytes."""
         groups = self.groups
         return (

@@ -193,9 +193,9 @@ def put_readable(store: Store, data: bytes) -> Block:
 
 
 class Shared(WeakValueDictionary[Hashable, Any]):
-    """A weak cache of the parts of opened roots, keyed by their contents."""
+    """A weak cache of the objects of opened roots, keyed by their contents."""
 
-    def part[T](self, key: Hashable, make: Callable[[], T]) -> T:
+    def get_or_make[T](self, key: Hashable, make: Callable[[], T]) -> T:
         """Return the object cached under ``key``, creating it with ``make`` if there is none."""
         known: T | None = self.get(key)
         if known is None:
@@ -295,7 +295,7 @@ class DirectoryReader:
 
     def block(self, name: bytes) -> Block:
         """Locate the leaf block ``name`` without reading it."""
-        return self.shared.part(name, lambda: Block(name, _found(self.source, name)))
+        return self.shared.get_or_make(name, lambda: Block(name, _found(self.source, name)))
 
     def next_block(self) -> Block:
         return self.block(self.next_name())

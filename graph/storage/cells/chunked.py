@@ -51,7 +51,7 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Block, Extent
-from rayft.graph.storage.base.part_map import PartMap, forked_parts
+from rayft.graph.storage.base.chunk_map import ChunkMap, forked_chunks
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, ChunkIndex
 from rayft.graph.storage.cells.packing import NO_PACKS
@@ -638,8 +638,8 @@ class Chunked:
         self.epoch = epoch
         self.layout = layout
         self.packing = NO_PACKS
-        # This may also be a lazily loaded mapping from ``stored/part_directories.py``.
-        self.chunks: dict[int, CellChunk] | PartMap[CellChunk] = {}
+        # This may also be a lazily loaded mapping from ``stored/chunk_directories.py``.
+        self.chunks: dict[int, CellChunk] | ChunkMap[CellChunk] = {}
         self._flat: _Flat | None = None
         self._debt = 0
         self.is_stored = False
@@ -647,7 +647,7 @@ class Chunked:
 
     def _share(self, other: Chunked) -> None:
         """Become a shallow copy of ``other``, which must have a different epoch."""
-        self.chunks = forked_parts(other.chunks)
+        self.chunks = forked_chunks(other.chunks)
         flat = other._flat
         self._flat = None if flat is None else flat.copy()
         self._debt = other._debt

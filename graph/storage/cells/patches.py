@@ -1,7 +1,7 @@
 """A *patch*: the cells of a chunk that replace those in its arrays, sorted by offset.
 
 A patch has one row for each cell: its offset as 16 bits, and then its fields. The rows are a byte
-string, which is the same in memory and in a stored directory (``stored/part_directories.py``). A
+string, which is the same in memory and in a stored directory (``stored/chunk_directories.py``). A
 patch never changes, so roots and threads share it freely.
 
 The offsets are repeated as the characters of a string. ``str.find`` locates one faster than a

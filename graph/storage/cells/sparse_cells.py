@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 import numpy as np
 
+from rayft.graph.storage.base.chunk_map import ChunkMap, forked_chunks
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.base.part_map import PartMap, forked_parts
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_MASK
 from rayft.graph.storage.cells.chunked import Epoch, pieces
@@ -70,8 +70,8 @@ class SparseCells(TaggedCells):
     def __init__(self, epoch: Epoch) -> None:
         super().__init__()
         self.epoch = epoch
-        # This may also be a lazily loaded mapping from ``stored/part_directories.py``.
-        self.chunks: dict[int, SparseChunk] | PartMap[SparseChunk] = {}
+        # This may also be a lazily loaded mapping from ``stored/chunk_directories.py``.
+        self.chunks: dict[int, SparseChunk] | ChunkMap[SparseChunk] = {}
         self.totals: dict[int, array[int]] = {}
         self._own_pages: set[int] = set()
         # Maps a key or label id to (cached list of its cells, chunks for which that list is stale).
@@ -80,7 +80,7 @@ class SparseCells(TaggedCells):
     def copy(self, epoch: Epoch) -> SparseCells:
         twin = SparseCells.__new__(SparseCells)
         twin._share_heap(self)
-        twin.epoch, twin.chunks, twin.totals = epoch, forked_parts(self.chunks), self.totals.copy()
+        twin.epoch, twin.chunks, twin.totals = epoch, forked_chunks(self.chunks), self.totals.copy()
         twin._own_pages, twin._lists = set(), self._lists.copy()
         return twin
 

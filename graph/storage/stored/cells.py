@@ -31,15 +31,15 @@ from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, CellArrays, SparseC
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import NULL, OBJECT, STRING, TAGS, TaggedCells
 from rayft.graph.storage.reading.state import RootState
+from rayft.graph.storage.stored.chunk_directories import (
+    Blocks,
+    ChunkRecord,
+    Unopened,
+    open_chunks,
+    write_chunks,
+)
 from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, purge_chunks, write_chunks
 from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, purged_heap, write_heap
-from rayft.graph.storage.stored.part_directories import (
-    Blocks,
-    StoredPart,
-    Unopened,
-    open_parts,
-    write_parts,
-)
 
 
 def _tables(root: RootState) -> list[CellTable[Any]]:
@@ -95,10 +95,10 @@ def _write_sparse(sparse: SparseCells, sink: Sink, top: DirectoryWriter) -> Step
         counters.numbers(number)
         counters.leaves.append(put(sink, page.tobytes()))
     top.directories.append(counters.put(sink))
-    yield from write_parts(sparse.chunks, partial(_write_chunk, sink), sink, top)
+    yield from write_chunks(sparse.chunks, partial(_write_chunk, sink), sink, top)
 
 
-def _write_chunk(sink: Sink, chunk: SparseChunk) -> StoredPart:
+def _write_chunk(sink: Sink, chunk: SparseChunk) -> ChunkRecord:
     rows, block = chunk.rows, chunk.rows.block
     patch = chunk.size.to_bytes(8, "little") + chunk.edits().encode() if chunk.edit_count else b""
     if not rows.size:
@@ -169,12 +169,14 @@ def _open_sparse(root: RootState, table: CellTable[Any], top: DirectoryReader) -
     heap, counters = _open_heap(sparse, top), top.next_directory()
     while counters.has_more:
         number, block = counters.number(), counters.next_block()
-        page = top.shared.part(("totals", block.name), partial(array, "q", block.read().tobytes()))
+        page = top.shared.get_or_make(
+            ("totals", block.name), partial(array, "q", block.read().tobytes())
+        )
         if len(page) != PAGE_NAMES or number * PAGE_NAMES >= len(names):
             raise block.malformed()
         sparse.totals[number] = page
     kind = "sparse", repr(list(names.names)) if is_labels else table is root.node_columns
-    open_parts(sparse, "chunks", _SparseForm(kind, heap), top, table.packing)
+    open_chunks(sparse, "chunks", _SparseForm(kind, heap), top, table.packing)
 
 
 class _SparseForm(NamedTuple):
@@ -187,14 +189,14 @@ class _SparseForm(NamedTuple):
             raise CorruptionError("the stored graph has a chunk whose list of edits is malformed")
         if blocks:
             key = "rows", blocks[0], id(blocks[0][0].extent)
-            rows = shared.part(key, partial(SparseRows.in_block, *blocks[0]))
+            rows = shared.get_or_make(key, partial(SparseRows.in_block, *blocks[0]))
         size = int.from_bytes(patch[:8], "little") if patch else rows.size
         chunk = SparseChunk.with_edits(rows, edits, size)
         chunk.stored = patch, self.heap
         return chunk
 
-    def fits(self, part: SparseChunk, patch: bytes) -> bool:
-        return part.stored == (patch, self.heap)
+    def fits(self, chunk: SparseChunk, patch: bytes) -> bool:
+        return chunk.stored == (patch, self.heap)
 
 
 # adopting

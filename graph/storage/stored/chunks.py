@@ -2,9 +2,9 @@
 
 A chunk is stored as a *base* and a *patch*. The base is a block with the chunk's arrays,
 concatenated in their in-memory layout. The patch has the cells that differ from the base, up to a
-sixteenth of them, and is stored in the directory (``part_directories.py``). So scattered writes add
-no block, and similar forks share their bases. A nearly empty chunk has an all-zero base, which is
-not stored.
+sixteenth of them, and is stored in the directory (``chunk_directories.py``). So scattered writes
+add no block, and similar forks share their bases. A nearly empty chunk has an all-zero base, which
+is not stored.
 
 A *narrow* base of the relationship table has 16 bits for a type and 32 for an end: half the bytes.
 """
@@ -40,12 +40,12 @@ from rayft.graph.storage.cells.chunked import (
 )
 from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.patches import Arrays, Layout, Patch, row_format
-from rayft.graph.storage.stored.part_directories import (
+from rayft.graph.storage.stored.chunk_directories import (
     Blocks,
-    StoredPart,
+    ChunkRecord,
     Unopened,
-    open_parts,
-    write_parts,
+    open_chunks,
+    write_chunks,
 )
 
 # The maximum patch size, in cells, of a one-chunk array that has no block yet. Such an array is
@@ -62,10 +62,10 @@ def write_chunks(
 
     The array must not change meanwhile. Only the relationship table may ask for ``narrows``.
     """
-    return write_parts(piece.chunks, partial(_write_chunk, piece, sink, narrows), sink, top)
+    return write_chunks(piece.chunks, partial(_write_chunk, piece, sink, narrows), sink, top)
 
 
-def _write_chunk(piece: Chunked, sink: Sink, narrows: bool, chunk: CellChunk) -> StoredPart:
+def _write_chunk(piece: Chunked, sink: Sink, narrows: bool, chunk: CellChunk) -> ChunkRecord:
     stored = chunk.stored
     if stored is None or not _keep(stored.base, sink):
         layers = chunk.layers()
@@ -161,8 +161,8 @@ class _ChunkForm(NamedTuple):
         base = blocks[0][0] if blocks else ZEROS
         return CellChunk.unread(StoredChunk(base, patch, self.layout, self.heap))
 
-    def fits(self, part: CellChunk, patch: bytes) -> bool:
-        stored = part.stored
+    def fits(self, chunk: CellChunk, patch: bytes) -> bool:
+        stored = chunk.stored
         return stored is not None and stored.patch == patch and stored.heap == self.heap
 
 
@@ -176,7 +176,7 @@ def open_chunks(
     stores, such as ``("label", "Person")``. ``heap`` identifies the heap that its cells refer to.
     """
     piece.is_stored = True
-    open_parts(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top, packing)
+    open_chunks(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top, packing)
 
 
 def adopt_chunks(piece: Chunked, source: BlockSource) -> None:

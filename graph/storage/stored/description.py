@@ -63,7 +63,7 @@ def _open_names(top: DirectoryReader) -> Names:
             raise top.malformed()
         return names
 
-    return top.shared.part(("names", data), parsed)
+    return top.shared.get_or_make(("names", data), parsed)
 
 
 def _write_pages(data: bytes, sink: Sink, top: DirectoryWriter) -> None:

@@ -8,7 +8,7 @@ Each run of a group is a block::
 
 A long run of one type may be *narrow*. It then has no keys, and takes 8 bytes for an entry.
 
-The group's patch (``part_directories.py``) has its latest entries and its deletion marks. So a few
+The group's patch (``chunk_directories.py``) has its latest entries and its deletion marks. So a few
 new or deleted relationships add no block::
 
     the latest keys, relationships and neighbours as i64, the nodes that may have dead entries,
@@ -58,12 +58,12 @@ from rayft.graph.storage.base.blocks import (
 )
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.cells.relationships import RelationshipTable
-from rayft.graph.storage.stored.part_directories import (
+from rayft.graph.storage.stored.chunk_directories import (
     Blocks,
-    StoredPart,
+    ChunkRecord,
     Unopened,
-    open_parts,
-    write_parts,
+    open_chunks,
+    write_chunks,
 )
 
 Runs = tuple[AdjacencyRun, ...]
@@ -197,7 +197,7 @@ def write_groups(
     ``adjacency`` must not change meanwhile. ``defers_merges`` is asked for each group anew.
     """
     write = partial(_write_group, sink, defers_merges, narrows)
-    return write_parts(adjacency.groups, write, sink, top)
+    return write_chunks(adjacency.groups, write, sink, top)
 
 
 def prepare_deferred_merges(adjacency: Adjacency) -> bool:
@@ -221,7 +221,7 @@ def prepare_deferred_merges(adjacency: Adjacency) -> bool:
 
 def _write_group(
     sink: Sink, defers_merges: Callable[[], bool], narrows: bool, group: AdjacencyGroup
-) -> StoredPart:
+) -> ChunkRecord:
     runs = group.runs
     batches = [runs] if runs else []
     if len(runs) > 1:
@@ -304,14 +304,14 @@ class _GroupForm:
             group.nodes_with_dead = nodes_of(patch[24 * count : end], group.dead)
         return group
 
-    def fits(self, part: AdjacencyGroup, patch: bytes) -> bool:
+    def fits(self, chunk: AdjacencyGroup, patch: bytes) -> bool:
         # Never share a group with dead entries: the same entry may be live in the other root.
-        return part.patch == patch and not part.dead
+        return chunk.patch == patch and not chunk.dead
 
 
 def open_groups(adjacency: Adjacency, top: DirectoryReader) -> None:
     """Lazily open the next groups in the directory ``top`` into an empty adjacency."""
-    open_parts(adjacency, "groups", _GroupForm(), top, adjacency.packing)
+    open_chunks(adjacency, "groups", _GroupForm(), top, adjacency.packing)
 
 
 def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:

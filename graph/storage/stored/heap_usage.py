@@ -6,12 +6,12 @@ Unlike the size of the contents (``writes/growth.py``), this includes the room o
 from collections.abc import Callable
 
 from rayft.graph.storage.adjacency.groups import AdjacencyGroup
-from rayft.graph.storage.base.part_map import PartMap
+from rayft.graph.storage.base.chunk_map import ChunkMap
 from rayft.graph.storage.cells.chunked import CellChunk
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, SparseChunk
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.stored.cells import arrays_of
-from rayft.graph.storage.stored.part_directories import Unopened
+from rayft.graph.storage.stored.chunk_directories import Unopened
 
 # The maximum number of chunks or groups to sample from each array or adjacency.
 _SAMPLED_PARTS = 64
@@ -33,7 +33,7 @@ def structure_bytes(root: RootState) -> int:
     return size
 
 
-def _sampled[T](parts: dict[int, T] | PartMap[T], part_bytes: Callable[[T], int]) -> int:
+def _sampled[T](parts: dict[int, T] | ChunkMap[T], part_bytes: Callable[[T], int]) -> int:
     if isinstance(parts, Unopened):
         return parts.size_bytes
     listed = list(parts.copy().values())  # copied, since another thread may write to it

@@ -173,13 +173,13 @@ def open_heap(directory: DirectoryReader) -> Heap:
     for _ in range(page_count):
         values, size = directory.numbers(2)
         form = (directory.next_name(), count, values, size)
-        pages.append(directory.shared.part(("page", form), partial(_page, directory, *form)))
+        pages.append(directory.shared.get_or_make(("page", form), partial(_page, directory, *form)))
         count += values
     for _ in range(run_count):
         values, block_count = directory.numbers(2)
         lasts = directory.numbers(block_count)
         key = (hashed, hashed + values, tuple([directory.next_name() for _ in lasts]), lasts)
-        runs.append(directory.shared.part(("hashes", key), partial(_run, directory, *key)))
+        runs.append(directory.shared.get_or_make(("hashes", key), partial(_run, directory, *key)))
         hashed += values
     if not pages or not 0 <= count - hashed <= _UNHASHED_MAX:
         raise directory.malformed()

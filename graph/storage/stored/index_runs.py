@@ -300,7 +300,7 @@ def _open_part(directory: DirectoryReader) -> Part:
     names = tuple([directory.next_name() for _ in range(0, size, 1 << bits)])
     first, lasts = directory.data(), tuple([directory.data() for _ in names])
     form = (size, width, bits, first, lasts, names)
-    run = directory.shared.part(("entries", form), partial(_run, directory, *form))
+    run = directory.shared.get_or_make(("entries", form), partial(_run, directory, *form))
     live = open_marks(directory, size)
     return run, None if live is None else Liveness.of(live)
 

@@ -42,7 +42,7 @@ def open_packs(root: RootState, top: DirectoryReader) -> None:
     """Open a new root's id-to-slot mappings (packs) from the next directories in ``top``."""
     for of_nodes in (True, False):
         directory = top.next_directory()
-        packing = top.shared.part(("packing", directory.name), partial(_opened, directory))
+        packing = top.shared.get_or_make(("packing", directory.name), partial(_opened, directory))
         root.set_packing(of_nodes, packing)
 
 

@@ -155,7 +155,9 @@ class StoredSearches:
 
 
 def _open_part(index: DirectoryReader, name: bytes, fields: int) -> LiveSegment:
-    segment = index.shared.part(("segment", name), partial(_open_segment, index, name, fields))
+    segment = index.shared.get_or_make(
+        ("segment", name), partial(_open_segment, index, name, fields)
+    )
     live = open_marks(index, segment.size)
     size = segment.size if live is None else int(np.count_nonzero(live))
     return LiveSegment(segment, live, size, index.numbers(2 * fields))
@@ -194,7 +196,9 @@ def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
 def _centroid_page(directory: DirectoryReader) -> SegmentPage | None:
     if not directory.leaves:
         return None
-    return directory.shared.part(("centroids", directory.leaves[0]), partial(_next_page, directory))
+    return directory.shared.get_or_make(
+        ("centroids", directory.leaves[0]), partial(_next_page, directory)
+    )
 
 
 def _next_page(directory: DirectoryReader) -> SegmentPage:

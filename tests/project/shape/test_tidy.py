@@ -94,7 +94,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/adjacency/matrices.py:threading": "several threads may need one matrix at once",
     "graph/storage/base/copies.py:threading": "threads share one limit on derived arrays",
     "graph/storage/cells/chunked.py:threading": "several threads may be first to read a chunk",
-    "graph/storage/stored/part_directories.py:threading": "threads may race to use a piece first",
+    "graph/storage/stored/chunk_directories.py:threading": "threads may race to use a piece first",
     "graph/storage/cells/stored_values.py:threading": "threads share one limit on decoded values",
     "graph/storage/store.py:threading": "transactions in threads take ids from one allocator",
     "graph/authorization/restricted/hidden.py:threading": "threads share one search for a set",

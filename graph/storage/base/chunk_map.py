@@ -1,35 +1,35 @@
-"""A copy-on-write map from numbers to the *parts* (chunks or groups) of a large structure.
+"""A copy-on-write map from numbers to the chunks (or adjacency groups) of a large structure.
 
-After a fork, the first write to a column, bitmap or adjacency copies its dictionary of parts. That
+After a fork, the first write to a column, bitmap or adjacency copies its dictionary of chunks. That
 would make a small write cost more the larger the graph is. So a large dictionary becomes a
-``PartMap`` when it is forked, of which a write copies only the list of pages and one page.
+``ChunkMap`` when it is forked, of which a write copies only the list of pages and one page.
 """
 
 from collections.abc import ItemsView, Iterator, MutableMapping, ValuesView
 from itertools import chain
 from typing import Any
 
-# Up to this many parts, a plain dictionary is used, which is faster to read.
+# Up to this many chunks, a plain dictionary is used, which is faster to read.
 _COPIED_MAX = 512  # randomized: 0..4
 _PAGE_BITS = 5  # randomized: 1..3
 _NO_PAGE: dict[int, Any] = {}
 
 
-def forked_parts[T](parts: dict[int, T] | PartMap[T]) -> dict[int, T] | PartMap[T]:
-    """Return an independent copy of the map ``parts``. A large map is copied on write, by page."""
-    if type(parts) is PartMap:
-        return parts.fork()
-    plain = parts.copy()
+def forked_chunks[T](chunks: dict[int, T] | ChunkMap[T]) -> dict[int, T] | ChunkMap[T]:
+    """Return an independent copy of the map ``chunks``. A large map is copied on write, by page."""
+    if type(chunks) is ChunkMap:
+        return chunks.fork()
+    plain = chunks.copy()
     if len(plain) <= _COPIED_MAX:
         return plain
     pages: dict[int, dict[int, T]] = {}
-    for number, part in plain.items():
-        pages.setdefault(number >> _PAGE_BITS, {})[number] = part
-    return PartMap(pages, len(plain))
+    for number, chunk in plain.items():
+        pages.setdefault(number >> _PAGE_BITS, {})[number] = chunk
+    return ChunkMap(pages, len(plain))
 
 
-class PartMap[T](MutableMapping[int, T]):
-    """A paged, copy-on-write mapping of parts. Any thread may replace a part by an equal one."""
+class ChunkMap[T](MutableMapping[int, T]):
+    """A paged, copy-on-write mapping of chunks. Any thread may replace a chunk by an equal one."""
 
     __slots__ = ("_count", "_own", "_pages")
 
@@ -37,9 +37,9 @@ class PartMap[T](MutableMapping[int, T]):
         self._pages, self._count = pages, count
         self._own: set[int] = set()  # the pages that are not shared with any fork
 
-    def fork(self) -> PartMap[T]:
+    def fork(self) -> ChunkMap[T]:
         self._own = set()
-        return PartMap(self._pages.copy(), self._count)
+        return ChunkMap(self._pages.copy(), self._count)
 
     def copy(self) -> dict[int, T]:
         plain: dict[int, T] = {}
@@ -63,10 +63,10 @@ class PartMap[T](MutableMapping[int, T]):
             self._own.add(place)
         return self._pages[place]
 
-    def __setitem__(self, number: int, part: T) -> None:
+    def __setitem__(self, number: int, chunk: T) -> None:
         page = self._own_page(number)
         self._count += number not in page
-        page[number] = part
+        page[number] = chunk
 
     def __delitem__(self, number: int) -> None:
         page = self._own_page(number)

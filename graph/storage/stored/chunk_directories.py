@@ -1,15 +1,15 @@
-"""Directory blocks for *parts*: the chunks of an array, or the groups of an adjacency.
+"""Directory blocks for the chunks of an array. The groups of an adjacency count as chunks here.
 
-A part is stored as blocks, which its forks usually share, plus a short *patch* with its differences
-from those blocks. Blocks and patches are listed separately, so that a fork stores only the patches
-again::
+A chunk is stored as blocks, which its forks usually share, plus a short *patch* with its
+differences from those blocks. Blocks and patches are listed separately, so that a fork stores only
+the patches again::
 
-    top -> a directory for each 256 parts: their patches
-             -> a listing for each 16 parts: their blocks
+    top -> a directory for each 256 chunks: their patches
+             -> a listing for each 16 chunks: their blocks
 
-Opened roots share equal directories and listings. The objects for parts are created lazily
+Opened roots share equal directories and listings. The objects for chunks are created lazily
 (``Unopened``), or reused from another opened root. So an opened fork needs memory only for its own
-directories, and for the changed parts that it uses.
+directories, and for the changed chunks that it uses.
 """
 
 import threading
@@ -39,21 +39,21 @@ _LISTING_BITS = 4
 
 # The blocks of one chunk or adjacency group, each with its number of entries.
 Blocks = tuple[tuple[Block, int], ...]
-StoredPart = tuple[Blocks, bytes]
+ChunkRecord = tuple[Blocks, bytes]
 
 
-class PartFactory[T](Protocol):
+class ChunkFactory[T](Protocol):
     """Creates the chunks of one array, or the groups of one adjacency, from their stored form."""
 
-    # Roots can share a part only if it has the same kind, number and blocks in each of them.
+    # Roots can share a chunk only if it has the same kind, number and blocks in each of them.
     @property
     def kind(self) -> Hashable: ...
 
     def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> T:
-        """Create a part without reading its blocks. Raises ``CorruptionError``."""
+        """Create a chunk without reading its blocks. Raises ``CorruptionError``."""
 
-    def fits(self, part: T, patch: bytes) -> bool:
-        """Whether another root's part with the same blocks can be reused for this patch."""
+    def fits(self, chunk: T, patch: bytes) -> bool:
+        """Whether another root's chunk with the same blocks can be reused for this patch."""
 
 
 class _Listed(dict[int, Blocks]):
@@ -97,8 +97,8 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
     def numbers(self) -> set[int]:
         return {self.first + place for place in self.places}.union(*self.listings)
 
-    def part(self, number: int) -> StoredPart | None:
-        """Return the blocks and the patch of the part ``number``, or None if it does not exist."""
+    def chunk(self, number: int) -> ChunkRecord | None:
+        """Return the blocks and the patch of the chunk ``number``, or None if it does not exist."""
         blocks = next((listed[number] for listed in self.listings if number in listed), ())
         place = self.places.find(number - self.first)
         if place < 0:
@@ -106,8 +106,8 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
         start = sum(self.lengths[:place])
         return blocks, self.patches[start : start + self.lengths[place]]
 
-    def parts(self) -> Iterator[tuple[int, StoredPart]]:
-        """Yield each part with its number, ascending."""
+    def chunks(self) -> Iterator[tuple[int, ChunkRecord]]:
+        """Yield each chunk with its number, ascending."""
         blocks: dict[int, Blocks] = {}
         for listed in self.listings:
             blocks.update(listed)
@@ -122,7 +122,7 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
 class Unopened[T](MutableMapping[int, T]):
     """A lazily loaded mapping of the stored chunks of an array, or groups of an adjacency.
 
-    A lookup builds only the requested part. After as many lookups as there are parts, or on any
+    A lookup builds only the requested chunk. After as many lookups as there are chunks, or on any
     other use, this object builds the whole dictionary and assigns it to ``attribute`` of ``piece``.
     """
 
@@ -130,7 +130,7 @@ class Unopened[T](MutableMapping[int, T]):
         self,
         piece: object,
         attribute: str,
-        form: PartFactory[T],
+        form: ChunkFactory[T],
         opened: list[_OpenedDirectory],
         shared: Shared,
         packing: Packing,
@@ -141,16 +141,16 @@ class Unopened[T](MutableMapping[int, T]):
         self._opened = {directory.first >> _DIRECTORY_BITS: directory for directory in opened}
         self._count = self._lookups_left = sum([len(directory.numbers()) for directory in opened])
         self._made: dict[int, T] = {}
-        self._parts: dict[int, T] | None = None
+        self._chunks: dict[int, T] | None = None
         self._lock = threading.Lock()
 
-    def stored(self) -> Iterator[tuple[int, StoredPart]]:
+    def stored(self) -> Iterator[tuple[int, ChunkRecord]]:
         """Yield (number, (blocks, patch)) for each stored chunk or group, in ascending order."""
         for directory in self._opened.values():
-            yield from directory.parts()
+            yield from directory.chunks()
 
     def locate(self, source: BlockSource) -> None:
-        """Locate moved blocks again, and drop cached parts, which may use the old locations."""
+        """Locate moved blocks again, and drop cached chunks, which may use the old locations."""
         self._made = {}
         for directory in self._opened.values():
             for listed in directory.listings:
@@ -164,72 +164,74 @@ class Unopened[T](MutableMapping[int, T]):
 
     def _open(self) -> dict[int, T]:
         with self._lock:
-            if self._parts is None:
-                self._parts = {number: self._part(number, *part) for number, part in self.stored()}
+            if self._chunks is None:
+                self._chunks = {
+                    number: self._chunk(number, *chunk) for number, chunk in self.stored()
+                }
                 if (piece := self._piece()) is not None:
-                    setattr(piece, self._attribute, self._parts)
-            return self._parts
+                    setattr(piece, self._attribute, self._chunks)
+            return self._chunks
 
-    def _part(self, number: int, blocks: Blocks, patch: bytes) -> T:
+    def _chunk(self, number: int, blocks: Blocks, patch: bytes) -> T:
         if (made := self._made.get(number)) is not None:
             return made
-        # The shared cache holds only the first patched version of a part, usually the parent's. A
-        # cache entry for each fork's version would take as much memory as the part itself. The key
+        # The shared cache holds only the first patched version of a chunk, usually the parent's. A
+        # cache entry for each fork's version would take as much memory as the chunk itself. The key
         # includes the pack, because cached digests depend on which ids the slots hold.
         form = self._form
         key = form.kind, number, blocks, not patch, self._pack_names.get(number)
         known: T | None = self._shared.get(key)
         if known is not None and form.fits(known, patch):
             return known
-        part = form.make(blocks, patch, self._shared)
+        chunk = form.make(blocks, patch, self._shared)
         if known is None:
-            self._shared[key] = part
-        return part
+            self._shared[key] = chunk
+        return chunk
 
     def copy(self) -> dict[int, T]:
         return self._open().copy()
 
     def __getitem__(self, number: int) -> T:
         self._lookups_left -= 1
-        if self._lookups_left <= 0 or self._parts is not None:
+        if self._lookups_left <= 0 or self._chunks is not None:
             return self._open()[number]
         directory = self._opened.get(number >> _DIRECTORY_BITS)
-        stored = None if directory is None else directory.part(number)
+        stored = None if directory is None else directory.chunk(number)
         if stored is None:
             raise KeyError(number)
-        part = self._made[number] = self._part(number, *stored)
-        return part
+        chunk = self._made[number] = self._chunk(number, *stored)
+        return chunk
 
-    def __setitem__(self, number: int, part: T) -> None:
-        self._open()[number] = part
+    def __setitem__(self, number: int, chunk: T) -> None:
+        self._open()[number] = chunk
 
     def __delitem__(self, number: int) -> None:
         del self._open()[number]
 
     def __iter__(self) -> Iterator[int]:
-        if self._parts is not None:
-            return iter(self._parts)
+        if self._chunks is not None:
+            return iter(self._chunks)
         return chain.from_iterable([sorted(each.numbers()) for each in self._opened.values()])
 
     def __len__(self) -> int:
-        return self._count if self._parts is None else len(self._parts)
+        return self._count if self._chunks is None else len(self._chunks)
 
 
-def write_parts[T](
-    parts: MutableMapping[int, T],
-    write: Callable[[T], StoredPart],
+def write_chunks[T](
+    chunks: MutableMapping[int, T],
+    write: Callable[[T], ChunkRecord],
     sink: Sink,
     top: DirectoryWriter,
 ) -> Steps[None]:
     """Write chunks or adjacency groups to ``sink``, and list their directories in ``top``.
 
-    ``write`` stores the blocks of one of them. ``parts`` must not change meanwhile.
+    ``write`` stores the blocks of one of them. ``chunks`` must not change meanwhile.
     """
-    stored: Iterable[tuple[int, StoredPart]]
-    if isinstance(parts, Unopened):
-        stored = ((number, _kept(part, sink)) for number, part in parts.stored())
+    stored: Iterable[tuple[int, ChunkRecord]]
+    if isinstance(chunks, Unopened):
+        stored = ((number, _kept(chunk, sink)) for number, chunk in chunks.stored())
     else:
-        stored = ((number, write(parts[number])) for number in sorted(parts))
+        stored = ((number, write(chunks[number])) for number in sorted(chunks))
     count = 0
     for high, some in groupby(stored, lambda item: item[0] >> _DIRECTORY_BITS):
         first = high << _DIRECTORY_BITS
@@ -238,17 +240,17 @@ def write_parts[T](
     top.numbers(count)
 
 
-def _kept(part: StoredPart, sink: Sink) -> StoredPart:
-    for block, _ in part[0]:
+def _kept(chunk: ChunkRecord, sink: Sink) -> ChunkRecord:
+    for block, _ in chunk[0]:
         block.keep(sink)  # cannot fail, since the block has been located
-    return part
+    return chunk
 
 
 def _write_directory(
-    first: int, parts: Iterable[tuple[int, StoredPart]], sink: Sink, top: DirectoryWriter
+    first: int, chunks: Iterable[tuple[int, ChunkRecord]], sink: Sink, top: DirectoryWriter
 ) -> Steps[bytes]:
     directory, patches = DirectoryWriter(), {}
-    for _, some in groupby(parts, lambda item: item[0] >> _LISTING_BITS):
+    for _, some in groupby(chunks, lambda item: item[0] >> _LISTING_BITS):
         listing = DirectoryWriter()
         for number, (blocks, patch) in some:
             if blocks:
@@ -268,24 +270,26 @@ def _write_directory(
     return directory.put(sink)
 
 
-def open_parts(
-    piece: Any, attribute: str, form: PartFactory[Any], top: DirectoryReader, packing: Packing
+def open_chunks(
+    piece: Any, attribute: str, form: ChunkFactory[Any], top: DirectoryReader, packing: Packing
 ) -> None:
     """Lazily open the next chunks or groups in the directory ``top``, as ``piece.<attribute>``."""
     opened = []
     for _ in range(top.number()):
         reader = top.next_directory()
-        opened.append(top.shared.part(("directory", reader.name), partial(_open_directory, reader)))
+        opened.append(
+            top.shared.get_or_make(("directory", reader.name), partial(_open_directory, reader))
+        )
     if top.has_narrow:
         for listed in chain.from_iterable(directory.listings for directory in opened):
             listed.mark_narrow()
     setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
 
 
-def read_parts(top: DirectoryReader) -> Iterator[tuple[int, StoredPart]]:
+def read_chunks(top: DirectoryReader) -> Iterator[tuple[int, ChunkRecord]]:
     """Yield (number, (blocks, patch)) for the next chunks or groups in the directory ``top``."""
     for _ in range(top.number()):
-        yield from _open_directory(top.next_directory()).parts()
+        yield from _open_directory(top.next_directory()).chunks()
 
 
 def _open_directory(directory: DirectoryReader) -> _OpenedDirectory:
@@ -298,7 +302,7 @@ def _open_directory(directory: DirectoryReader) -> _OpenedDirectory:
     ):
         raise directory.malformed()
     listings = [
-        directory.shared.part(("listing", name), partial(_Listed, directory, name))
+        directory.shared.get_or_make(("listing", name), partial(_Listed, directory, name))
         for name in directory.directories
     ]
     return _OpenedDirectory(tuple(listings), first, places, lengths, patches)

@@ -6,8 +6,8 @@ from random import Random
 import numpy as np
 import pytest
 
-from rayft.graph.storage.base import part_map
-from rayft.graph.storage.base.part_map import forked_parts
+from rayft.graph.storage.base import chunk_map
+from rayft.graph.storage.base.chunk_map import forked_chunks
 from rayft.graph.storage.cells.chunk_index import CHUNK_IDS
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
@@ -17,18 +17,18 @@ pytestmark = pytest.mark.extended(needs="generated cases")
 
 
 def test_forks_behave_like_copies_of_a_dictionary(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(part_map, "_COPIED_MAX", 3)
+    monkeypatch.setattr(chunk_map, "_COPIED_MAX", 3)
     rng, pairs = Random(1), [({}, {})]
     for step in range(3_000):
-        (parts, model), number, action = rng.choice(pairs), 13 * rng.randrange(20), rng.random()
+        (chunks, model), number, action = rng.choice(pairs), 13 * rng.randrange(20), rng.random()
         if action < 0.1:
-            pairs = [*pairs[-4:], (forked_parts(parts), model.copy())]
+            pairs = [*pairs[-4:], (forked_chunks(chunks), model.copy())]
         elif action < 0.5:
-            assert parts.pop(number, None) == model.pop(number, None)
+            assert chunks.pop(number, None) == model.pop(number, None)
         else:
-            parts[number] = model[number] = step
-        assert parts.copy() == dict(parts) == model and len(parts) == len(model)
-        assert (parts.get(26), 26 in parts) == (model.get(26), 26 in model)
+            chunks[number] = model[number] = step
+        assert chunks.copy() == dict(chunks) == model and len(chunks) == len(model)
+        assert (chunks.get(26), 26 in chunks) == (model.get(26), 26 in model)
 
 
 def test_a_small_write_does_not_copy_the_list_of_all_chunks() -> None:
@@ -50,7 +50,7 @@ def test_a_small_write_does_not_copy_the_list_of_all_chunks() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("lone_surrogates")
-def test_a_root_with_paged_parts_is_stored_and_forked(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(part_map, "_COPIED_MAX", 0)
-    monkeypatch.setattr(part_map, "_PAGE_BITS", 1)
+def test_a_root_with_paged_chunks_is_stored_and_forked(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(chunk_map, "_COPIED_MAX", 0)
+    monkeypatch.setattr(chunk_map, "_PAGE_BITS", 1)
     run_history(1, 12)
