@@ -64,7 +64,7 @@ def own_bytes(base: Root, root: Root) -> int:
 
 
 def _held_segments(root: Root) -> set[Segment]:
-    parts = [part for entries in root.searches.values() for part in entries.recent_parts()]
+    parts = [part for entries in root.searches.values() for part in entries.recent_segments()]
     return {part.segment for part in parts if part.segment.head.held}
 
 

@@ -18,7 +18,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.range_building import INDEX_FAULTS, note_duplicate, without_missing
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.runs import entry_of
-from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.search_entries import LiveSegments, SearchIndex, joined_ids
 from rayft.graph.storage.index.segments import FREQUENCY_BITS, DamagedSegmentError
 from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.storage.index.text_keys import encoded
@@ -62,10 +62,10 @@ class IndexCheck:
         scans = [scan(label, start, _STEP_ROWS) for label in index.info.labels]
         stop = min([end for _, end in scans if end is not None], default=_NO_ID)
         ids = _indexable(root, index, joined_ids(ids[ids < stop] for ids, _ in scans))
-        parts = root.search_parts(index)
-        agrees = ids.tolist() == _ids_between(parts, start, stop)
+        live_segments = root.search_segments(index)
+        agrees = ids.tolist() == _ids_between(live_segments, start, stop)
         sample = ids[:: len(ids) // _SAMPLED_ENTITIES + 1].tolist() if index.has_keys else []
-        if not (agrees and all(_has_terms(root, index, parts, owner) for owner in sample)):
+        if not (agrees and all(_has_terms(root, index, live_segments, owner) for owner in sample)):
             index.is_wrong = True
             INDEX_FAULTS.count += 1
         self._next_id = stop
@@ -111,17 +111,17 @@ def _indexable(root: Root, index: SearchIndex, ids: IntArray) -> IntArray:
     return ids[[key is not None for key in root.entry_keys(index, ids)]]
 
 
-def _ids_between(parts: Parts, start: int, stop: int) -> list[int]:
+def _ids_between(live_segments: LiveSegments, start: int, stop: int) -> list[int]:
     """The sorted ids of the live documents from ``start`` to before ``stop``."""
     ids: list[int] = []
-    for part in parts:
-        if part.segment.first < stop and part.segment.last >= start:
-            low, high = part.segment.documents()[0].searchsorted([start, stop])
-            ids += part.ids(np.arange(low, high)).tolist()
+    for live_segment in live_segments:
+        if live_segment.segment.first < stop and live_segment.segment.last >= start:
+            low, high = live_segment.segment.documents()[0].searchsorted([start, stop])
+            ids += live_segment.ids(np.arange(low, high)).tolist()
     return sorted(ids)
 
 
-def _has_terms(root: Root, index: SearchIndex, parts: Parts, owner: int) -> bool:
+def _has_terms(root: Root, index: SearchIndex, live_segments: LiveSegments, owner: int) -> bool:
     """Whether a search for the first terms of an entity finds its document."""
     key: Any = root.entry_key(index, owner)
     terms = [(0, key)]
@@ -131,10 +131,10 @@ def _has_terms(root: Root, index: SearchIndex, parts: Parts, owner: int) -> bool
             for field, text in enumerate(key)
             for term in index.terms(text)[:_SAMPLED_TERMS]
         ]
-    for part in parts:
-        for place in part.places(np.array([owner])):
+    for live_segment in live_segments:
+        for place in live_segment.places(np.array([owner])):
             for field, term in terms:
-                postings = part.segment.postings(field, term)
+                postings = live_segment.segment.postings(field, term)
                 if postings is None or place not in postings >> FREQUENCY_BITS:
                     return False
     return True

@@ -581,7 +581,9 @@ class _SnapshotLoader:
                 root.ranges = {**root.ranges, index.info.name: entries}
                 # Count new runs in full, since a merge loads stored runs back into memory.
                 merged = [
-                    part[0].memory_bytes for part in entries.parts if part not in before.parts
+                    part[0].memory_bytes
+                    for part in entries.live_runs
+                    if part not in before.live_runs
                 ]
                 grown(root, max(sum(merged), sum(map(len, keys))))
         return root

@@ -66,9 +66,9 @@ class RestrictedIndexReads(RestrictedReads):
     def serving_index(self, info: IndexInfo) -> Index:
         return self._root.serving_index(info)
 
-    def search_parts(self, index: Index, before_long_step: Callable[[], None]) -> Parts:
+    def search_segments(self, index: Index, before_long_step: Callable[[], None]) -> Parts:
         """Return all segments, unfiltered. A vector search drops hidden entities when scoring."""
-        return self._root.search_parts(index, before_long_step)
+        return self._root.search_segments(index, before_long_step)
 
     def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
         before_long_step()

@@ -54,7 +54,7 @@ class _VisibleReader(FulltextReader):
     """Reads the visible texts of a full-text index."""
 
     def __init__(self, whole: FulltextReader, view: GraphReads, visible: Visibility) -> None:
-        super().__init__(whole.index, whole.parts, partial(view.entry_keys, whole.index))
+        super().__init__(whole.index, whole.live_segments, partial(view.entry_keys, whole.index))
         info = whole.index.info
 
         def shown(key: str, ids: IntArray) -> BoolArray:
@@ -63,7 +63,7 @@ class _VisibleReader(FulltextReader):
 
         self._members = partial(view.members, info)
         self.fields = {
-            key: _VisibleField(whole.parts, place, partial(shown, key))
+            key: _VisibleField(whole.live_segments, place, partial(shown, key))
             for place, key in enumerate(info.properties)
         }
 

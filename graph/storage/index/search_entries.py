@@ -1,8 +1,8 @@
 """The entries that one root has in a text, point, full-text or vector index (a *search index*).
 
-They are a log-structured merge tree of *parts*. A part is a segment (``segments.py``) with marks of
-the documents that are still *live*. Each entity with a key is live in exactly one part, so a search
-verifies nothing, and its scores depend on the root's contents alone.
+They are a log-structured merge tree of segments (``segments.py``). A ``LiveSegment`` adds marks of
+the documents that are still *live*. Each entity with a key is live in exactly one segment, so a
+search verifies nothing, and its scores depend on the root's contents alone.
 
 *Refreshing.* A write only records which entities it has changed. A search, a checkpoint, or a write
 that finds many pending changes reads their keys from the root, makes a segment of them, and marks
@@ -111,7 +111,7 @@ class LiveSegment(NamedTuple):
         return LiveSegment(segment, live, self.size - len(places), tuple(sums))
 
 
-Parts = tuple[LiveSegment, ...]
+LiveSegments = tuple[LiveSegment, ...]
 
 
 def _sums(lengths: Any) -> list[int]:
@@ -145,23 +145,26 @@ class SearchIndex(Index):
         return len(keys) - keys.count(None)
 
     def balanced(
-        self, root: Contents, parts: Iterable[LiveSegment], before_long_step: Callable[[], None]
-    ) -> Parts:
-        """Perform a bounded amount of the due segment merges, and return the resulting parts."""
-        return _balanced(parts, before_long_step)
+        self,
+        root: Contents,
+        live_segments: Iterable[LiveSegment],
+        before_long_step: Callable[[], None],
+    ) -> LiveSegments:
+        """Perform a bounded amount of the due segment merges, and return the resulting segments."""
+        return _balanced(live_segments, before_long_step)
 
     def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
-        """Return a test for parts with traces of deleted data, which an erasure must rewrite."""
-        return lambda part: part.live is not None
+        """Return a test for segments with traces of deleted data, which an erasure must rewrite."""
+        return lambda live_segment: live_segment.live is not None
 
     def rewritten(
-        self, root: Contents, parts: Sequence[LiveSegment], others: Sequence[LiveSegment]
-    ) -> Parts:
-        """Rewrite ``parts`` without their dead documents.
+        self, root: Contents, live_segments: Sequence[LiveSegment], others: Sequence[LiveSegment]
+    ) -> LiveSegments:
+        """Rewrite ``live_segments`` without their dead documents.
 
-        The new parts may share pages with ``others``, the remaining parts of the index.
+        The new segments may share pages with ``others``, the remaining segments of the index.
         """
-        return (_merged_part(parts),)
+        return (_merged_segment(live_segments),)
 
     def key_bytes(self, keys: Iterable[Any]) -> int:
         """Estimate the total size of ``keys`` in bytes."""
@@ -171,12 +174,12 @@ class SearchIndex(Index):
         """Build a segment from sorted entity ``ids`` and their index keys."""
         return built_of_keys(ids, keys)
 
-    def holders(self, parts: Parts, key: Any) -> IntArray:
+    def holders(self, live_segments: LiveSegments, key: Any) -> IntArray:
         """The ascending ids of the entities that have a key."""
         found = [
-            part.ids(postings.astype(np.int64) >> FREQUENCY_BITS)
-            for part in parts
-            if (postings := part.segment.postings(0, key)) is not None
+            live_segment.ids(postings.astype(np.int64) >> FREQUENCY_BITS)
+            for live_segment in live_segments
+            if (postings := live_segment.segment.postings(0, key)) is not None
         ]
         return found[0] if len(found) == 1 else joined_ids(found)
 
@@ -204,14 +207,14 @@ class Contents(StoredReads, Protocol):
 
 
 class Filling:
-    """Builds segments from batches of distinct entities. Other threads may read ``parts``.
+    """Builds segments from batches of distinct entities. Other threads may read ``live_segments``.
 
-    ``others`` are the parts that the index has already.
+    ``others`` are the segments that the index has already.
     """
 
-    def __init__(self, others: Parts = ()) -> None:
+    def __init__(self, others: LiveSegments = ()) -> None:
         self.others = others
-        self.parts: Parts = ()
+        self.live_segments: LiveSegments = ()
         self.is_complete = False
         self._ids: list[IntArray] = []
         self._keys: list[Key | None] = []
@@ -242,30 +245,34 @@ class Filling:
         if (ids := distinct(given)) is not given:
             ids, rows = np.unique(given, return_index=True)
             keys = [*map(keys.__getitem__, rows.tolist())]
-        self.parts = (*self.parts, LiveSegment.of(index.segment(ids, keys)))
-        if len(self.parts) > 1:
+        self.live_segments = (*self.live_segments, LiveSegment.of(index.segment(ids, keys)))
+        if len(self.live_segments) > 1:
             with suppress(DamagedSegmentError):  # a refresh replaces the segment
-                self.parts = _balanced(self.parts)
+                self.live_segments = _balanced(self.live_segments)
 
-    def finish(self, index: SearchIndex) -> Parts:
+    def finish(self, index: SearchIndex) -> LiveSegments:
         self._flush(index)
         self.is_complete = True
-        return self.parts
+        return self.live_segments
 
 
 class Tree(NamedTuple):
     """The segments of a search index as of a refresh.
 
-    While the background build ``filling`` is pending, ``parts`` covers only the entities written
-    since it began, which ``changed`` lists.
+    While the background build ``filling`` is pending, ``live_segments`` covers only the entities
+    written since it began, which ``changed`` lists.
     """
 
-    parts: Parts = ()
+    live_segments: LiveSegments = ()
     filling: Filling | None = None
     changed: tuple[IntArray, ...] = ()
 
-    def all_parts(self) -> Parts:
-        return self.parts if self.filling is None else self.filling.parts + self.parts
+    def all_segments(self) -> LiveSegments:
+        return (
+            self.live_segments
+            if self.filling is None
+            else self.filling.live_segments + self.live_segments
+        )
 
 
 class SearchEntries:
@@ -297,14 +304,17 @@ class SearchEntries:
             state = state[0]._state
         return state, changes
 
-    def recent_parts(self) -> Parts:
+    def recent_segments(self) -> LiveSegments:
         """Return the segments without indexing any pending changes. No block is read."""
-        return self._since_refresh()[0].all_parts()
+        return self._since_refresh()[0].all_segments()
 
     @property
     def size_bytes(self) -> int:
         """The approximate size of the live entries, both in memory and in mapped files."""
-        return sum([part.size_bytes for part in self.recent_parts()], 2 * self._pending_bytes)
+        return sum(
+            [live_segment.size_bytes for live_segment in self.recent_segments()],
+            2 * self._pending_bytes,
+        )
 
     def refreshed(
         self, root: Contents, index: Index, before_long_step: Callable[[], None] = lambda: None
@@ -317,7 +327,11 @@ class SearchEntries:
         """
         assert isinstance(index, SearchIndex), "no other index has such entries"
         tree, changes = self._since_refresh()
-        if changes or tree.filling or any(part.segment.is_damaged for part in tree.parts):
+        if (
+            changes
+            or tree.filling
+            or any(live_segment.segment.is_damaged for live_segment in tree.live_segments)
+        ):
             ids, found = joined_ids(map(np.atleast_1d, changes)), None
             while found is None:
                 with suppress(DamagedSegmentError):  # the retry rebuilds the damaged segment
@@ -334,59 +348,74 @@ def _refreshed(
     index: SearchIndex,
     before_long_step: Callable[[], None],
 ) -> Tree:
-    parts, filling, changed = tree
+    live_segments, filling, changed = tree
     if filling is not None and filling.is_complete:
         before_long_step()
         dead = joined_ids(changed)
-        filled = [part if part.segment.is_damaged else part.without(dead) for part in filling.parts]
-        parts, filling, changed = (*filled, *parts), None, ()
+        filled = [
+            live_segment if live_segment.segment.is_damaged else live_segment.without(dead)
+            for live_segment in filling.live_segments
+        ]
+        live_segments, filling, changed = (*filled, *live_segments), None, ()
     sound, damaged = [], []
-    for part in parts:
-        if part.segment.is_damaged:
-            damaged.append(part.segment)
+    for live_segment in live_segments:
+        if live_segment.segment.is_damaged:
+            damaged.append(live_segment.segment)
         else:
-            sound.append(part.without(ids))
+            sound.append(live_segment.without(ids))
     if damaged:
         before_long_step()
         lost = joined_ids(root.members_between(index.info, one.first, one.last) for one in damaged)
-        held = joined_ids(part.ids(found) for part in sound if len(found := part.places(lost)))
+        held = joined_ids(
+            live_segment.ids(found)
+            for live_segment in sound
+            if len(found := live_segment.places(lost))
+        )
         ids = joined_ids([ids, lost[~among(lost, held)]])
-    fresh = Filling(Tree(tuple(sound), filling).all_parts())
+    fresh = Filling(Tree(tuple(sound), filling).all_segments())
     for start in range(0, len(ids), index.batch_rows):
         index.enter(root, ids[start : start + index.batch_rows], fresh)
     if filling is not None and len(ids):
         changed = (*changed, ids) if len(changed) < _PENDING_MAX else (joined_ids([*changed, ids]),)
-    parts = index.balanced(root, [*sound, *fresh.finish(index)], before_long_step)
-    return Tree(parts, filling, changed)
+    live_segments = index.balanced(root, [*sound, *fresh.finish(index)], before_long_step)
+    return Tree(live_segments, filling, changed)
 
 
 def _balanced(
-    parts: Iterable[LiveSegment], before_long_step: Callable[[], None] = lambda: None
-) -> Parts:
+    live_segments: Iterable[LiveSegment], before_long_step: Callable[[], None] = lambda: None
+) -> LiveSegments:
     """Merge adjacent segments of similar size, and rewrite the segments that are mostly dead.
 
     One call does a bounded amount of work, newest segments first. Otherwise scattered deletions
     could make it rewrite all segments at once.
     """
     found, spent = list[LiveSegment](), 0
-    for group in reversed(_groups(part for part in parts if part.size)):
+    for group in reversed(
+        _groups(live_segment for live_segment in live_segments if live_segment.size)
+    ):
         is_due = len(group) > 1 or 2 * group[0].size < group[0].segment.size
         if not found and 1 < len(group) <= _UNMERGED_MAX:
-            is_due = sum([part.segment.size_bytes for part in group[1:]]) >= _SEGMENT_BYTES_MIN
+            is_due = (
+                sum([live_segment.segment.size_bytes for live_segment in group[1:]])
+                >= _SEGMENT_BYTES_MIN
+            )
         if is_due and spent < _SEGMENT_BYTES_MAX:
-            spent += sum([part.segment.size_bytes for part in group])
+            spent += sum([live_segment.segment.size_bytes for live_segment in group])
             if spent > _BRIEF_MERGE_BYTES_MAX:
                 before_long_step()
-            found.append(_merged_part(group))
+            found.append(_merged_segment(group))
         else:
             found += reversed(group)
     return tuple(reversed(found))
 
 
-def _groups(parts: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
+def _groups(live_segments: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
     stack: list[tuple[int, list[LiveSegment]]] = []
-    for part in parts:
-        size, group = max(part.size_bytes, part.segment.size_bytes // 2), [part]
+    for live_segment in live_segments:
+        size, group = (
+            max(live_segment.size_bytes, live_segment.segment.size_bytes // 2),
+            [live_segment],
+        )
         while stack and stack[-1][0] <= min(
             max(_MERGE_RATIO * size, _SEGMENT_BYTES_MIN), _SEGMENT_BYTES_MAX - size
         ):
@@ -396,6 +425,11 @@ def _groups(parts: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
     return [group for _, group in stack]
 
 
-def _merged_part(parts: Sequence[LiveSegment]) -> LiveSegment:
-    """Merge the live documents of ``parts`` into one part. Raises ``DamagedSegmentError``."""
-    return LiveSegment.of(merged([(part.segment, part.live) for part in parts]))
+def _merged_segment(live_segments: Sequence[LiveSegment]) -> LiveSegment:
+    """Merge the live documents of ``live_segments`` into one segment.
+
+    Raises ``DamagedSegmentError``.
+    """
+    return LiveSegment.of(
+        merged([(live_segment.segment, live_segment.live) for live_segment in live_segments])
+    )

@@ -48,7 +48,7 @@ _FEW_KEYS = 64  # randomized: 0..4
 # The sample size for estimating the number of distinct keys.
 _SAMPLE_ENTRIES = 64  # randomized: 2..16
 
-Part = tuple[IndexRun, Liveness | None]
+LiveRun = tuple[IndexRun, Liveness | None]
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
@@ -82,32 +82,34 @@ class SortedEntries:
     A range is given by two byte strings: it begins at ``low`` and ends before ``high``.
 
     Attributes:
-        parts: the runs, the largest first, each with the marks of its removed entries.
+        live_runs: the runs, the largest first, each with the marks of its removed entries.
         changes: how many entries have been added or removed so far.
         stored: the names of the blocks that they were last written to, the directory last.
     """
 
-    __slots__ = ("_recent_runs", "changes", "lineage", "parts", "recent", "size", "stored")
+    __slots__ = ("_recent_runs", "changes", "lineage", "live_runs", "recent", "size", "stored")
 
     def __init__(
         self,
-        parts: tuple[Part, ...],
+        live_runs: tuple[LiveRun, ...],
         recent: list[bytes],
         size: int,
         changes: int,
         lineage: Lineage | None = None,
     ) -> None:
-        self.parts = parts
+        self.live_runs = live_runs
         self.recent = recent
         self.size = size
         self.changes = changes
         self.lineage = lineage or Lineage()
         self.stored: tuple[bytes, ...] = ()
-        self._recent_runs: list[Part] | None = None  # ``recent`` as runs, cached for bulk lookups
+        self._recent_runs: list[LiveRun] | None = (
+            None  # ``recent`` as runs, cached for bulk lookups
+        )
 
     def doubted(self, doubt: Doubt) -> SortedEntries:
         """Return the same entries in a lineage of their own, which has ``doubt``."""
-        entries = SortedEntries(self.parts, self.recent, self.size, self.changes)
+        entries = SortedEntries(self.live_runs, self.recent, self.size, self.changes)
         entries.lineage.doubt = doubt
         entries.lineage.duplicates = self.lineage.duplicates
         entries.stored = self.stored
@@ -115,42 +117,46 @@ class SortedEntries:
 
     # writes: an added entry must be absent, and removing an absent one raises ``MissingEntryError``
 
-    def _successor(self, parts: tuple[Part, ...], recent: list[bytes], added: int) -> SortedEntries:
+    def _successor(
+        self, live_runs: tuple[LiveRun, ...], recent: list[bytes], added: int
+    ) -> SortedEntries:
         lineage = None if self is NO_ENTRIES else self.lineage
-        return SortedEntries(parts, recent, self.size + added, self.changes + abs(added), lineage)
+        return SortedEntries(
+            live_runs, recent, self.size + added, self.changes + abs(added), lineage
+        )
 
     def with_one(self, key: bytes, owner: int) -> SortedEntries:
-        parts, recent = self.parts, self.recent.copy()
+        live_runs, recent = self.live_runs, self.recent.copy()
         insort(recent, entry_of(key, owner))
         if len(recent) > _RECENT_MAX:
-            parts, recent = _with_runs(parts, _runs_of(recent)), []
-        return self._successor(parts, recent, 1)
+            live_runs, recent = _with_runs(live_runs, _runs_of(recent)), []
+        return self._successor(live_runs, recent, 1)
 
     def with_many(self, keys: ManyKeys, owners: IntArray) -> SortedEntries:
-        parts, recent = self.parts, self.recent
+        live_runs, recent = self.live_runs, self.recent
         if len(keys) > _RECENT_MAX or sum(map(len, keys)) > _RECENT_BYTES_MAX:
-            parts = _with_runs(parts, sorted_runs(keys, owners))
+            live_runs = _with_runs(live_runs, sorted_runs(keys, owners))
         else:
             recent = sorted(recent + entries_of(list(map(bytes, keys)), owners))
             if len(recent) > _RECENT_MAX:
-                parts, recent = _with_runs(parts, _runs_of(recent)), []
-        return self._successor(parts, recent, len(keys))
+                live_runs, recent = _with_runs(live_runs, _runs_of(recent)), []
+        return self._successor(live_runs, recent, len(keys))
 
     def without_one(self, key: bytes, owner: int) -> SortedEntries:
-        entry, parts, recent = entry_of(key, owner), self.parts, self.recent
+        entry, live_runs, recent = entry_of(key, owner), self.live_runs, self.recent
         place = bisect_left(recent, entry)
         if place < len(recent) and recent[place] == entry:
             recent = recent.copy()
             del recent[place]
-            return self._successor(parts, recent, -1)
-        for number, (run, live) in enumerate(parts):
+            return self._successor(live_runs, recent, -1)
+        for number, (run, live) in enumerate(live_runs):
             position = run.position_of(entry)
             if position is not None and (live is None or live.has(position)):
                 left = (live or Liveness.full(run.size)).without_one(position)
-                parts = (*parts[:number], (run, left), *parts[number + 1 :])
+                live_runs = (*live_runs[:number], (run, left), *live_runs[number + 1 :])
                 if 2 * left.count < run.size:
-                    parts = _compacted(parts)
-                return self._successor(parts, recent, -1)
+                    live_runs = _compacted(live_runs)
+                return self._successor(live_runs, recent, -1)
         raise MissingEntryError
 
     def without_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
@@ -161,20 +167,20 @@ class SortedEntries:
             return left
         entries = entries_of(keys, owners)
         recent = sorted(set(self.recent).difference(entries))
-        parts = list(self.parts)
+        live_runs = list(self.live_runs)
         for width, _, array in by_width_class(entries):
-            for number, (run, live) in enumerate(parts):
+            for number, (run, live) in enumerate(live_runs):
                 if run.width_class == width and len(found := run.positions_of(array, live)):
-                    parts[number] = run, (live or Liveness.full(run.size)).without(found)
-        size = len(recent) + sum(map(_live_count, parts))
+                    live_runs[number] = run, (live or Liveness.full(run.size)).without(found)
+        size = len(recent) + sum(map(_live_count, live_runs))
         if size != self.size - len(keys):
             raise MissingEntryError
-        return self._successor(_compacted(parts), recent, -len(keys))
+        return self._successor(_compacted(live_runs), recent, -len(keys))
 
     def merged(self) -> SortedEntries:
         """Return the same entries in one run for each width class."""
         whole: dict[int, IndexRun] = {}
-        for run, live in [*[(run, None) for run in _runs_of(self.recent)], *self.parts[::-1]]:
+        for run, live in [*[(run, None) for run in _runs_of(self.recent)], *self.live_runs[::-1]]:
             smaller = whole.get(run.width_class)
             whole[run.width_class] = (
                 IndexRun(*run.between(0, run.size, live))
@@ -191,14 +197,14 @@ class SortedEntries:
         return not older or len(older) == sum(
             len(run.positions_of(array, live))
             for width, _, array in by_width_class(older)
-            for run, live in self.parts
+            for run, live in self.live_runs
             if run.width_class == width
         )
 
     def ids_with(self, key: bytes, unique: bool = False) -> list[int]:
         """Return the sorted ids that have ``key``. With ``unique``, stop at the first match."""
         found: list[int] = []
-        for run, live in self.parts:
+        for run, live in self.live_runs:
             if key < run.last and (ids := run.ids_with(key, live)):
                 if unique:
                     return ids
@@ -234,7 +240,7 @@ class SortedEntries:
         rows, ids = [_NO_IDS], [_NO_IDS]
         for asked in classes:
             probes, width = asked, width_class(asked.keys.itemsize)
-            for run, live in (*self.parts, *self._recent_from(probes.keys.item(0))):
+            for run, live in (*self.live_runs, *self._recent_from(probes.keys.item(0))):
                 if run.width_class != width or not len(probes.rows):
                     continue
                 left = np.ones(len(probes.rows), dtype=np.bool_)
@@ -246,7 +252,7 @@ class SortedEntries:
                     probes = probes.taken(left)
         return _ascending(np.concatenate(rows), np.concatenate(ids))
 
-    def _recent_from(self, key: bytes) -> list[Part]:
+    def _recent_from(self, key: bytes) -> list[LiveRun]:
         """Return the recent entries as runs, or an empty list if all are less than ``key``."""
         if not self.recent or self.recent[-1] < key:
             return []
@@ -259,7 +265,7 @@ class SortedEntries:
     def count(self, low: bytes, high: bytes) -> int:
         """The number of entries in a range, counting removed ones that are still in a run."""
         count = bisect_left(self.recent, high) - bisect_left(self.recent, low)
-        return count + sum([run.position(high) - run.position(low) for run, _ in self.parts])
+        return count + sum([run.position(high) - run.position(low) for run, _ in self.live_runs])
 
     def walk(self, low: bytes, high: bytes, descending: bool = False) -> Iterator[int]:
         """Yield the entity ids of the entries from ``low`` to before ``high``, in index order."""
@@ -270,7 +276,7 @@ class SortedEntries:
     ) -> Iterator[tuple[bytes, int]]:
         """Yield (entry, id) for a range. An entry may be padded with zeros."""
         sources: list[Iterator[tuple[bytes, int]]] = []
-        for run, live in self.parts:
+        for run, live in self.live_runs:
             start, stop = run.position(low), run.position(high)
             if start < stop:
                 sources.append(run.walk(start, stop, live, descending))
@@ -302,8 +308,11 @@ class SortedEntries:
                     break
             last = page[-1][0].rstrip(b"\0")
             low, high = (low, last) if descending else (last + END, high)
-        parts = [*self.parts, *[(run, None) for run in _runs_of(self._recent_between(low, high))]]
-        cursors = [_RangeCursor(run, live, low, high, descending) for run, live in parts]
+        live_runs = [
+            *self.live_runs,
+            *[(run, None) for run in _runs_of(self._recent_between(low, high))],
+        ]
+        cursors = [_RangeCursor(run, live, low, high, descending) for run, live in live_runs]
         while cursors := [cursor for cursor in cursors if cursor.skip_dead()]:
             bounds = [bound for cursor in cursors if (bound := cursor.bound(size)) is not None]
             nearest = (max if descending else min)(bounds, default=None)
@@ -315,15 +324,15 @@ class SortedEntries:
 
     def repeated_keys(self) -> Iterator[bytes]:
         """Yield each key that several entries of the index have."""
-        for run, _ in self.merged().parts:
+        for run, _ in self.merged().live_runs:
             yield from run.repeated_keys()
 
     def distinct_keys(self) -> float:
         """Estimate the number of distinct keys, weighting sampled entries by 1 / key frequency."""
-        total = len(self.recent) + sum([run.size for run, _ in self.parts])
+        total = len(self.recent) + sum([run.size for run, _ in self.live_runs])
         step = max(total // _SAMPLE_ENTRIES, 1)
         sample = self.recent[::step]
-        for run, _ in self.parts:
+        for run, _ in self.live_runs:
             sample += map(run.entry, range(0, run.size, step))
         keys = [entry[:-ID_BYTES] for entry in sample]
         shares = sum([1 / self.count(key, key + END) for key in keys])
@@ -331,14 +340,14 @@ class SortedEntries:
 
     @property
     def memory_bytes(self) -> int:
-        return sum([run.memory_bytes for run, _ in self.parts]) + sum(map(len, self.recent))
+        return sum([run.memory_bytes for run, _ in self.live_runs]) + sum(map(len, self.recent))
 
 
 NO_ENTRIES = SortedEntries((), [], 0, 0)
 
 
 class _RangeCursor:
-    """The unread part of a range in one run, during a merge of runs."""
+    """The unread rest of a range in one run, during a merge of runs."""
 
     __slots__ = ("descending", "live", "run", "start", "stop")
 
@@ -398,8 +407,8 @@ def _ascending(rows: IntArray, ids: IntArray) -> tuple[IntArray, IntArray]:
     return rows[order], ids[order]
 
 
-def _live_count(part: Part) -> int:
-    run, live = part
+def _live_count(live_run: LiveRun) -> int:
+    run, live = live_run
     return run.size if live is None else live.count
 
 
@@ -412,28 +421,28 @@ def _runs_of(entries: list[bytes]) -> Iterable[IndexRun]:
     return [IndexRun(array, owners[rows]) for _, rows, array in by_width_class(entries)]
 
 
-def _with_runs(parts: Iterable[Part], runs: Iterable[IndexRun]) -> tuple[Part, ...]:
-    """Add runs to an index's parts, merging each with the runs that are not much larger."""
-    kept = list(parts)
+def _with_runs(live_runs: Iterable[LiveRun], runs: Iterable[IndexRun]) -> tuple[LiveRun, ...]:
+    """Add runs to an index's runs, merging each with the runs that are not much larger."""
+    kept = list(live_runs)
     for new in runs:
         run = new
-        for part in kept[::-1]:
-            old, live = part
-            if old.width_class != run.width_class or not is_merged(_live_count(part), run.size):
+        for live_run in kept[::-1]:
+            old, live = live_run
+            if old.width_class != run.width_class or not is_merged(_live_count(live_run), run.size):
                 continue
             longer = old.extended(run) if live is None else None
             if longer is not None or old.may_be_merged(run):
-                kept.remove(part)
+                kept.remove(live_run)
                 run = longer or old.merged(live, run)
         kept.append((run, None))
         kept.sort(key=_live_count, reverse=True)
     return tuple(kept)
 
 
-def _compacted(parts: Sequence[Part]) -> tuple[Part, ...]:
+def _compacted(live_runs: Sequence[LiveRun]) -> tuple[LiveRun, ...]:
     """Rewrite those of an index's runs in which more than half of the entries are dead."""
-    sparse = [part for part in parts if 2 * _live_count(part) < part[0].size]
+    sparse = [live_run for live_run in live_runs if 2 * _live_count(live_run) < live_run[0].size]
     runs = [
         IndexRun(*run.between(0, run.size, live)) for run, live in sparse if live and live.count
     ]
-    return _with_runs([part for part in parts if part not in sparse], runs)
+    return _with_runs([live_run for live_run in live_runs if live_run not in sparse], runs)

@@ -38,7 +38,7 @@ from rayft.graph.storage.index.search_entries import (
     Contents,
     Filling,
     LiveSegment,
-    Parts,
+    LiveSegments,
     SearchIndex,
     StoredReads,
     joined_ids,
@@ -82,10 +82,10 @@ _MARGIN_PER_DOUBLING: Final = 0.25
 _UNQUANTIZED_MARGIN: Final = 1.0
 
 
-def segment_of(part: LiveSegment) -> VectorSegment:
-    """Return ``part.segment``, narrowed to the type ``VectorSegment``."""
-    assert isinstance(part.segment, VectorSegment)
-    return part.segment
+def segment_of(live_segment: LiveSegment) -> VectorSegment:
+    """Return ``live_segment.segment``, narrowed to the type ``VectorSegment``."""
+    assert isinstance(live_segment.segment, VectorSegment)
+    return live_segment.segment
 
 
 class VectorIndex(SearchIndex):
@@ -157,43 +157,49 @@ class VectorIndex(SearchIndex):
     # segments
 
     def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
-        others = filling.others + filling.parts
-        parts = self._new_parts(root, ids[root.members(self.info, ids)], others)
-        filling.parts += parts
-        if len(filling.parts) > len(parts):
+        others = filling.others + filling.live_segments
+        live_segments = self._new_segments(root, ids[root.members(self.info, ids)], others)
+        filling.live_segments += live_segments
+        if len(filling.live_segments) > len(live_segments):
             with suppress(DamagedSegmentError):  # a refresh replaces the segment
-                filling.parts = self._merge_due(root, filling.parts, filling.others, lambda: None)
-        return sum([part.size for part in parts])
+                filling.live_segments = self._merge_due(
+                    root, filling.live_segments, filling.others, lambda: None
+                )
+        return sum([live_segment.size for live_segment in live_segments])
 
     def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
         checked: dict[SegmentPage | None, bool] = {None: False}
 
-        def has_traces(part: LiveSegment) -> bool:
-            segment = segment_of(part)
+        def has_traces(live_segment: LiveSegment) -> bool:
+            segment = segment_of(live_segment)
             if segment.centroid_page not in checked:
                 read = partial(self._read_length, root, segment.dimensions)
                 checked[segment.centroid_page] = segment.centroids().has_traces(read)
-            return part.live is not None or checked[segment.centroid_page]
+            return live_segment.live is not None or checked[segment.centroid_page]
 
         return has_traces
 
     def rewritten(
-        self, root: Contents, parts: Sequence[LiveSegment], others: Sequence[LiveSegment]
-    ) -> Parts:
-        return self._new_parts(root, joined_ids(part.ids() for part in parts), others)
+        self, root: Contents, live_segments: Sequence[LiveSegment], others: Sequence[LiveSegment]
+    ) -> LiveSegments:
+        return self._new_segments(
+            root, joined_ids(live_segment.ids() for live_segment in live_segments), others
+        )
 
     def _uses_codes(self, root: Contents, dimensions: int) -> bool:
         return dimensions >= _CODED_DIMENSIONS_MIN and root.live_max(self) > _EXACT_ROWS_MAX
 
-    def _new_parts(self, root: Contents, ids: IntArray, others: Sequence[LiveSegment]) -> Parts:
+    def _new_segments(
+        self, root: Contents, ids: IntArray, others: Sequence[LiveSegment]
+    ) -> LiveSegments:
         """Build segments from the vectors that the ascending ``ids`` have in ``root``."""
         centres, builders = self._centres(root, ids), dict[int, SegmentBuilder]()
         for length in centres:
             if len(ids) > (rows := segment_rows_max(length, is_coded=True)):
                 # Give each segment its own centres. A shared centre would retain coordinates of a
                 # vector after that vector is erased from another segment.
-                first = self._new_parts(root, ids[:rows], others)
-                return first + self._new_parts(root, ids[rows:], [*others, *first])
+                first = self._new_segments(root, ids[:rows], others)
+                return first + self._new_segments(root, ids[rows:], [*others, *first])
         for start in range(0, len(ids), BATCH_ROWS):
             for owners, vectors, stored in self.read(root, ids[start : start + BATCH_ROWS]):
                 if (length := vectors.shape[1]) not in builders:
@@ -212,10 +218,14 @@ class VectorIndex(SearchIndex):
         if root.live_max(self) < _LISTED_POPULATION_MIN:
             return None
         read = partial(self._read_length, root, length)
-        alike = [part for part in others if segment_of(part).dimensions == length]
+        alike = [
+            live_segment for live_segment in others if segment_of(live_segment).dimensions == length
+        ]
         # First try the existing segments' sizes as the population. That usually finds reusable
         # centroids without scanning all indexed entities.
-        if found := _current_centroids(alike, read, len(ids) + sum([part.size for part in alike])):
+        if found := _current_centroids(
+            alike, read, len(ids) + sum([live_segment.size for live_segment in alike])
+        ):
             return found
         members = root.members_between(self.info, 0, sys.maxsize)
         if (population := estimate_population(read, members)) < _LISTED_POPULATION_MIN:
@@ -243,37 +253,44 @@ class VectorIndex(SearchIndex):
         return centres
 
     def balanced(
-        self, root: Contents, parts: Iterable[LiveSegment], before_long_step: Callable[[], None]
-    ) -> Parts:
-        return self._merge_due(root, parts, (), before_long_step)
+        self,
+        root: Contents,
+        live_segments: Iterable[LiveSegment],
+        before_long_step: Callable[[], None],
+    ) -> LiveSegments:
+        return self._merge_due(root, live_segments, (), before_long_step)
 
     def _merge_due(
         self,
         root: Contents,
-        parts: Iterable[LiveSegment],
-        others: Parts,
+        live_segments: Iterable[LiveSegment],
+        others: LiveSegments,
         before_long_step: Callable[[], None],
-    ) -> Parts:
+    ) -> LiveSegments:
         by_length = defaultdict[int, list[LiveSegment]](list)
-        for part in sorted(parts, key=lambda part: part.size):
-            if part.size:
-                by_length[segment_of(part).dimensions].append(part)
+        for live_segment in sorted(live_segments, key=lambda live_segment: live_segment.size):
+            if live_segment.size:
+                by_length[segment_of(live_segment).dimensions].append(live_segment)
         found: list[LiveSegment] = []
         for length, ascending in by_length.items():
-            due = _due_parts(ascending, uses_codes=self._uses_codes(root, length))
-            if sum([part.size for part in due]) > BATCH_ROWS:
+            due = _due_segments(ascending, uses_codes=self._uses_codes(root, length))
+            if sum([live_segment.size for live_segment in due]) > BATCH_ROWS:
                 before_long_step()
-            replaced = {part.segment for part in due}
-            found += [part for part in ascending if part.segment not in replaced]
+            replaced = {live_segment.segment for live_segment in due}
+            found += [
+                live_segment for live_segment in ascending if live_segment.segment not in replaced
+            ]
             found += self.rewritten(root, due, [*others, *ascending]) if due else ()
         return tuple(found)
 
 
 def _current_centroids(
-    parts: Sequence[LiveSegment], read: ReadVectors, population: int
+    live_segments: Sequence[LiveSegment], read: ReadVectors, population: int
 ) -> tuple[SegmentPage, Centroids] | None:
-    """Find centroids of some part that still represent an index of ``population`` vectors."""
-    for page, segment in {each.centroid_page: each for each in map(segment_of, parts)}.items():
+    """Find centroids of some segment that still represent an index of ``population`` vectors."""
+    for page, segment in {
+        each.centroid_page: each for each in map(segment_of, live_segments)
+    }.items():
         if page is not None and not segment.is_damaged:
             with suppress(DamagedSegmentError):  # a refresh replaces the segment
                 if segment.centroids().is_current(read, population):
@@ -281,31 +298,37 @@ def _current_centroids(
     return None
 
 
-def _due_parts(ascending: list[LiveSegment], *, uses_codes: bool) -> list[LiveSegment]:
-    """Choose the parts to merge into one segment.
+def _due_segments(ascending: list[LiveSegment], *, uses_codes: bool) -> list[LiveSegment]:
+    """Choose the segments to merge into one segment.
 
-    ``ascending`` has the parts of one vector length, sorted by size.
+    ``ascending`` has the segments of one vector length, sorted by size.
 
-    Parts that are mostly dead or that lack their codes come first, and then the smallest ones.
+    Segments that are mostly dead or that lack their codes come first, and then the smallest ones.
     """
     rows_max = segment_rows_max(segment_of(ascending[0]).dimensions, is_coded=uses_codes)
     stale = [
-        part
-        for part in ascending
-        if 2 * part.size < part.segment.size
-        or (uses_codes and part.size >= _CODED_ROWS_MIN and not segment_of(part).is_coded)
+        live_segment
+        for live_segment in ascending
+        if 2 * live_segment.size < live_segment.segment.size
+        or (
+            uses_codes
+            and live_segment.size >= _CODED_ROWS_MIN
+            and not segment_of(live_segment).is_coded
+        )
     ]
     if stale:
-        fitting = sum(total <= rows_max for total in accumulate(part.size for part in stale))
+        fitting = sum(
+            total <= rows_max for total in accumulate(live_segment.size for live_segment in stale)
+        )
         return stale[: max(fitting, 1)]
     due: list[LiveSegment] = []
     start = total = 0
-    for stop, part in enumerate(ascending, 1):
-        total += part.size
+    for stop, live_segment in enumerate(ascending, 1):
+        total += live_segment.size
         while total > rows_max:
             total -= ascending[start].size
             start += 1
-        if total >= _MERGE_RATIO * part.size:
+        if total >= _MERGE_RATIO * live_segment.size:
             due = ascending[start:stop]
     return due
 

@@ -28,7 +28,7 @@ from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.search_entries import (
     Filling,
     LiveSegment,
-    Parts,
+    LiveSegments,
     SearchIndex,
     joined_ids,
 )
@@ -84,45 +84,50 @@ class Field:
     ``place`` is the property's position in the index definition.
     """
 
-    def __init__(self, parts: Parts, place: int) -> None:
-        self._parts, self._place = parts, place
+    def __init__(self, live_segments: LiveSegments, place: int) -> None:
+        self._live_segments, self._place = live_segments, place
         self._located: dict[str, list[tuple[LiveSegment, npt.NDArray[np.uint32]]]] = {}
         # The number of documents that have the property.
-        self.documents = sum([part.sums[2 * place] for part in parts])
+        self.documents = sum([live_segment.sums[2 * place] for live_segment in live_segments])
         # The number of terms in all documents together.
-        self.total = sum([part.sums[2 * place + 1] for part in parts])
+        self.total = sum([live_segment.sums[2 * place + 1] for live_segment in live_segments])
 
     def _locate(self, term: str) -> list[tuple[LiveSegment, npt.NDArray[np.uint32]]]:
-        """Return a term's postings in each part that has any, including dead documents."""
+        """Return a term's postings in each segment that has any, including dead documents."""
         if term not in self._located:
             sought = encoded(term)
-            found = [(part, part.segment.postings(self._place, sought)) for part in self._parts]
-            self._located[term] = [(part, packed) for part, packed in found if packed is not None]
+            found = [
+                (live_segment, live_segment.segment.postings(self._place, sought))
+                for live_segment in self._live_segments
+            ]
+            self._located[term] = [
+                (live_segment, packed) for live_segment, packed in found if packed is not None
+            ]
         return self._located[term]
 
     def count(self, term: str) -> int:
         """The number of documents that contain a term."""
         return sum(
             len(packed)
-            if part.live is None
-            else int(np.count_nonzero(part.live.take(packed >> FREQUENCY_BITS)))
-            for part, packed in self._locate(term)
+            if live_segment.live is None
+            else int(np.count_nonzero(live_segment.live.take(packed >> FREQUENCY_BITS)))
+            for live_segment, packed in self._locate(term)
         )
 
     def postings(self, term: str, among: IntArray | None = None) -> Postings:
         """Return the live postings of ``term``, limited to the sorted ids ``among`` if given."""
         found = []
-        for part, packed in self._locate(term):
+        for live_segment, packed in self._locate(term):
             kept = packed
             if among is not None:
-                if not len(wanted := part.places(among).astype(np.uint32)):
+                if not len(wanted := live_segment.places(among).astype(np.uint32)):
                     continue
                 near = packed.take(packed.searchsorted(wanted << FREQUENCY_BITS), mode="clip")
                 kept = near[near >> FREQUENCY_BITS == wanted]
-            elif part.live is not None:
-                kept = packed[part.live.take(packed >> FREQUENCY_BITS)]
+            elif live_segment.live is not None:
+                kept = packed[live_segment.live.take(packed >> FREQUENCY_BITS)]
             if len(kept):
-                ids, lengths = part.segment.documents()
+                ids, lengths = live_segment.segment.documents()
                 places = (kept >> FREQUENCY_BITS).astype(np.int64)
                 found.append(
                     (ids.take(places), kept & FREQUENCY_MAX, lengths[self._place].take(places))
@@ -136,8 +141,8 @@ class Field:
 
     def terms(self) -> Iterator[list[str]]:
         """Yield the terms page by page, with repeats, and including those of dead documents."""
-        for part in self._parts:
-            for page, start, stop in part.segment.between(self._place):
+        for live_segment in self._live_segments:
+            for page, start, stop in live_segment.segment.between(self._place):
                 yield _decoded(page.terms(start, stop))
 
     def holders(
@@ -149,15 +154,15 @@ class Field:
         """
         bounds = encoded(low), encoded(high) + SEPARATOR
         accepts, found = lru_cache(_VERDICTS_MAX)(accepts), []
-        for part in self._parts:
+        for live_segment in self._live_segments:
             places = []
-            for page, start, stop in part.segment.between(self._place, *bounds):
+            for page, start, stop in live_segment.segment.between(self._place, *bounds):
                 check()
                 verdicts = map(accepts, _decoded(page.terms(start, stop)))
                 if numbers := [*compress(range(start, stop), verdicts)]:
                     places.append(page.places(numbers))
             if places:
-                found.append(part.ids(joined_ids(places)))
+                found.append(live_segment.ids(joined_ids(places)))
         return joined_ids(found)
 
     def rarity(self, documents: int) -> float:
@@ -228,10 +233,10 @@ class FulltextIndex(SearchIndex):
         """Analyze a property's text, or list of texts, into its terms in order."""
         if isinstance(text, str):
             return self.analyze(text)
-        parts = text or ()
+        strings = text or ()
         if self.info.whole:
-            parts = tuple([part.partition(_BEHIND_NAME)[2] for part in parts])
-        return [term for part in parts for term in self.analyze(part)]
+            strings = tuple([string.partition(_BEHIND_NAME)[2] for string in strings])
+        return [term for string in strings for term in self.analyze(string)]
 
 
 class FulltextReader:
@@ -241,22 +246,27 @@ class FulltextReader:
     """
 
     def __init__(
-        self, index: FulltextIndex, parts: Parts, keys: Callable[[IntArray], list[Any]]
+        self,
+        index: FulltextIndex,
+        live_segments: LiveSegments,
+        keys: Callable[[IntArray], list[Any]],
     ) -> None:
-        self.index, self.parts, self.keys = index, parts, keys
-        self.fields = {key: Field(parts, place) for place, key in enumerate(index.info.properties)}
+        self.index, self.live_segments, self.keys = index, live_segments, keys
+        self.fields = {
+            key: Field(live_segments, place) for place, key in enumerate(index.info.properties)
+        }
 
     def ids(self) -> IntArray:
         """All entities that have a text, ascending."""
-        return joined_ids(part.ids() for part in self.parts)
+        return joined_ids(live_segment.ids() for live_segment in self.live_segments)
 
     def only(self, field: str, ids: IntArray) -> FulltextReader:
         """Build a temporary index on one property of ``ids``, from an index on all properties."""
         index = FulltextIndex(replace(self.index.info, properties=(field,)))
         begin, filling = field + _BEHIND_NAME, Filling()
         keys: dict[int, Key | None] = {}
-        for owner, (parts,) in zip(ids.tolist(), self.keys(ids), strict=True):
-            texts = [part[len(begin) :] for part in parts if part.startswith(begin)]
+        for owner, (strings,) in zip(ids.tolist(), self.keys(ids), strict=True):
+            texts = [string[len(begin) :] for string in strings if string.startswith(begin)]
             keys[owner] = (tuple(texts),) if texts else None
         filling.add(index, [*keys.values()], ids)
         return FulltextReader(
@@ -270,8 +280,8 @@ def all_texts(columns: Iterable[tuple[str, Sequence[Any]]], rows: int) -> Vector
     for name, values in sorted(columns, key=lambda each: each[0]):
         for texts, value in zip(found, values, strict=True):
             text = _text(value)
-            for part in (text,) if isinstance(text, str) else text or ():
-                texts.append(name + _BEHIND_NAME + part)
+            for string in (text,) if isinstance(text, str) else text or ():
+                texts.append(name + _BEHIND_NAME + string)
     return Vector.objects([texts or None for texts in found])
 
 

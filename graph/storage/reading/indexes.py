@@ -21,7 +21,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box, find_points
 from rayft.graph.storage.index.range_building import INDEX_FAULTS, doubt_steps, rebuilt_entries
 from rayft.graph.storage.index.ranges import RangeIndex, RangeShape
-from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.search_entries import LiveSegments, SearchIndex, joined_ids
 from rayft.graph.storage.index.segments import DamagedSegmentError
 from rayft.graph.storage.index.sort_keys import END, equality_key, sort_key
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
@@ -95,7 +95,9 @@ class IndexReads(Reads):
         entries = self.searches.get(index.name)
         if entries is None or index.kind in SEARCHED or owner.expected:
             return owner.expected
-        segments = [part.segment for part in entries.refreshed(self, owner).parts]
+        segments = [
+            live_segment.segment for live_segment in entries.refreshed(self, owner).live_segments
+        ]
         counts = [segment.dictionaries[0].term_count for segment in segments]
         # The answer lies between the largest segment's key count and the sum over all segments.
         # Interpolate by the share of distinct keys: keys that repeat within a segment are likely to
@@ -191,10 +193,10 @@ class IndexReads(Reads):
         if index.ordered:
             return self.exact_entries(index.info.name).ids_with(key, self._is_unique(index.info))
         while True:
-            parts = self.search_parts(index)
-            assert isinstance(index, SearchIndex), "every other index has parts"
+            live_segments = self.search_segments(index)
+            assert isinstance(index, SearchIndex), "every other index has live_segments"
             with suppress(DamagedSegmentError):
-                found: list[int] = index.holders(parts, key).tolist()
+                found: list[int] = index.holders(live_segments, key).tolist()
                 return found
 
     # ranges
@@ -259,19 +261,19 @@ class IndexReads(Reads):
 
     # search indexes
 
-    def search_parts(
+    def search_segments(
         self, index: Index, before_long_step: Callable[[], None] = lambda: None
-    ) -> Parts:
+    ) -> LiveSegments:
         """Wait until a search index is built, and return its segments, repaired if damaged."""
         index.wait(lambda: None)
-        return self.searches[index.info.name].refreshed(self, index, before_long_step).parts
+        return self.searches[index.info.name].refreshed(self, index, before_long_step).live_segments
 
     def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
         """A reader of a full-text index. The root must not be changed while it is in use."""
         owner = self.serving_index(index)
-        parts = self.search_parts(owner, before_long_step)
+        live_segments = self.search_segments(owner, before_long_step)
         assert isinstance(owner, FulltextIndex), "only a full-text index knows words"
-        return FulltextReader(owner, parts, partial(self.entry_keys, owner))
+        return FulltextReader(owner, live_segments, partial(self.entry_keys, owner))
 
     def index_search(
         self, index: IndexInfo, comparison: str, text: str, sizes: Iterator[int]
@@ -284,9 +286,9 @@ class IndexReads(Reads):
         """
         owner, yielded = self.serving_index(index), list[IntArray]()
         while True:
-            parts, earlier = self.search_parts(owner), joined_ids(yielded)
+            live_segments, earlier = self.search_segments(owner), joined_ids(yielded)
             with suppress(DamagedSegmentError):
-                for ids in find_strings(parts, comparison, text, sizes):
+                for ids in find_strings(live_segments, comparison, text, sizes):
                     yielded.append(ids)
                     yield ids[~among(ids, earlier)]
                 return
@@ -298,7 +300,7 @@ class IndexReads(Reads):
         """
         while True:
             with suppress(DamagedSegmentError):
-                return find_points(self.search_parts(self.serving_index(index)), system, box)
+                return find_points(self.search_segments(self.serving_index(index)), system, box)
 
     # members and their keys
 

@@ -32,22 +32,24 @@ _ROUNDING: Final = 2e-6
 
 
 class SegmentRows(NamedTuple):
-    """Selected ``rows`` (None: all) of the segment at index ``number`` in ``QueriedParts``."""
+    """Selected ``rows`` (None: all) of the segment at index ``number`` in ``QueriedSegments``."""
 
     number: int
     rows: IntArray | None
 
 
-class QueriedParts:
+class QueriedSegments:
     """An index's segments, with the query vector encoded relative to each of their centres.
 
     The coded (quantized) segments come first.
     """
 
-    def __init__(self, parts: list[LiveSegment], query: Floats, *, is_cosine: bool) -> None:
+    def __init__(self, live_segments: list[LiveSegment], query: Floats, *, is_cosine: bool) -> None:
         self.query, self._is_cosine = query, is_cosine
-        self.parts = sorted(parts, key=lambda part: not segment_of(part).is_coded)
-        self.segments = [*map(segment_of, self.parts)]
+        self.live_segments = sorted(
+            live_segments, key=lambda live_segment: not segment_of(live_segment).is_coded
+        )
+        self.segments = [*map(segment_of, self.live_segments)]
         self.bodies = [segment.coded() for segment in self.segments if segment.is_coded]
         if self.bodies:
             centres = np.concatenate([body.centres for body in self.bodies])
@@ -64,7 +66,7 @@ class QueriedParts:
             bounds = self._coded_bounds(number, None, margin)[chosen]
         else:
             bounds = self._coded_bounds(number, rows, margin)
-        if (live := self.parts[number].live) is not None:
+        if (live := self.live_segments[number].live) is not None:
             bounds[~live[segment.places_of(chosen)]] = np.nan
         return bounds
 
@@ -113,7 +115,7 @@ class DistanceBounds:
 
     def __init__(
         self,
-        queried: QueriedParts,
+        queried: QueriedSegments,
         selections: list[SegmentRows],
         margin: float,
         check: Callable[[], None],

@@ -18,7 +18,7 @@ import numpy as np
 
 from rayft.graph.storage.index.bit_codes import Floats
 from rayft.graph.storage.index.segments import SegmentPage
-from rayft.graph.storage.search.distance_bounds import QueriedParts, SegmentRows
+from rayft.graph.storage.search.distance_bounds import QueriedSegments, SegmentRows
 from rayft.graph.values.arrays import spans
 
 # Below this many vectors, a full scan is faster than probing the inverted lists.
@@ -37,7 +37,7 @@ _LATE_SHARE_MAX: Final = 0.2
 class InvertedListProbe:
     """Tracks which inverted lists a search has read, in segments that share their centroids."""
 
-    def __init__(self, queried: QueriedParts, numbers: list[int], effort: float) -> None:
+    def __init__(self, queried: QueriedSegments, numbers: list[int], effort: float) -> None:
         self._numbers = numbers
         self._offsets = np.array([queried.bodies[number].lists.offsets for number in numbers])
         sizes = np.diff(self._offsets.sum(axis=0, dtype=np.int64))
@@ -49,7 +49,7 @@ class InvertedListProbe:
         self._lowest: Floats = np.empty(0, np.float32)
 
     def selections(self) -> list[SegmentRows]:
-        """Return the rows that the current round reads in each part."""
+        """Return the rows that the current round reads in each segment."""
         lists = np.sort(self._ranked[self._start : self._stop])
         starts = self._offsets[:, lists].astype(np.int64)
         sizes = self._offsets[:, lists + 1] - starts
@@ -77,7 +77,7 @@ class InvertedListProbe:
 
 
 def plan_probes(
-    queried: QueriedParts, effort: float
+    queried: QueriedSegments, effort: float
 ) -> tuple[list[InvertedListProbe], list[SegmentRows]]:
     """Split the segments into those searched through inverted lists and those scanned in full."""
     by_centroids = defaultdict[SegmentPage | None, list[int]](list)

@@ -32,7 +32,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.search.distance_bounds import (
     DistanceBounds,
-    QueriedParts,
+    QueriedSegments,
     SegmentRows,
     rounding_error,
     squared_distances,
@@ -161,20 +161,27 @@ class _TopHitsSearch:
         return ids, (1 / (1 + distances.astype(np.float32))).astype(np.float32)
 
     def _search_index(self, among: IntArray | None) -> None:
-        all_parts = self._root.search_parts(self._index, self._before_long_step)
-        parts = [part for part in all_parts if segment_of(part).dimensions == len(self._vector)]
-        if not parts:
+        all_segments = self._root.search_segments(self._index, self._before_long_step)
+        live_segments = [
+            live_segment
+            for live_segment in all_segments
+            if segment_of(live_segment).dimensions == len(self._vector)
+        ]
+        if not live_segments:
             return
-        size = sum([part.size for part in parts])
+        size = sum([live_segment.size for live_segment in live_segments])
         if size > _SHORT_SEARCH_ROWS_MAX:
             self._before_long_step()
-        queried = QueriedParts(parts, self._vector, is_cosine=self._index.cosine)
+        queried = QueriedSegments(live_segments, self._vector, is_cosine=self._index.cosine)
         self._spare_rows = _CODED_SPARE_ROWS if queried.bodies else _PLAIN_SPARE_ROWS
         if among is None:
             margin = self._index.margin(size)
             probes, scanned = plan_probes(queried, self._index.effort)
         else:
-            rows = [segment_of(part).rows_of(part.places(among)) for part in queried.parts]
+            rows = [
+                segment_of(live_segment).rows_of(live_segment.places(among))
+                for live_segment in queried.live_segments
+            ]
             margin = self._index.margin(sum(map(len, rows)))
             probes, scanned = [], [*map(SegmentRows, range(len(rows)), rows)]
         if probes:
@@ -184,7 +191,7 @@ class _TopHitsSearch:
 
     def _search_lists(
         self,
-        queried: QueriedParts,
+        queried: QueriedSegments,
         probes: list[InvertedListProbe],
         scanned: list[SegmentRows],
         margin: float,

@@ -39,7 +39,7 @@ from rayft.graph.storage.index.runs import (
     width_class,
 )
 from rayft.graph.storage.index.sort_keys import END
-from rayft.graph.storage.index.sorted_entries import Part, SortedEntries
+from rayft.graph.storage.index.sorted_entries import LiveRun, SortedEntries
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # A segment has ``2 ** _SEGMENT_BITS`` entries, or fewer if they are wide. The minimum is one
@@ -212,15 +212,15 @@ class StoredRun(IndexRun):
         return chain.from_iterable(map(in_segment, reversed(numbers) if descending else numbers))
 
     def between(self, start: int, stop: int, live: Liveness | None) -> tuple[ByteArray, IntArray]:
-        parts = [
+        slices = [
             self._segment(number).between(
                 *self._inside(number, start, stop), self._marks(number, live)
             )
             for number in self._touched(start, stop)
         ]
-        if len(parts) < 2:
-            return parts[0] if parts else (self._last_array[:0], _NO_IDS)
-        entries, owners = zip(*parts, strict=True)
+        if len(slices) < 2:
+            return slices[0] if slices else (self._last_array[:0], _NO_IDS)
+        entries, owners = zip(*slices, strict=True)
         return np.concatenate(entries), np.concatenate(owners)
 
     def positions_of(self, entries: ByteArray, live: Liveness | None) -> IntArray:
@@ -242,9 +242,9 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
     """Write the entries of one index, and return the name of their directory."""
     if (names := entries.stored) and all(map(sink.keep, names)):
         return names[-1]
-    parts, listing = entries.parts, DirectoryWriter()
-    listing.numbers(entries.changes, len(parts), len(entries.recent))
-    for run, live in parts:
+    live_runs, listing = entries.live_runs, DirectoryWriter()
+    listing.numbers(entries.changes, len(live_runs), len(entries.recent))
+    for run, live in live_runs:
         stored = yield from _write_run(run, sink)
         listing.numbers(stored.size, stored.width, stored.bits)
         listing.leaves += [block.name for block in stored.blocks]
@@ -286,14 +286,14 @@ def _write_segment(entries: ByteArray, owners: IntArray, sink: Sink) -> Block:
 
 def open_entries(directory: DirectoryReader) -> SortedEntries:
     """Open the stored entries of a range index from their directory block."""
-    changes, part_count, recent_count = directory.numbers(3)
-    parts = tuple([_open_part(directory) for _ in range(part_count)])
+    changes, run_count, recent_count = directory.numbers(3)
+    live_runs = tuple([_open_live_run(directory) for _ in range(run_count)])
     recent = [directory.data() for _ in range(recent_count)]
-    size = len(recent) + sum([run.size if live is None else live.count for run, live in parts])
-    return SortedEntries(parts, recent, size, changes)
+    size = len(recent) + sum([run.size if live is None else live.count for run, live in live_runs])
+    return SortedEntries(live_runs, recent, size, changes)
 
 
-def _open_part(directory: DirectoryReader) -> Part:
+def _open_live_run(directory: DirectoryReader) -> LiveRun:
     size, width, bits = directory.numbers(3)
     if not size or not ID_BYTES < width < 2**31 or not _SEGMENT_BITS_MIN <= bits < 32:
         raise directory.malformed()
@@ -340,21 +340,23 @@ def _run(
 
 def adopt_entries(entries: SortedEntries, source: BlockSource) -> None:
     """Replace written runs by their stored form, in all roots that share ``entries``."""
-    parts = []
-    for run, live in entries.parts:
+    live_runs = []
+    for run, live in entries.live_runs:
         stored = run if isinstance(run, StoredRun) else run.stored
-        parts.append((stored if stored is not None and stored.locate(source) else run, live))
-    entries.parts = tuple(parts)
+        live_runs.append((stored if stored is not None and stored.locate(source) else run, live))
+    entries.live_runs = tuple(live_runs)
 
 
 def purged_entries(entries: SortedEntries, store: Store) -> Steps[SortedEntries]:
     """Rewrite the entries of an opened index, so that no block holds a removed entry."""
-    parts: list[Part] = []
-    for run, live in entries.parts:
+    live_runs: list[LiveRun] = []
+    for run, live in entries.live_runs:
         assert isinstance(run, StoredRun)
         if live is None or live.count:
-            parts.append((run if live is None else (yield from _purged(run, live, store)), None))
-    return SortedEntries(tuple(parts), entries.recent, entries.size, entries.changes)
+            live_runs.append(
+                (run if live is None else (yield from _purged(run, live, store)), None)
+            )
+    return SortedEntries(tuple(live_runs), entries.recent, entries.size, entries.changes)
 
 
 def _purged(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:

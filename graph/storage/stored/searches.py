@@ -51,7 +51,11 @@ _HELD_BYTES_MAX = 32 * 2**20
 
 
 def _segments(root: Root) -> Iterator[Segment]:
-    return (part.segment for entries in root.searches.values() for part in entries.recent_parts())
+    return (
+        live_segment.segment
+        for entries in root.searches.values()
+        for live_segment in entries.recent_segments()
+    )
 
 
 def has_unstored_searches(root: Root) -> bool:
@@ -89,7 +93,7 @@ def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
     """
     listing = DirectoryWriter()
     listing.data(b"" if tree.filling else index.terms_version)
-    for segment, live, _, sums in tree.all_parts():
+    for segment, live, _, sums in tree.all_segments():
         if not (tree.filling and segment.is_damaged):
             listing.directories.append((yield from _write_segment(segment, sink)))
             listing.data(packed_marks(live))
@@ -146,15 +150,17 @@ class StoredSearches:
             if directory.data() != index.terms_version:
                 return None
             fields = 0 if info.kind == VECTOR else len(info.properties)
-            parts = [_open_part(directory, each, fields) for each in directory.directories]
+            live_segments = [
+                _open_live_segment(directory, each, fields) for each in directory.directories
+            ]
         except CorruptionError:
             return None
-        root.searches = {**root.searches, info.name: SearchEntries(Tree(tuple(parts)))}
+        root.searches = {**root.searches, info.name: SearchEntries(Tree(tuple(live_segments)))}
         index.is_stored = True
         return index
 
 
-def _open_part(index: DirectoryReader, name: bytes, fields: int) -> LiveSegment:
+def _open_live_segment(index: DirectoryReader, name: bytes, fields: int) -> LiveSegment:
     segment = index.shared.get_or_make(
         ("segment", name), partial(_open_segment, index, name, fields)
     )
@@ -232,17 +238,26 @@ def purge_searches(root: Root, store: Store) -> Steps[None]:
         assert isinstance(index, SearchIndex)
         has_traces = index.trace_test(root)
         while True:
-            parts = root.searches[name].refreshed(root, index).parts
+            live_segments = root.searches[name].refreshed(root, index).live_segments
             with suppress(DamagedSegmentError):  # the next refresh replaces the segment
-                stale = next((place for place, part in enumerate(parts) if has_traces(part)), None)
+                stale = next(
+                    (
+                        place
+                        for place, live_segment in enumerate(live_segments)
+                        if has_traces(live_segment)
+                    ),
+                    None,
+                )
                 if stale is None:
                     break
-                others = [part for part in parts if not has_traces(part)]
-                clean = index.rewritten(root, [parts[stale]], others)
-                for part in clean:
-                    yield from _write_segment(part.segment, store)
-                    _adopt_segment(part.segment, store)
-                tree = Tree((*parts[:stale], *clean, *parts[stale + 1 :]))
+                others = [
+                    live_segment for live_segment in live_segments if not has_traces(live_segment)
+                ]
+                clean = index.rewritten(root, [live_segments[stale]], others)
+                for live_segment in clean:
+                    yield from _write_segment(live_segment.segment, store)
+                    _adopt_segment(live_segment.segment, store)
+                tree = Tree((*live_segments[:stale], *clean, *live_segments[stale + 1 :]))
                 root.searches = {**root.searches, name: SearchEntries(tree)}
 
 

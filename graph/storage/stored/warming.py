@@ -14,7 +14,7 @@ def warm(root: RootState) -> Steps[None]:
                     run.read()
             yield
     for entries in root.ranges.values():
-        for index_run, _ in entries.parts:
+        for index_run, _ in entries.live_runs:
             for number in range(len(index_run.segment_lasts())):
                 index_run.segment(number, None)
                 yield

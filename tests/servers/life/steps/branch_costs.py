@@ -25,7 +25,7 @@ def fill_parent_and_branches(life: Life) -> None:
 
 
 def _segments(root) -> frozenset:
-    return frozenset(part.segment for part in root.search_parts(root.schema.indexes["near"]))
+    return frozenset(part.segment for part in root.search_segments(root.schema.indexes["near"]))
 
 
 @step(0.5)

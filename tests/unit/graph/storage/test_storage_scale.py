@@ -192,7 +192,7 @@ def test_aborted_transactions_leave_nothing_in_a_vector_index() -> None:
     root.apply(write_set)
 
     def size(version: Root) -> int:
-        return sum(part.segment.size for part in version.search_parts(version.schema.filled[0]))
+        return sum(part.segment.size for part in version.search_segments(version.schema.filled[0]))
 
     for step in range(3):
         private = root.fork()

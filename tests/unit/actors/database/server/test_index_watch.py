@@ -101,4 +101,6 @@ def test_search_indexes_that_have_missed_a_write_are_built_again(write, wrong, m
 
 
 def indexed_ids(root, name: str) -> list[int]:
-    return sorted(id for part in root.search_parts(root.schema.indexes[name]) for id in part.ids())
+    return sorted(
+        id for part in root.search_segments(root.schema.indexes[name]) for id in part.ids()
+    )

@@ -271,7 +271,7 @@ def test_a_vector_search_leaves_the_repair_of_its_index_to_bolt(operators, sent)
     root = databases.named(direct_reads.DEFAULT_DATABASE).leader_view.root
     sent.clear()
     assert operators.query(search).single()[0] == 7 and not sent
-    for part in root.search_parts(root.schema.indexes["near"]):
+    for part in root.search_segments(root.schema.indexes["near"]):
         part.segment.is_damaged = True
     assert operators.query(search).single()[0] == 7 and sent
 

@@ -286,7 +286,7 @@ def test_what_a_transaction_writes_is_entered_once() -> None:
         transaction.base = graph.root.fork()
         transaction.run(graph.engine.prepare(text), {}).rows()
         graph.root.apply(transaction.write_set)
-        assert sum(part.size for part in graph.root.search_parts(index)) == size, text
+        assert sum(part.size for part in graph.root.search_segments(index)) == size, text
 
 
 @pytest.mark.not_randomized

@@ -253,9 +253,9 @@ def test_a_walk_goes_on_in_the_state_in_which_it_began() -> None:
 @pytest.mark.parametrize("descending", [False, True])
 def test_removed_entries_are_skipped_without_being_read(descending: bool) -> None:
     root, index = _numbered(50_000)
-    run = root.range_entries(index).parts[0][0]
+    run = root.range_entries(index).live_runs[0][0]
     _apply(root, "delete_nodes", np.arange(20_000) + (30_000 if descending else 0))
-    assert root.range_entries(index).parts[0][0] is run, "the run is still the same"
+    assert root.range_entries(index).live_runs[0][0] is run, "the run is still the same"
     pages = root.index_pages(index, RangeShape(descending=descending), [], repeat(100))
     wanted = range(29_999, 29_899, -1) if descending else range(20_000, 20_100)
     assert next(pages).tolist() == list(wanted)
@@ -266,10 +266,10 @@ def test_runs_stay_few_and_hold_little_garbage() -> None:
     keys = [sort_key(rng.random()) for _ in range(20_000)]
     for owner, key in enumerate(keys):
         entries = entries.with_one(key, owner)
-        assert len(entries.parts) <= 3
+        assert len(entries.live_runs) <= 3
     for owner, key in enumerate(keys[:19_000]):
         entries = entries.without_one(key, owner)
-    assert sum(run.size for run, _ in entries.parts) <= 2 * entries.size == 2_000
+    assert sum(run.size for run, _ in entries.live_runs) <= 2 * entries.size == 2_000
 
 
 def test_a_key_is_not_found_inside_another_entry() -> None:

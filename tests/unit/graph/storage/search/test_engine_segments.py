@@ -142,7 +142,7 @@ def test_opening_builds_nothing_and_a_search_reads_few_blocks(monkeypatch: Any) 
     graph.run("RETURN 1")  # under ``make aged``, the first transaction reads blocks to pack them
     unread = [held for held in store.blocks.values() if not held.verified]
     assert len(graph.run(SEARCH, q="yew")) == 1
-    parts = graph.root.searches["words"].recent_parts()
+    parts = graph.root.searches["words"].recent_segments()
     assert sum(held.verified for held in unread) <= len(parts) + 1
     assert answers(graph.root) == expected
 
@@ -153,7 +153,7 @@ def test_a_small_write_stores_little_and_adoption_frees_the_heap() -> None:
     graph.run("MATCH (n) WHERE id(n) = 7 SET n.text = 'yew'")
     assert len(set(index_blocks(store.write(graph.root), store)) - before) < 10 < len(before) / 10
     adopt(graph.root, store)
-    parts = [part for each in graph.root.searches.values() for part in each.recent_parts()]
+    parts = [part for each in graph.root.searches.values() for part in each.recent_segments()]
     assert not any(page.held for part in parts for page in part.segment.pages())
 
 
@@ -164,7 +164,7 @@ def test_a_small_write_stores_little_and_adoption_frees_the_heap() -> None:
 def test_long_texts_do_not_wait_for_a_search(text: str, rows: int) -> None:
     graph = planted(0)
     graph.run(f"UNWIND range(1, {rows}) AS i CREATE {text}", t="oak " * 9_000)
-    assert sum(part.size for part in graph.root.searches["words"].recent_parts()) == rows
+    assert sum(part.size for part in graph.root.searches["words"].recent_segments()) == rows
 
 
 @pytest.mark.sampled(1)
@@ -206,9 +206,9 @@ def test_an_erasure_rewrites_only_the_segments_with_deleted_values() -> None:
 
 def test_scattered_deletions_do_not_rewrite_all_segments_at_once() -> None:
     graph = planted(20)
-    before = {part.segment for part in graph.root.searches["texts"].recent_parts()}
+    before = {part.segment for part in graph.root.searches["texts"].recent_segments()}
     graph.run("MATCH (n) WHERE id(n) % 4 > 0 DELETE n")
-    after = {part.segment for part in graph.root.searches["texts"].recent_parts()}
+    after = {part.segment for part in graph.root.searches["texts"].recent_segments()}
     assert 0 < len(before - after) < len(before) / 2
 
 
@@ -232,7 +232,9 @@ def test_a_root_that_is_stored_amid_a_filling_misses_nothing(monkeypatch: Any) -
         write(graph, rng, text, 8)
     top = store.write(graph.root)
     adopt(graph.root, store)
-    assert not any(part.segment.head.held for part in graph.root.searches["words"].recent_parts())
+    assert not any(
+        part.segment.head.held for part in graph.root.searches["words"].recent_segments()
+    )
     assert small_search(graph, "oak") is None
     may_end.set()
     assert answers(graph.root) == answers(open_root(top, store)) == answers(graph.root, afresh=True)
@@ -257,7 +259,7 @@ def test_a_root_of_the_older_version_borrows_the_segments_of_a_relative() -> Non
     assert version_of(top, store) == VERSION
     opened = open_root(top, store, lend=partial(index_from, graph.root))
     assert answers(opened) == answers(branch.root)
-    parts = [root.searches["words"].recent_parts() for root in (opened, graph.root)]
+    parts = [root.searches["words"].recent_segments() for root in (opened, graph.root)]
     assert set.intersection(*[{part.segment for part in each} for each in parts])
 
 
@@ -275,7 +277,7 @@ def test_only_a_brief_search_is_a_small_statement(monkeypatch: Any) -> None:
 def test_a_small_statement_leaves_a_long_refresh_to_others(work: str, monkeypatch: Any) -> None:
     graph = planted(1)
     if work == "repair":
-        graph.root.searches["words"].recent_parts()[0].segment.is_damaged = True
+        graph.root.searches["words"].recent_segments()[0].segment.is_damaged = True
     else:
         monkeypatch.setattr(search_entries, "_BRIEF_MERGE_BYTES_MAX", 100)
         write(graph, Random(1), CREATE, 9)

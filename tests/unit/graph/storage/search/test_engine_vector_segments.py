@@ -67,7 +67,7 @@ def search(graph, query, count=10):
 
 
 def segments(graph):
-    return [part.segment for part in graph.root.search_parts(graph.root.schema.indexes["i"])]
+    return [part.segment for part in graph.root.search_segments(graph.root.schema.indexes["i"])]
 
 
 def recall(graph, data, queries):
@@ -346,9 +346,9 @@ def test_a_large_search_announces_itself_and_can_be_stopped_between_segments(mon
     budget = SimpleNamespace(
         check=lambda: events.append("check"), before_long_step=lambda: events.append("long")
     )
-    coarse = nearest.QueriedParts.coarse
+    coarse = nearest.QueriedSegments.coarse
     monkeypatch.setattr(
-        nearest.QueriedParts, "coarse", lambda *given: events.append("scan") or coarse(*given)
+        nearest.QueriedSegments, "coarse", lambda *given: events.append("scan") or coarse(*given)
     )
     info = graph.root.schema.indexes["i"].info
     nearest.nearest(graph.root, info, data[0].astype(np.float32), 1, budget=budget)

@@ -347,13 +347,13 @@ def test_stored_strings_and_runs_are_rewritten_only_if_there_is_room(
 ) -> None:
     twin, write_set, ids = people(), WriteSet(), np.arange(6_000)
     root = BlockStore().reopened(twin.fork())
-    stored = root.ranges["names"].parts[0][0]
+    stored = root.ranges["names"].live_runs[0][0]
     monkeypatch.setattr(SPARE_MEMORY, "has_room", lambda size_bytes: has_room)
     write_set.set_node_property(ids, "name", Vector.from_values([f"other {i}" for i in ids]))
     for each in (root, twin):
         each.apply(write_set)
     compact(root, thorough=True)
-    assert any(run is stored for run, _ in root.ranges["names"].parts) != has_room
+    assert any(run is stored for run, _ in root.ranges["names"].live_runs) != has_room
     assert bool(root.node_columns[root.key_names.ids["name"]].heap.adopted.pages) != has_room
     assert answers(root, 1) == answers(twin, 1)
 
@@ -728,7 +728,7 @@ def test_ascending_keys_leave_full_segments_in_their_blocks(lag: int) -> None:
         if not batch:
             store.write(root)
             adopt(root, store)
-    ((run, _),) = root.ranges["serial"].parts
+    ((run, _),) = root.ranges["serial"].live_runs
     assert len(run.blocks) >= 25_000 // 4_096
     assert not any(run._segments[: 20_000 // 4_096]), "they were not read back"
     create(30_000, range(60_000, 70_000, 2))
@@ -754,5 +754,7 @@ def test_a_stored_run_is_read_back_to_extend_another_only_if_there_is_room(
         write_set.create_nodes(ids, ("N",), {"a": Vector.from_values(ids.tolist())})
         root.apply(write_set)
     entries = root.ranges["serial"]
-    assert [run.size for run, _ in entries.parts] == ([86_000] if has_room else [75_000, 11_000])
+    assert [run.size for run, _ in entries.live_runs] == (
+        [86_000] if has_room else [75_000, 11_000]
+    )
     assert list(entries.walk(b"", END)) == list(range(86_000))

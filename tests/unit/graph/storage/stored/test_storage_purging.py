@@ -123,7 +123,7 @@ def test_the_segments_before_the_first_removed_entry_are_not_read(
     for write_set in (creation, indexing, deletion):
         root.apply(write_set)
     top = store.write(root)
-    ((run, _),) = open_any_root(top, store).ranges["number"].parts
+    ((run, _),) = open_any_root(top, store).ranges["number"].live_runs
     clean = open_any_root(purged(top, store), store)
     assert run.bits == 12
     assert not any(store.blocks[block.name].verified for block in run.blocks[:2])

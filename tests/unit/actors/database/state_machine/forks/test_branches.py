@@ -126,7 +126,7 @@ def test_a_branch_shares_indexes_with_its_parent_after_a_restart(bench: Branches
     assert sorted(values(bench.query(TRIAL, search))) == in_branch
     assert values(bench.query("one", search)) == ["our fox"]
     one, trial = (bench.leader.machine.replica.databases.named(n).head for n in ("one", TRIAL))
-    (own,), (shared,) = (root.searches["near"].recent_parts() for root in (one, trial))
+    (own,), (shared,) = (root.searches["near"].recent_segments() for root in (one, trial))
     assert own.segment is shared.segment
 
 
