@@ -13,7 +13,7 @@ from rayft.graph.storage.base.blocks import Block, DirectoryWriter, put
 from rayft.graph.storage.projections.catalog import catalog_parts
 from rayft.graph.storage.snapshot import describe
 from rayft.graph.storage.stored.cells import arrays_of, write_array
-from rayft.graph.storage.stored.chunk_directories import write_chunks
+from rayft.graph.storage.stored.chunk_directories import write_directories
 from rayft.graph.storage.stored.index_runs import write_entries
 from rayft.graph.storage.stored.roots import _write_changes
 from rayft.graph.storage.writes.repacking import _relocate
@@ -37,7 +37,7 @@ def write_legacy_root(root, sink):
     yield from write_arrays(root, len(sides), sink, top)
     for place in sorted(sides):
         top.numbers(place)
-        yield from write_chunks(sides[place], lambda part: part, sink, top)
+        yield from write_directories(sides[place], lambda part: part, sink, top)
     for index in root.schema.ordered:
         entries = root.ranges[index.info.name]
         top.numbers(index.distinct_keys(entries))

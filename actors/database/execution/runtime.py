@@ -36,7 +36,7 @@ class Load(NamedTuple):
 
 class MorselWorkers(Workers, Protocol):
     def common_view(self, transaction: Any, /) -> Any:
-        """A ``View`` that all servers can provide, for a parallel read (``morsels/exchange.py``)."""
+        """A ``View`` that every server can give, for a parallel read (``morsels/exchange.py``)."""
 
 
 def _now_in_whole_microseconds() -> int:

@@ -35,7 +35,7 @@ from rayft.graph.storage.base.blocks import (
 )
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS
-from rayft.graph.storage.stored.chunk_directories import ChunkRecord, read_chunks
+from rayft.graph.storage.stored.chunk_directories import ChunkRecord, read_directories
 from rayft.graph.storage.stored.groups import malformed_patch, nodes_of
 
 _PATCH_HEAD = struct.Struct("<qH")
@@ -138,7 +138,7 @@ def open_sides(topology: Topology, type_count: int, side_count: int, top: Direct
         if place >= 2 * type_count:
             raise top.malformed()
         direction, type_number = divmod(place, type_count)
-        for number, part in read_chunks(top):
+        for number, part in read_directories(top):
             found[direction, number][type_number] = part
     for (direction, number), parts in found.items():
         topology.sides()[direction].groups[number] = _opened_group(parts, top.shared)

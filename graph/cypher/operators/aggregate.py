@@ -297,7 +297,7 @@ def _kept_counts(
     context = execution.context
     if asked is None or execution.carried or execution.profile is not None:
         return None
-    if context.check_deleted or execution.part is not None or execution.argument.length != 1:
+    if context.check_deleted or execution.morsel is not None or execution.argument.length != 1:
         return None
     return context.root.counted_property(*asked)
 

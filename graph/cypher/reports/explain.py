@@ -212,7 +212,7 @@ def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -
 
 
 def _show_morsels(arguments: dict[str, Any], seconds: dict[str, list[float]]) -> None:
-    """Report how many morsels of a parallel read each worker ran, and its CPU time in nanoseconds."""
+    """Report how many morsels each worker ran, and its CPU time in nanoseconds."""
     workers = {
         worker or "statement": {"Parts": len(own), "Time": int(sum(own) * 1e9)}
         for worker, own in sorted(seconds.items())

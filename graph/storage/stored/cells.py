@@ -35,8 +35,8 @@ from rayft.graph.storage.stored.chunk_directories import (
     Blocks,
     ChunkRecord,
     Unopened,
-    open_chunks,
-    write_chunks,
+    open_directories,
+    write_directories,
 )
 from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, purge_chunks, write_chunks
 from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, purged_heap, write_heap
@@ -95,7 +95,7 @@ def _write_sparse(sparse: SparseCells, sink: Sink, top: DirectoryWriter) -> Step
         counters.numbers(number)
         counters.leaves.append(put(sink, page.tobytes()))
     top.directories.append(counters.put(sink))
-    yield from write_chunks(sparse.chunks, partial(_write_chunk, sink), sink, top)
+    yield from write_directories(sparse.chunks, partial(_write_chunk, sink), sink, top)
 
 
 def _write_chunk(sink: Sink, chunk: SparseChunk) -> ChunkRecord:
@@ -176,7 +176,7 @@ def _open_sparse(root: RootState, table: CellTable[Any], top: DirectoryReader) -
             raise block.malformed()
         sparse.totals[number] = page
     kind = "sparse", repr(list(names.names)) if is_labels else table is root.node_columns
-    open_chunks(sparse, "chunks", _SparseForm(kind, heap), top, table.packing)
+    open_directories(sparse, "chunks", _SparseForm(kind, heap), top, table.packing)
 
 
 class _SparseForm(NamedTuple):

@@ -217,7 +217,7 @@ class Unopened[T](MutableMapping[int, T]):
         return self._count if self._chunks is None else len(self._chunks)
 
 
-def write_chunks[T](
+def write_directories[T](
     chunks: MutableMapping[int, T],
     write: Callable[[T], ChunkRecord],
     sink: Sink,
@@ -270,7 +270,7 @@ def _write_directory(
     return directory.put(sink)
 
 
-def open_chunks(
+def open_directories(
     piece: Any, attribute: str, form: ChunkFactory[Any], top: DirectoryReader, packing: Packing
 ) -> None:
     """Lazily open the next chunks or groups in the directory ``top``, as ``piece.<attribute>``."""
@@ -286,7 +286,7 @@ def open_chunks(
     setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
 
 
-def read_chunks(top: DirectoryReader) -> Iterator[tuple[int, ChunkRecord]]:
+def read_directories(top: DirectoryReader) -> Iterator[tuple[int, ChunkRecord]]:
     """Yield (number, (blocks, patch)) for the next chunks or groups in the directory ``top``."""
     for _ in range(top.number()):
         yield from _open_directory(top.next_directory()).chunks()

@@ -44,8 +44,8 @@ from rayft.graph.storage.stored.chunk_directories import (
     Blocks,
     ChunkRecord,
     Unopened,
-    open_chunks,
-    write_chunks,
+    open_directories,
+    write_directories,
 )
 
 # The maximum patch size, in cells, of a one-chunk array that has no block yet. Such an array is
@@ -62,7 +62,7 @@ def write_chunks(
 
     The array must not change meanwhile. Only the relationship table may ask for ``narrows``.
     """
-    return write_chunks(piece.chunks, partial(_write_chunk, piece, sink, narrows), sink, top)
+    return write_directories(piece.chunks, partial(_write_chunk, piece, sink, narrows), sink, top)
 
 
 def _write_chunk(piece: Chunked, sink: Sink, narrows: bool, chunk: CellChunk) -> ChunkRecord:
@@ -176,7 +176,7 @@ def open_chunks(
     stores, such as ``("label", "Person")``. ``heap`` identifies the heap that its cells refer to.
     """
     piece.is_stored = True
-    open_chunks(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top, packing)
+    open_directories(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top, packing)
 
 
 def adopt_chunks(piece: Chunked, source: BlockSource) -> None:

@@ -62,8 +62,8 @@ from rayft.graph.storage.stored.chunk_directories import (
     Blocks,
     ChunkRecord,
     Unopened,
-    open_chunks,
-    write_chunks,
+    open_directories,
+    write_directories,
 )
 
 Runs = tuple[AdjacencyRun, ...]
@@ -197,7 +197,7 @@ def write_groups(
     ``adjacency`` must not change meanwhile. ``defers_merges`` is asked for each group anew.
     """
     write = partial(_write_group, sink, defers_merges, narrows)
-    return write_chunks(adjacency.groups, write, sink, top)
+    return write_directories(adjacency.groups, write, sink, top)
 
 
 def prepare_deferred_merges(adjacency: Adjacency) -> bool:
@@ -311,7 +311,7 @@ class _GroupForm:
 
 def open_groups(adjacency: Adjacency, top: DirectoryReader) -> None:
     """Lazily open the next groups in the directory ``top`` into an empty adjacency."""
-    open_chunks(adjacency, "groups", _GroupForm(), top, adjacency.packing)
+    open_directories(adjacency, "groups", _GroupForm(), top, adjacency.packing)
 
 
 def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:

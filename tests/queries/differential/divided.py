@@ -1,4 +1,4 @@
-"""Workers for tests, which run the morsels of a read in any order and in any place, or lose them."""
+"""Workers for tests, which run the morsels of a read in any order and place, or lose them."""
 
 from random import Random
 

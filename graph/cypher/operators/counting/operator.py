@@ -188,7 +188,7 @@ class CountMatchesOperator(UnaryOperator):
         """Count from the ``given`` start nodes (None: all), in pieces if memory is short."""
 
         def count(first: Weights | None) -> Iterator[Counts]:
-            is_piece = first is not given or execution.part is not None
+            is_piece = first is not given or execution.morsel is not None
             factors = Factors(self.compiled, first, execution, room, is_piece)
             return self._sums(factors, variables, execution.budget, room)
 

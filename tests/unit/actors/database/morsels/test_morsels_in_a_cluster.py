@@ -190,7 +190,7 @@ def test_the_morsels_of_a_lost_server_run_elsewhere(cluster, fault):
     cluster.meanwhile = fail
     rows, morsels = cluster.profiled(leader)
     assert rows == [[0, TOTAL]] and morsels[f"server {lost.id}"] > 0
-    assert fault == "restart" or parts[f"server {lost.id}"] < parts["here"] / 4
+    assert fault == "restart" or morsels[f"server {lost.id}"] < morsels["here"] / 4
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -9,7 +9,7 @@ import pytest
 from msgspec import msgpack
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.operators import morsels as morsels
+from rayft.graph.cypher.operators import morsels
 from rayft.graph.cypher.operators.gather import Task
 from rayft.graph.cypher.runtime.morsel_codec import pack_tree
 from rayft.graph.cypher.statements import division
