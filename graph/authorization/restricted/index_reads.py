@@ -19,7 +19,7 @@ from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box
 from rayft.graph.storage.index.ranges import RangeShape
-from rayft.graph.storage.index.search_entries import Parts
+from rayft.graph.storage.index.search_entries import LiveSegments
 from rayft.graph.storage.index.words import FulltextIndex, FulltextReader, all_texts
 from rayft.graph.storage.overlay import NeedsRootError
 from rayft.graph.storage.reading.interface import GraphReads
@@ -66,7 +66,7 @@ class RestrictedIndexReads(RestrictedReads):
     def serving_index(self, info: IndexInfo) -> Index:
         return self._root.serving_index(info)
 
-    def search_segments(self, index: Index, before_long_step: Callable[[], None]) -> Parts:
+    def search_segments(self, index: Index, before_long_step: Callable[[], None]) -> LiveSegments:
         """Return all segments, unfiltered. A vector search drops hidden entities when scoring."""
         return self._root.search_segments(index, before_long_step)
 

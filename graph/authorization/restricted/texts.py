@@ -1,4 +1,4 @@
-"""The part of a full-text index that a restricted user sees.
+"""The live_segment of a full-text index that a restricted user sees.
 
 Leaving out hidden hits is not enough. A score depends on how many documents have the word, so a
 user could learn which words hidden texts contain from the scores of visible ones. Here every
@@ -12,7 +12,7 @@ import numpy as np
 
 from rayft.graph.authorization.restricted.visibility import Visibility
 from rayft.graph.errors import too_large
-from rayft.graph.storage.index.search_entries import Filling, Parts, joined_ids
+from rayft.graph.storage.index.search_entries import Filling, LiveSegments, joined_ids
 from rayft.graph.storage.index.words import Field, FulltextReader, Postings
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EVERY, NODE
@@ -79,16 +79,20 @@ class _VisibleReader(FulltextReader):
 class _VisibleField(Field):
     """The postings of one indexed property, filtered by the visibility test ``shown``."""
 
-    def __init__(self, parts: Parts, place: int, shown: Callable[[IntArray], BoolArray]) -> None:
-        super().__init__(parts, place)
+    def __init__(
+        self, live_segments: LiveSegments, place: int, shown: Callable[[IntArray], BoolArray]
+    ) -> None:
+        super().__init__(live_segments, place)
         self._shown = shown
         self._found: dict[str, Postings] = {}
-        self.documents, self.total = self._sizes() if parts else (0, 0)
+        self.documents, self.total = self._sizes() if live_segments else (0, 0)
 
     def _sizes(self) -> tuple[int, int]:
         """Estimate the number of visible documents with this property, and their total length."""
-        count = sum([part.segment.size for part in self._parts])
-        step = max(sum([part.size for part in self._parts]) // _SAMPLE_ROWS, 1)
+        count = sum([live_segment.segment.size for live_segment in self._live_segments])
+        step = max(
+            sum([live_segment.size for live_segment in self._live_segments]) // _SAMPLE_ROWS, 1
+        )
         while True:
             # Documents often alternate between labels, so a fixed stride could miss one of them.
             sample = np.arange(0, count - step + 1, step)
@@ -105,7 +109,7 @@ class _VisibleField(Field):
         ``sample`` has ascending positions in the concatenation of all segments.
         """
         ids, lengths, first = [], [], 0
-        for segment, live, _, _ in self._parts:
+        for segment, live, _, _ in self._live_segments:
             start, stop = sample.searchsorted((first, first + segment.size))
             places = sample[start:stop] - first
             places = places if live is None else places[live[places]]

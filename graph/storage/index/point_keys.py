@@ -15,7 +15,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.search_entries import LiveSegments, SearchIndex, joined_ids
 from rayft.graph.storage.index.segments import SEPARATOR
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.vector import IntArray
@@ -51,19 +51,21 @@ def _term(system: driver.Point, x: float, y: float = 0.0, z: float = 0.0) -> byt
     )
 
 
-def find_points(parts: Parts, system: driver.Point, box: Box) -> IntArray:
+def find_points(live_segments: LiveSegments, system: driver.Point, box: Box) -> IntArray:
     """The ascending ids of the points in ``box`` that have the coordinate system of ``system``."""
     (west, *low), (east, *high) = box
     is_split = west > east and isinstance(system, driver.WGS84Point)
     found = []
     for strip in ((west, math.inf), (-math.inf, east)) if is_split else ((west, east),):
         first, last = (_term(system, x)[:_SORTED_BYTES] for x in strip)
-        for part in parts:
-            for page, start, stop in part.segment.between(0, first, last + SEPARATOR * _TERM.size):
+        for live_segment in live_segments:
+            for page, start, stop in live_segment.segment.between(
+                0, first, last + SEPARATOR * _TERM.size
+            ):
                 others = np.frombuffer(page.text, _IN_PAGE, stop)["others"][start:, : len(low)]
                 inside = np.flatnonzero(((others >= low) & (others <= high)).all(axis=1))
                 if len(inside):
-                    found.append(part.ids(page.places(inside + start)))
+                    found.append(live_segment.ids(page.places(inside + start)))
     return joined_ids(found)
 
 

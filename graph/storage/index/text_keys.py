@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Any
 
 from rayft.graph.storage.base.keys import Key
-from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.search_entries import LiveSegments, SearchIndex, joined_ids
 from rayft.graph.storage.index.segments import SEPARATOR
 from rayft.graph.values.vector import IntArray, Vector
 
@@ -36,7 +36,7 @@ class TextIndex(SearchIndex):
 
 
 def find_strings(
-    parts: Parts, comparison: str, text: str, sizes: Iterator[int]
+    live_segments: LiveSegments, comparison: str, text: str, sizes: Iterator[int]
 ) -> Iterator[IntArray]:
     """Yield the ids whose strings match ``text``, in batches of ``sizes`` distinct strings.
 
@@ -46,11 +46,11 @@ def find_strings(
     sought = encoded(text) + (SEPARATOR if comparison == "ENDS WITH" else b"")
     prefix = encoded(text) if is_range else b""
     found, wanted = [], next(sizes)
-    for part in parts:
-        for page, start, stop in part.segment.between(0, prefix, prefix + SEPARATOR):
+    for live_segment in live_segments:
+        for page, start, stop in live_segment.segment.between(0, prefix, prefix + SEPARATOR):
             numbers = iter(range(start, stop)) if is_range else page.containing(sought)
             while some := list(islice(numbers, wanted)):
-                found.append(part.ids(page.places(some)))
+                found.append(live_segment.ids(page.places(some)))
                 wanted -= len(some)
                 if not wanted:
                     yield joined_ids(found)

@@ -16,7 +16,7 @@ from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box
 from rayft.graph.storage.index.ranges import RangeShape
-from rayft.graph.storage.index.search_entries import Parts
+from rayft.graph.storage.index.search_entries import LiveSegments
 from rayft.graph.storage.index.words import FulltextReader
 from rayft.graph.storage.projections.catalog import ProjectionCatalog
 from rayft.graph.storage.reading.single import Connector, Expander
@@ -170,7 +170,9 @@ class GraphReads(Protocol):
     def indexed_values(self, rule: Rule, owner: int) -> list[Any]: ...
     def entry_keys(self, index: Index, ids: IntArray) -> list[Key | None]: ...
     def serving_index(self, info: IndexInfo) -> Index: ...
-    def search_segments(self, index: Index, before_long_step: Callable[[], None]) -> Parts: ...
+    def search_segments(
+        self, index: Index, before_long_step: Callable[[], None]
+    ) -> LiveSegments: ...
     def fulltext(
         self, index: IndexInfo, before_long_step: Callable[[], None]
     ) -> FulltextReader: ...

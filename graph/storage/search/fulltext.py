@@ -177,7 +177,7 @@ class _FulltextSearch:
 
     def _count(self, of: Field, term: str) -> int:
         """Return a term's document frequency. Calls ``before_long_step`` once work adds up."""
-        self._lookups += len(self._reader.morsels)
+        self._lookups += len(self._reader.live_segments)
         if self._lookups > _BRIEF_LOOKUPS_MAX:
             self._before_long_step()
         self._postings += (documents := of.count(term))
@@ -226,7 +226,7 @@ class _FulltextSearch:
         ``wanted`` documents score more than the remaining terms could give, documents that have
         only those terms are skipped (MaxScore, Turtle and Flood 1995).
         """
-        common = min(_COMMON, _COMMON_PER_SEGMENT * len(self._reader.morsels))
+        common = min(_COMMON, _COMMON_PER_SEGMENT * len(self._reader.live_segments))
         if wanted is None or all(of.documents < common for of in self._reader.fields.values()):
             return self.run(query) or _NONE, True
         terms = sorted(self._any_of(query, 1.0) or (), key=lambda term: term.documents)
