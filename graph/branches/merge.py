@@ -61,7 +61,7 @@ from rayft.graph.branches.duplicate_nodes import RevertedNodes
 from rayft.graph.branches.duplicate_relationships import Restoration
 from rayft.graph.branches.visible_changes import VisibleChanges
 from rayft.graph.errors import GraphError
-from rayft.graph.library.listings import unmerge
+from rayft.graph.library.provenance import unmerge
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.names import ROWS
 from rayft.graph.storage.schema import CLOSED_SCHEMA, NODE, ConstraintInfo, IndexSpec

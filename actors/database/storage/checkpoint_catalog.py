@@ -99,8 +99,8 @@ class CheckpointCatalog(Struct, frozen=True):
         for key, changed in changes.items():
             merged = {**pages.pop(key).tops, **changed} if key in pages else changed
             if kept := {number: top for number, top in sorted(merged.items()) if top is not None}:
-                listing = DirectoryWriter()
-                listing.directories = list(kept.values())
-                listing.data(b"".join(map(_NUMBER.pack, kept)))
-                pages[key] = _GraphPage(listing.put(sink), kept)
+                writer = DirectoryWriter()
+                writer.directories = list(kept.values())
+                writer.data(b"".join(map(_NUMBER.pack, kept)))
+                pages[key] = _GraphPage(writer.put(sink), kept)
         return pages

@@ -92,14 +92,14 @@ class UploadedBlocks:
 
     def write(self, sink: Sink) -> Steps[bytes]:
         """Write the blocks that ``sink`` lacks; return the name of a block that lists all."""
-        listing = DirectoryWriter()
-        listing.data(self.description)
-        listing.data(self._last)
+        writer = DirectoryWriter()
+        writer.data(self.description)
+        writer.data(self._last)
         for block in self._blocks.values():
             block.keep(sink)
-            listing.leaves.append(block.name)
+            writer.leaves.append(block.name)
             yield
-        return listing.put(sink)
+        return writer.put(sink)
 
     def adopt(self, source: BlockSource) -> None:
         """Free the memory of the blocks that ``source`` has, and read them from there instead."""

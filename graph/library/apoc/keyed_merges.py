@@ -1,4 +1,4 @@
-"""A merge of nodes that keeps their keys (``graph/library/listings.py``)."""
+"""A merge of nodes that keeps their keys (``graph/library/provenance.py``)."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -7,7 +7,7 @@ from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.refactoring import MergeOptions, merge_into
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.hidden_values import check_nothing_hidden
-from rayft.graph.library.listings import Listing, is_merged, listings_at, recorded
+from rayft.graph.library.provenance import Provenance, is_merged, provenance_at, recorded
 from rayft.graph.storage.base.names import MERGED
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import KEY, NODE, UNIQUE
@@ -43,22 +43,22 @@ def merge_nodes(call: Call, nodes: Sequence[Any] | None, keys: Any) -> Iterator[
 class _PlannedMerges:
     """Collects the merges of all rows of one CALL, so that each group of nodes is merged only once.
 
-    Merging row by row would rewrite a node's listings, and move its relationships, for each row
-    that shares the node.
+    Merging row by row would rewrite a node's provenance records, and move its relationships, for
+    each row that shares the node.
     """
 
     def __init__(self, call: Call) -> None:
         self._call = call
         self._absorbed: dict[int, list[int]] = {}  # a node -> those merged directly into it
-        self._listings: dict[int, list[Listing]] = {}  # of each node that takes part
+        self._provenance: dict[int, list[Provenance]] = {}  # of each node that takes part
 
     def add(self, first: int, others: Sequence[int], keys: Sequence[str]) -> None:
         """Plan to merge nodes into ``first``. Raises ``ValueError`` if one of them has no key."""
         root = self._call.changes.root
-        new = [id for id in (first, *others) if id not in self._listings]
+        new = [id for id in (first, *others) if id not in self._provenance]
         check_nothing_hidden(self._call, new, of_nodes=True)
         for id in new:
-            self._listings[id] = _keyed_listings(root, id, keys)
+            self._provenance[id] = _keyed_provenance(root, id, keys)
         self._absorbed.setdefault(first, []).extend(others)
         self._call.changes.survivors.add(first, others)
 
@@ -85,13 +85,13 @@ class _PlannedMerges:
         call = self._call
         root = call.changes.root_at(ids)
         first, *others = ids
-        listings = [one for id in ids for one in self._listings.pop(id)]
+        records = [one for id in ids for one in self._provenance.pop(id)]
         values = {key: v for id in reversed(ids) for key, v in root.node_properties(id).items()}
         held = root.node_properties(first)
         filled = {key: value for key, value in values.items() if key not in held}
-        filled |= dict.fromkeys(_taken_keys(call, listings, values)) | recorded(listings)
+        filled |= dict.fromkeys(_taken_keys(call, records, values)) | recorded(records)
         merge_into(call, NodeRef(first), others, filled, MergeOptions.of(None))
-        call.changes.add_labels(NodeRef(first), [MERGED] * is_merged(listings))
+        call.changes.add_labels(NodeRef(first), [MERGED] * is_merged(records))
 
 
 def _unique_keys(root: GraphReads, labels: Iterable[str]) -> list[tuple[str, tuple[str, ...]]]:
@@ -99,7 +99,7 @@ def _unique_keys(root: GraphReads, labels: Iterable[str]) -> list[tuple[str, tup
     return [(rule.label, rule.properties) for rule in rules if rule.kind in (UNIQUE, KEY)]
 
 
-def _taken_keys(call: Call, rows: Sequence[Listing], values: Mapping[str, Any]) -> Iterator[str]:
+def _taken_keys(call: Call, rows: Sequence[Provenance], values: Mapping[str, Any]) -> Iterator[str]:
     """Yield the kept keys whose winning value another node has, under another row's label."""
     labels = [{*one.labels} for one in rows]
     for label, key in _unique_keys(call.graph, set.union(*labels) - set.intersection(*labels)):
@@ -112,15 +112,15 @@ def _taken_keys(call: Call, rows: Sequence[Listing], values: Mapping[str, Any]) 
                 yield from key
 
 
-def _keyed_listings(root: GraphReads, id: int, keys: Sequence[str]) -> list[Listing]:
+def _keyed_provenance(root: GraphReads, id: int, keys: Sequence[str]) -> list[Provenance]:
     values = root.node_properties(id)
     names = {*keys}.union(*(key for _, key in _unique_keys(root, root.labels_of(id))))
-    listings = listings_at(root, id)
-    for listing in listings:
-        listing.keep_keys(values, () if listing.keys else names)
-        if not listing.keys:
+    records = provenance_at(root, id)
+    for record in records:
+        record.keep_keys(values, () if record.keys else names)
+        if not record.keys:
             raise ValueError(
                 f"node {id} has no key. Create a uniqueness constraint, or name the key's "
                 "properties in the second argument."
             )
-    return listings
+    return records

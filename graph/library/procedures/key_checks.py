@@ -64,7 +64,8 @@ class KeyCheck(msgspec.Struct, frozen=True):
     # The ascending bounds of the ranges of ids that the import has created or seen.
     known_bounds: tuple[_Id, ...] = msgspec.field(name="own_bounds")
     confirmations: tuple[Confirmation, ...] = ()  # the rows that need no write
-    # The id, part and rows (``listings.py``) of the entities whose listings the batch changes.
+    # The id, part and rows (``provenance.py``) of the entities whose provenance records the batch
+    # changes.
     listed: tuple[tuple[_Id, Any, Any], ...] = ()
     # The labels and keys that the load would have given a constraint if they had none.
     constrained: tuple[tuple[str, tuple[str, ...]], ...] = ()

@@ -14,7 +14,7 @@ from rayft.graph.errors import LimitError
 from rayft.graph.limits import CATALOG_NAMES_MAX
 from rayft.graph.storage.base.forked_dict import COPIED_MAX, Layered, forked
 
-# The label and the properties that say whose rows an entity stands for (``library/listings.py``).
+# The label and the properties that say whose rows an entity stands for (``library/provenance.py``).
 MERGED = "RayftMerged"
 PART = "rayftPart"
 ROWS = "rayftRows"

@@ -5,9 +5,9 @@ differences from those blocks. Blocks and patches are listed separately, so that
 the patches again::
 
     top -> a directory for each 256 chunks: their patches
-             -> a listing for each 16 chunks: their blocks
+             -> a block list for each 16 chunks: their blocks
 
-Opened roots share equal directories and listings. The objects for chunks are created lazily
+Opened roots share equal directories and block lists. The objects for chunks are created lazily
 (``Unopened``), or reused from another opened root. So an opened fork needs memory only for its own
 directories, and for the changed chunks that it uses.
 """
@@ -35,7 +35,7 @@ from rayft.graph.storage.cells.chunk_index import CHUNK_BITS
 from rayft.graph.storage.cells.packing import Packing
 
 _DIRECTORY_BITS = 8
-_LISTING_BITS = 4
+_BLOCK_LIST_BITS = 4
 
 # The blocks of one chunk or adjacency group, each with its number of entries.
 Blocks = tuple[tuple[Block, int], ...]
@@ -56,20 +56,22 @@ class ChunkFactory[T](Protocol):
         """Whether another root's chunk with the same blocks can be reused for this patch."""
 
 
-class _Listed(dict[int, Blocks]):
-    """A parsed listing block, which maps the numbers of chunks or groups to their blocks."""
+class _BlockList(dict[int, Blocks]):
+    """A parsed block list, which maps the numbers of chunks or groups to their blocks."""
 
     __slots__ = ("__weakref__", "_is_marked", "name")
 
     def __init__(self, parent: DirectoryReader, name: bytes) -> None:
         self.name = name
         self._is_marked = False
-        listing = parent.directory(name)
-        while listing.has_more:
-            number, count = listing.numbers(2)
+        block_list = parent.directory(name)
+        while block_list.has_more:
+            number, count = block_list.numbers(2)
             if number >= ID_MAX >> CHUNK_BITS:
-                raise listing.malformed()
-            self[number] = tuple([(listing.next_block(), size) for size in listing.numbers(count)])
+                raise block_list.malformed()
+            self[number] = tuple(
+                [(block_list.next_block(), size) for size in block_list.numbers(count)]
+            )
 
     def blocks(self) -> list[Block]:
         return [block for blocks in self.values() for block, _ in blocks]
@@ -88,18 +90,18 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
     ``places`` has one byte, ``number - first``, for each of them that has a patch.
     """
 
-    listings: tuple[_Listed, ...]
+    block_lists: tuple[_BlockList, ...]
     first: int
     places: bytes
     lengths: tuple[int, ...]
     patches: bytes
 
     def numbers(self) -> set[int]:
-        return {self.first + place for place in self.places}.union(*self.listings)
+        return {self.first + place for place in self.places}.union(*self.block_lists)
 
     def chunk(self, number: int) -> ChunkRecord | None:
         """Return the blocks and the patch of the chunk ``number``, or None if it does not exist."""
-        blocks = next((listed[number] for listed in self.listings if number in listed), ())
+        blocks = next((listed[number] for listed in self.block_lists if number in listed), ())
         place = self.places.find(number - self.first)
         if place < 0:
             return (blocks, b"") if blocks else None
@@ -109,7 +111,7 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
     def chunks(self) -> Iterator[tuple[int, ChunkRecord]]:
         """Yield each chunk with its number, ascending."""
         blocks: dict[int, Blocks] = {}
-        for listed in self.listings:
+        for listed in self.block_lists:
             blocks.update(listed)
         patches, start = {}, 0
         for place, length in zip(self.places, self.lengths, strict=True):
@@ -153,7 +155,7 @@ class Unopened[T](MutableMapping[int, T]):
         """Locate moved blocks again, and drop cached chunks, which may use the old locations."""
         self._made = {}
         for directory in self._opened.values():
-            for listed in directory.listings:
+            for listed in directory.block_lists:
                 for block in listed.blocks():
                     block.locate(source)
 
@@ -250,19 +252,19 @@ def _write_directory(
     first: int, chunks: Iterable[tuple[int, ChunkRecord]], sink: Sink, top: DirectoryWriter
 ) -> Steps[bytes]:
     directory, patches = DirectoryWriter(), {}
-    for _, some in groupby(chunks, lambda item: item[0] >> _LISTING_BITS):
-        listing = DirectoryWriter()
+    for _, some in groupby(chunks, lambda item: item[0] >> _BLOCK_LIST_BITS):
+        block_list = DirectoryWriter()
         for number, (blocks, patch) in some:
             if blocks:
-                listing.numbers(number, len(blocks), *[size for _, size in blocks])
+                block_list.numbers(number, len(blocks), *[size for _, size in blocks])
                 for block, _ in blocks:
-                    listing.leaves.append(block.name)
+                    block_list.leaves.append(block.name)
                     top.has_narrow |= block.is_narrow
             if patch or not blocks:
                 patches[number - first] = patch
             yield
-        if listing.leaves:
-            directory.directories.append(listing.put(sink))
+        if block_list.leaves:
+            directory.directories.append(block_list.put(sink))
     directory.numbers(first)
     directory.data(bytes(patches.keys()))
     directory.numbers(*map(len, patches.values()))
@@ -281,7 +283,7 @@ def open_directories(
             top.shared.get_or_make(("directory", reader.name), partial(_open_directory, reader))
         )
     if top.has_narrow:
-        for listed in chain.from_iterable(directory.listings for directory in opened):
+        for listed in chain.from_iterable(directory.block_lists for directory in opened):
             listed.mark_narrow()
     setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
 
@@ -301,8 +303,8 @@ def _open_directory(directory: DirectoryReader) -> _OpenedDirectory:
         or sum(lengths) != len(patches)
     ):
         raise directory.malformed()
-    listings = [
-        directory.shared.get_or_make(("listing", name), partial(_Listed, directory, name))
+    block_lists = [
+        directory.shared.get_or_make(("block_list", name), partial(_BlockList, directory, name))
         for name in directory.directories
     ]
-    return _OpenedDirectory(tuple(listings), first, places, lengths, patches)
+    return _OpenedDirectory(tuple(block_lists), first, places, lengths, patches)

@@ -60,15 +60,15 @@ def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
     runs = yield from _write_runs(heap, known.runs, pages, count, sink)
     if (pages, runs) != known:
         heap.written = HeapBlocks(pages, runs)
-    listing = DirectoryWriter()
-    listing.numbers(size_bytes, heap.packs, heap.retired, len(pages), len(runs))
+    writer = DirectoryWriter()
+    writer.numbers(size_bytes, heap.packs, heap.retired, len(pages), len(runs))
     for page in pages:
-        listing.numbers(page.count, page.size)
-        listing.leaves.append(page.block.name)
+        writer.numbers(page.count, page.size)
+        writer.leaves.append(page.block.name)
     for run in runs:
-        listing.numbers(run.stop - run.start, len(run.blocks), *run.lasts)
-        listing.leaves += [block.name for block in run.blocks]
-    return listing.put(sink)
+        writer.numbers(run.stop - run.start, len(run.blocks), *run.lasts)
+        writer.leaves += [block.name for block in run.blocks]
+    return writer.put(sink)
 
 
 def _write_pages(

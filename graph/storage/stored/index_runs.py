@@ -242,18 +242,18 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
     """Write the entries of one index, and return the name of their directory."""
     if (names := entries.stored) and all(map(sink.keep, names)):
         return names[-1]
-    live_runs, listing = entries.live_runs, DirectoryWriter()
-    listing.numbers(entries.changes, len(live_runs), len(entries.recent))
+    live_runs, writer = entries.live_runs, DirectoryWriter()
+    writer.numbers(entries.changes, len(live_runs), len(entries.recent))
     for run, live in live_runs:
         stored = yield from _write_run(run, sink)
-        listing.numbers(stored.size, stored.width, stored.bits)
-        listing.leaves += [block.name for block in stored.blocks]
+        writer.numbers(stored.size, stored.width, stored.bits)
+        writer.leaves += [block.name for block in stored.blocks]
         for entry in (stored.first, *stored.lasts):
-            listing.data(entry)
-        listing.data(packed_marks(None if live is None else live.between(0, run.size)))
+            writer.data(entry)
+        writer.data(packed_marks(None if live is None else live.between(0, run.size)))
     for entry in entries.recent:
-        listing.data(entry)
-    names = entries.stored = (*listing.leaves, listing.put(sink))
+        writer.data(entry)
+    names = entries.stored = (*writer.leaves, writer.put(sink))
     return names[-1]
 
 

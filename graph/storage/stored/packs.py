@@ -27,15 +27,15 @@ def write_packs(root: RootState, sink: Sink, top: DirectoryWriter) -> Steps[None
     The root must not change meanwhile.
     """
     for entities in (root.alive, root.table):
-        listing = DirectoryWriter()
+        writer = DirectoryWriter()
         for pack in entities.packing.packs.values():
             block = pack.block
             if block is None or not block.keep(sink):
                 block = pack.block = Block(put(sink, pack.ids.tobytes()))
-            listing.numbers(pack.first, pack.last, pack.size)
-            listing.leaves.append(block.name)
+            writer.numbers(pack.first, pack.last, pack.size)
+            writer.leaves.append(block.name)
             yield
-        top.directories.append(listing.put(sink))
+        top.directories.append(writer.put(sink))
 
 
 def open_packs(root: RootState, top: DirectoryReader) -> None:

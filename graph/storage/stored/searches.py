@@ -72,7 +72,7 @@ def has_unstored_searches(root: Root) -> bool:
 
 def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
     """Write the indexes, and return the name of their directory; None if there are none."""
-    listing = DirectoryWriter()
+    writer = DirectoryWriter()
     for name, entries in root.searches.items():
         index, written = root.schema.indexes[name], None
         assert isinstance(index, SearchIndex)
@@ -81,9 +81,9 @@ def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
             with suppress(DamagedSegmentError):
                 written = yield from _write_tree(tree, index, sink)
         index.is_stored = tree.filling is None or index.failure is not None
-        listing.data(encoded(name))
-        listing.directories.append(written)
-    return listing.put(sink) if listing.directories else None
+        writer.data(encoded(name))
+        writer.directories.append(written)
+    return writer.put(sink) if writer.directories else None
 
 
 def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
@@ -91,18 +91,18 @@ def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
 
     An index that is still being filled is written only to free memory, and is never opened.
     """
-    listing = DirectoryWriter()
-    listing.data(b"" if tree.filling else index.terms_version)
+    writer = DirectoryWriter()
+    writer.data(b"" if tree.filling else index.terms_version)
     for segment, live, _, sums in tree.all_segments():
         if not (tree.filling and segment.is_damaged):
-            listing.directories.append((yield from _write_segment(segment, sink)))
-            listing.data(packed_marks(live))
-            listing.numbers(*sums)
-    return listing.put(sink)
+            writer.directories.append((yield from _write_segment(segment, sink)))
+            writer.data(packed_marks(live))
+            writer.numbers(*sums)
+    return writer.put(sink)
 
 
 def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
-    listing = DirectoryWriter()
+    writer = DirectoryWriter()
     for page in segment.pages():
         held, block = page.held, page.block
         try:
@@ -114,16 +114,16 @@ def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
             name = put(sink, held.data)
             block = page.block = page.block or Block(name)
             yield
-        listing.leaves.append(block.name)
-    listing.numbers(segment.size, segment.first, segment.last, segment.size_bytes)
+        writer.leaves.append(block.name)
+    writer.numbers(segment.size, segment.first, segment.last, segment.size_bytes)
     if isinstance(segment, VectorSegment):
-        listing.numbers(segment.dimensions, segment.is_coded)
+        writer.numbers(segment.dimensions, segment.is_coded)
     for term_count, fences, _ in segment.dictionaries:
-        listing.numbers(term_count, len(fences))
+        writer.numbers(term_count, len(fences))
         for fence in fences:
-            listing.data(fence)
+            writer.data(fence)
     yield
-    return listing.put(sink)
+    return writer.put(sink)
 
 
 # opening

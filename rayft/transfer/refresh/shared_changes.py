@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 
 from rayft.client.job_handle import JobHandle
-from rayft.graph.library.listings import is_merged, taken_back
+from rayft.graph.library.provenance import is_merged, taken_back
 from rayft.graph.storage.base.names import MERGED
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.refresh.difference import RefreshChanges, RefreshRows

@@ -1,4 +1,4 @@
-"""What a load does to entities that are not its part's alone (``graph/library/listings.py``).
+"""What a load does to entities that are not its part's alone (``graph/library/provenance.py``).
 
 Its rows first become listings, and a refresh drops its listings that have no row. Only then is it
 known which row gives each property. Nothing here writes.
@@ -11,8 +11,8 @@ import numpy as np
 
 from rayft.client.job_handle import JobHandle
 from rayft.graph.errors import GraphError
-from rayft.graph.library.listings import Listing, listings_of, recorded, with_label
 from rayft.graph.library.procedures.bulk_procedures import SEVERAL
+from rayft.graph.library.provenance import Provenance, provenance_of, recorded, with_label
 from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 from rayft.transfer.entities import FileProblem
@@ -24,7 +24,7 @@ class ListedRows(NamedTuple):
     """Rows of one label or type, with the entity and the listing of each."""
 
     ids: IntArray
-    listings: list[Listing]
+    listings: list[Provenance]
     columns: list[str]  # without those of the key, which stay as they are
 
 
@@ -41,8 +41,8 @@ class SharedEntities:
         self._stored: dict[int, dict[str, Any]] = {}
         # The stored part and rows of the entities whose ``records`` have changed.
         self.assumed: dict[int, list[Any]] = {}
-        self._with_rows: set[Listing] = set()
-        self.listings: dict[int, list[Listing]] = {}
+        self._with_rows: set[Provenance] = set()
+        self.listings: dict[int, list[Provenance]] = {}
         # The labels of the rows of each merged node, and the names of their keys, before the load.
         self.keyed: dict[int, tuple[set[str], set[str]]] = {}
         self.unclaimed = 0  # the rows that have joined a listing, where only one has a part
@@ -60,7 +60,7 @@ class SharedEntities:
         try:
             for entity in ids.tolist():
                 stored = self._stored[entity].values()
-                own = self.listings[entity] = listings_of(*stored, *names.get(entity, ((), ())))
+                own = self.listings[entity] = provenance_of(*stored, *names.get(entity, ((), ())))
                 if keys := {name for one in own for name in one.keys}:
                     self.keyed[entity] = {name for one in own for name in one.labels}, keys
         except GraphError as error:
@@ -90,17 +90,17 @@ class SharedEntities:
         self._with_rows.update(found.listings)
         return found
 
-    def _own(self, listings: list[Listing], same: Sequence[Listing]) -> Listing:
+    def _own(self, listings: list[Provenance], same: Sequence[Provenance]) -> Provenance:
         own = [one for one in same if one.part in self._parts]
         if not own:
             self.unclaimed += any(bool(one.part) != bool(self.database.part) for one in same)
-            own = [Listing(keys=dict(same[0].keys))]
+            own = [Provenance(keys=dict(same[0].keys))]
             listings.insert(listings.index(same[0]), own[0])
         listings[:] = [one for one in listings if one not in own[1:] or one.keys != own[0].keys]
         own[0].part = self.database.part
         return own[0]
 
-    def drop(self, entity: int, name: str, keys: Collection[Sequence[str]]) -> list[Listing]:
+    def drop(self, entity: int, name: str, keys: Collection[Sequence[str]]) -> list[Provenance]:
         """Remove and return this part's listings without a row, of a table with one of ``keys``."""
         listings = self.listings[entity]
         gone = [
@@ -131,7 +131,7 @@ class SharedEntities:
         return found
 
 
-def kept_key(listing: Listing, key: Sequence[str]) -> str | None:
+def kept_key(listing: Provenance, key: Sequence[str]) -> str | None:
     """A listing's value of a key, as an import compares it; None if it lacks a property."""
     if len(key) == 1 and type(value := listing.keys.get(key[0])) in (int, str):
         return str(value)
@@ -140,7 +140,7 @@ def kept_key(listing: Listing, key: Sequence[str]) -> str | None:
 
 
 def kept_keys(
-    listings: Mapping[int, Sequence[Listing]], label: str, key: Sequence[str]
+    listings: Mapping[int, Sequence[Provenance]], label: str, key: Sequence[str]
 ) -> dict[str, int]:
     """Map each value of a key that rows with a label have to the merged node that keeps it."""
     found: dict[str, int] = {}

@@ -80,7 +80,7 @@ class StoredEntities:
 
 
 class Owners(NamedTuple):
-    """Masks of some entities, by the rows that they stand for (``graph/library/listings.py``)."""
+    """Masks of some entities, by the rows that they stand for (``graph/library/provenance.py``)."""
 
     own: BoolArray  # one row, of the load's part
     unnamed: BoolArray  # one row, of a load without a part

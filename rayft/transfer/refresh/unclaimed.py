@@ -14,7 +14,7 @@ import numpy as np
 
 from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.graph.library.listings import Listing
+from rayft.graph.library.provenance import Provenance
 from rayft.graph.storage.base.distinct import distinct, without
 from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.values.vector import IntArray
@@ -172,7 +172,7 @@ class Sparing:
             self._difference.doubts.append(f"{len(ids):,} {text}")
 
 
-def _is_of(listing: Listing, key: Key) -> bool:
+def _is_of(listing: Provenance, key: Key) -> bool:
     return key[0] in listing.labels and (not listing.keys or kept_key(listing, key[1]) is not None)
 
 

@@ -48,7 +48,7 @@ METHODS = [
     (summaries, "best_of_walks"),
     (formulas._Replay, "from_inputs"),
     (formulas._Replay, "from_outputs"),
-    (race.EnumerationRace, "_next_stage"),
+    (race.ListingRace, "_next_stage"),
     (meetings, "meeting_nodes"),
     (summary, "counted_steps"),
     (summary, "steps_on_paths"),

@@ -103,10 +103,10 @@ class Export:
         for number, root in roots.items():
             tops[number] = yield from self._write_root(root)
         if manifest is not None:
-            listing = DirectoryWriter()
-            listing.directories += tops.values()
-            listing.data(msgpack.encode(structs.replace(manifest, tops=tops)))
-            self._top = listing.put(self)
+            writer = DirectoryWriter()
+            writer.directories += tops.values()
+            writer.data(msgpack.encode(structs.replace(manifest, tops=tops)))
+            self._top = writer.put(self)
         self._round = None
 
     def _write_root(self, root: Root | StoredRoot) -> Steps[bytes]:

@@ -25,7 +25,7 @@ from rayft.graph.cypher.operators.paths.methods.corridor import Goal
 from rayft.graph.cypher.operators.paths.methods.folds import CompiledFold, evaluated
 from rayft.graph.cypher.operators.paths.methods.inputs import gathered, rows_with_nodes
 from rayft.graph.cypher.operators.paths.methods.nearby import Surroundings, surroundings
-from rayft.graph.cypher.operators.paths.methods.race import EnumerationRace, Progress
+from rayft.graph.cypher.operators.paths.methods.race import ListingRace, Progress
 from rayft.graph.cypher.operators.paths.methods.values import (
     ENTRY_BYTES,
     Attempt,
@@ -68,7 +68,7 @@ _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WA
 
 # Computes the output for a group of rows. Any error is raised by the call itself, and none while
 # its result is iterated.
-Method = Callable[[Execution, Chunk, EnumerationRace], Iterable[Chunk]]
+Method = Callable[[Execution, Chunk, ListingRace], Iterable[Chunk]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,7 +185,7 @@ class PathMethodOperator(UnaryOperator):
             progress = listing.in_stages(execution, group)
         elif isinstance(listing, ShortestPathOperator):
             progress = ((rows.length, [rows]) for rows in from_start())
-        race = EnumerationRace(execution.budget, progress, from_start, self.row_cost)
+        race = ListingRace(execution.budget, progress, from_start, self.row_cost)
         with Attempt(execution.budget):
             found = method(execution, group, race)
             race.give_up()
@@ -237,7 +237,7 @@ class PathMethodOperator(UnaryOperator):
         self,
         execution: Execution,
         group: Chunk,
-        race: EnumerationRace,
+        race: ListingRace,
         sources: IntArray,
         within: Subgraph | int | None = None,
     ) -> PathSet:

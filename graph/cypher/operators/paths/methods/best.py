@@ -15,7 +15,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators.base import Execution, pick, slices
 from rayft.graph.cypher.operators.paths.methods.base import PathMethodOperator, RowTest
 from rayft.graph.cypher.operators.paths.methods.inputs import groups_of, rows_with_nodes
-from rayft.graph.cypher.operators.paths.methods.race import EnumerationRace
+from rayft.graph.cypher.operators.paths.methods.race import ListingRace
 from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.traversal.best_first import CheapestFirst, RankedPath
@@ -75,7 +75,7 @@ class BestPathsOperator(PathMethodOperator):
         return max(count, 1)
 
     def _best_of_pairs(
-        self, execution: Execution, row: Chunk, race: EnumerationRace
+        self, execution: Execution, row: Chunk, race: ListingRace
     ) -> Iterable[Chunk]:
         """Find the shortest pairs of paths that meet at a node; output each pair's first path."""
         race.give_up()  # each listed path would need an expansion of its own from the partner
@@ -94,7 +94,7 @@ class BestPathsOperator(PathMethodOperator):
                 break
         return slices(self._rows(row, paths, pairs.first_paths(best)), execution.chunk_rows)
 
-    def _answer(self, execution: Execution, group: Chunk, race: EnumerationRace) -> Iterable[Chunk]:
+    def _answer(self, execution: Execution, group: Chunk, race: ListingRace) -> Iterable[Chunk]:
         count = self._wanted(execution)
         size = None if self.page_size is None else self.page_size.value(execution.context)
         if type(size) is int:
@@ -109,7 +109,7 @@ class BestPathsOperator(PathMethodOperator):
         return self._best(execution, group, race, count)
 
     def _best(
-        self, execution: Execution, group: Chunk, race: EnumerationRace, count: int
+        self, execution: Execution, group: Chunk, race: ListingRace, count: int
     ) -> Iterable[Chunk]:
         sources = group.columns[self.parts.expansion.source].data
         stages = [(None, inf)] if self.plan.descending else self._stages(execution, group, count)

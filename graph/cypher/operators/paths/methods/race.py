@@ -29,7 +29,7 @@ _FREE_WORK = 1_500_000  # randomized: 1e12..0
 _KEPT_BYTES_MAX = 64 << 20  # randomized: 0..2_000
 
 
-class EnumerationRace:
+class ListingRace:
     """The listing of one group of rows, which competes with a method.
 
     ``progress`` is None if the listing cannot advance in stages. ``from_start`` lists all paths

@@ -23,7 +23,7 @@ from rayft.graph.cypher.operators.paths.methods.base import (
 )
 from rayft.graph.cypher.operators.paths.methods.folds import formula_of, may_round
 from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
-from rayft.graph.cypher.operators.paths.methods.race import EnumerationRace
+from rayft.graph.cypher.operators.paths.methods.race import ListingRace
 from rayft.graph.cypher.operators.paths.methods.values import RowContext
 from rayft.graph.cypher.operators.paths.methods.written_order import Measure, WrittenOrder
 from rayft.graph.cypher.syntax import Direction, PathMode
@@ -129,7 +129,7 @@ class PathSummaryOperator(PathMethodOperator):
         return sources if way is _Sharing.POOLED and self._counts_paths else distinct(sources)
 
     def _summarised(
-        self, execution: Execution, group: Chunk, race: EnumerationRace, way: _Sharing
+        self, execution: Execution, group: Chunk, race: ListingRace, way: _Sharing
     ) -> Iterable[Chunk]:
         plan, near = self.plan, list[Chunk]()
         if way is _Sharing.BACKWARDS and not plan.added and group.length < _NEAR_ROWS_MAX:
@@ -261,7 +261,7 @@ class PathSummaryOperator(PathMethodOperator):
         ]
 
     def _decided_nearby(
-        self, execution: Execution, group: Chunk, race: EnumerationRace
+        self, execution: Execution, group: Chunk, race: ListingRace
     ) -> tuple[list[Chunk], Chunk]:
         """Search up to ``_NEAR_HOPS`` hops. Return the output, and the rows without a match."""
         way, sources = _Sharing.BACKWARDS, group.columns[self.parts.expansion.source].data
@@ -324,7 +324,7 @@ class PathSummaryOperator(PathMethodOperator):
         return distances.argsort(kind="stable")
 
     def _steps(
-        self, execution: Execution, group: Chunk, race: EnumerationRace, way: _Sharing
+        self, execution: Execution, group: Chunk, race: ListingRace, way: _Sharing
     ) -> Iterable[Chunk]:
         """Output one row for each step that lies on a path, instead of one for each path.
 

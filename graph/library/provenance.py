@@ -2,9 +2,9 @@
 
 An entity with one row has only that row's part, in ``PART``, and nothing if the part has no name.
 An entity with several rows is *shared*: several parts list it, or it is a merge of nodes. ``ROWS``
-then has a ``Listing`` for each row, in JSON. A property belongs to the first listing that gives it
-a value. If the rows have different keys, the listings keep them, and the label ``MERGED`` lets a
-load find such nodes without a scan.
+then has a ``Provenance`` for each row, in JSON. A property belongs to the first provenance record
+that gives it a value. If the rows have different keys, the provenance records keep them, and the
+label ``MERGED`` lets a load find such nodes without a scan.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -22,7 +22,7 @@ from rayft.graph.storage.write_set import WriteSet
 type KeptKey = int | str | tuple[bytes]
 
 
-class Listing(msgspec.Struct, omit_defaults=True, eq=False, gc=False):
+class Provenance(msgspec.Struct, omit_defaults=True, eq=False, gc=False):
     """One row of a source. Names are sorted."""
 
     part: str = ""
@@ -42,16 +42,18 @@ class Listing(msgspec.Struct, omit_defaults=True, eq=False, gc=False):
         return decode_value(kept[0]) if isinstance(kept, tuple) else kept
 
 
-_LISTINGS: Final = msgspec.json.Decoder(list[Listing])
+_RECORDS: Final = msgspec.json.Decoder(list[Provenance])
 
 
-def listings_of(part: Any, rows: Any, labels: Iterable[str], names: Iterable[str]) -> list[Listing]:
+def provenance_of(
+    part: Any, rows: Any, labels: Iterable[str], names: Iterable[str]
+) -> list[Provenance]:
     """Read the values of ``PART`` and ``ROWS`` of an entity with these labels and property names.
 
     APOC's merge may have left both, or a list of each. Raises ``GraphError``.
     """
     try:
-        found = [listing for text in _members(rows) for listing in _LISTINGS.decode(text)]
+        found = [record for text in _members(rows) for record in _RECORDS.decode(text)]
     except (msgspec.DecodeError, TypeError) as error:
         cause = f"The property {ROWS} has a value that Rayft has not written: {error}."
         raise CypherArgumentError(ErrorText(cause, "Restore or remove it.")) from None
@@ -59,38 +61,41 @@ def listings_of(part: Any, rows: Any, labels: Iterable[str], names: Iterable[str
         return found
     own = sorted({*labels} - {MERGED})
     gives = sorted({*names} - {PART, ROWS})
-    return found + [Listing(str(name), own, {}, gives) for name in _members(part) or [""]]
+    return found + [Provenance(str(name), own, {}, gives) for name in _members(part) or [""]]
 
 
-def listings_at(root: GraphReads, node: int) -> list[Listing]:
+def provenance_at(root: GraphReads, node: int) -> list[Provenance]:
     values = root.node_properties(node)
-    return listings_of(values.get(PART), values.get(ROWS), root.labels_of(node), values)
+    return provenance_of(values.get(PART), values.get(ROWS), root.labels_of(node), values)
 
 
 def _members(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [] if value is None else [value]
 
 
-def is_merged(listings: Sequence[Listing]) -> bool:
-    return any(one.keys != listings[0].keys for one in listings)
+def is_merged(records: Sequence[Provenance]) -> bool:
+    return any(one.keys != records[0].keys for one in records)
 
 
-def recorded(listings: Sequence[Listing]) -> dict[str, str | None]:
-    """The values of ``PART`` and ``ROWS`` for an entity with these listings."""
-    if len(listings) == 1:
-        return {PART: listings[0].part or None, ROWS: None}
-    if not is_merged(listings):
-        listings = [Listing(one.part, one.labels, {}, one.gives) for one in listings]
-    return {PART: None, ROWS: msgspec.json.encode(listings, order="deterministic").decode()}
+def recorded(records: Sequence[Provenance]) -> dict[str, str | None]:
+    """The values of ``PART`` and ``ROWS`` for an entity with these provenance records."""
+    if len(records) == 1:
+        return {PART: records[0].part or None, ROWS: None}
+    if not is_merged(records):
+        records = [Provenance(one.part, one.labels, {}, one.gives) for one in records]
+    return {PART: None, ROWS: msgspec.json.encode(records, order="deterministic").decode()}
 
 
-def with_label(listings: Sequence[Listing], label: str) -> Sequence[Listing]:
-    """The listings that a label of their entity stands for. All do if no row has given it."""
-    return [one for one in listings if label in one.labels] or listings
+def with_label(records: Sequence[Provenance], label: str) -> Sequence[Provenance]:
+    """The provenance records that a label of their entity stands for.
+
+    All do if no row has given it.
+    """
+    return [one for one in records if label in one.labels] or records
 
 
 def taken_back(
-    gone: Sequence[Listing], rest: Sequence[Listing], columns: Collection[str]
+    gone: Sequence[Provenance], rest: Sequence[Provenance], columns: Collection[str]
 ) -> dict[str, Any]:
     """The changes of properties when rows leave an entity.
 
@@ -112,9 +117,9 @@ def unmerge(data: WriteSet, node: int, states: Sequence[GraphReads]) -> None:
     ``states`` are the graph after the merge, at present, and before the merge.
     """
     after, present, before = states
-    own = listings_at(before, node)
-    now = listings_at(present, node)
-    added = [row for row in listings_at(after, node) if not _with_key(row, own, before, node)]
+    own = provenance_at(before, node)
+    now = provenance_at(present, node)
+    added = [row for row in provenance_at(after, node) if not _with_key(row, own, before, node)]
     if gone := [one for row in added for one in _with_key(row, now, present, node)]:
         rest = [one for one in now if one not in gone]
         values = taken_back(gone, rest, present.node_properties(node))
@@ -129,9 +134,11 @@ def unmerge(data: WriteSet, node: int, states: Sequence[GraphReads]) -> None:
             (data.add_node_label if stays else data.remove_node_label)(node, label)
 
 
-def _with_key(row: Listing, listings: list[Listing], root: GraphReads, node: int) -> list[Listing]:
-    """Those of a node's listings that have a label and the key of ``row``."""
+def _with_key(
+    row: Provenance, records: list[Provenance], root: GraphReads, node: int
+) -> list[Provenance]:
+    """Those of a node's provenance records that have a label and the key of ``row``."""
     stored = root.node_properties(node).get
-    alike = (one for one in listings if {*one.labels} & {*row.labels})
+    alike = (one for one in records if {*one.labels} & {*row.labels})
     wanted = [*map(row.key, row.keys)]
     return [one for one in alike if [*map(one.key if one.keys else stored, row.keys)] == wanted]
