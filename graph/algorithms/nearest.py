@@ -4,7 +4,7 @@ In a small graph all pairs are compared, which is exact. A large one is searched
 (Dong, Charikar and Li 2011), whose time grows little faster than the number of nodes:
 
 1. Each metric orders the nodes a few times at random, so that similar ones tend to be close. The
-   nodes of each stretch of that order are compared with each other.
+   nodes of each window of that order are compared with each other.
 2. In each iteration, the neighbours of a node and the nodes whose neighbour it is are compared with
    each other, because a neighbour's neighbour is likely to be a neighbour. Two nodes that were both
    candidates in the previous iteration are not compared again.
@@ -32,9 +32,9 @@ _EXACT_NODES = 400
 # these neighbours, and gets stuck with too few.
 _SPARE, _KEPT_MIN = 5, 15
 # The search starts from ``_ORDERS`` random orderings of the nodes. Each is cut into runs
-# (stretches) of up to ``_STRETCH_NODES`` nodes, within which all pairs are compared. Long runs are
+# (windows) of up to ``_WINDOW_NODES`` nodes, within which all pairs are compared. Long runs are
 # cheap, because each is one product of dense matrices.
-_ORDERS, _STRETCH_NODES = 4, 1_024
+_ORDERS, _WINDOW_NODES = 4, 1_024
 # The maximum number of new candidates, and of old ones, per node and iteration of NN-descent.
 _CANDIDATES_MAX = 60
 # The number of matrix cells in one block, and the working memory for each cell.
@@ -50,8 +50,8 @@ def _kept(count: int, options: Options) -> int:
     return int(min(max(options["top"] + _SPARE, _KEPT_MIN), max(count - 1, 0)))
 
 
-def _stretch(kept: int) -> int:
-    return max(_STRETCH_NODES, 4 * kept)
+def _window(kept: int) -> int:
+    return max(_WINDOW_NODES, 4 * kept)
 
 
 def _width(options: Options) -> int:
@@ -71,7 +71,7 @@ def working_bytes(graph: Graph, options: Options) -> int:
 
 def _search_bytes(count: int, options: Options) -> int:
     kept = _kept(count, options)
-    cells = min(_stretch(kept) ** 2, count * count * (1 + _width(options)))
+    cells = min(_window(kept) ** 2, count * count * (1 + _width(options)))
     return 64 * count * kept + _CELL_BYTES * cells + 24 * kept * min(count, _OFFERS_MAX)
 
 
@@ -224,15 +224,15 @@ class _KnnSearch:
     def descend(self, options: Options) -> tuple[int, bool]:
         """Search by NN-descent; return the number of iterations, and whether it converged."""
         rng = np.random.default_rng(options["seed"] % 2**64)
-        depth = ceil(log2(self._count / _stretch(self.kept)))
+        depth = ceil(log2(self._count / _window(self.kept)))
         size = -(-self._count >> depth)
         orders = max(_ORDERS, len(self._metrics))
         for number in range(orders):
-            # Some nodes are taken twice, so that all stretches are equally long.
+            # Some nodes are taken twice, so that all windows are equally long.
             nodes = np.resize(rng.permutation(self._count).astype(np.int32), size << depth)
             metric = self._metrics[number % len(self._metrics)]
             nodes = metric.arrange(nodes, depth, rng, self._budget)
-            self._compare_stretches(nodes.reshape(-1, size))
+            self._compare_windows(nodes.reshape(-1, size))
             self._budget.progress = 0.4 * (number + 1) / orders
         order = nodes[np.sort(np.unique(nodes, return_index=True)[1])]
         candidates = min(max(ceil(2 * options["sample_rate"] * self.kept), 2), _CANDIDATES_MAX)
@@ -243,10 +243,10 @@ class _KnnSearch:
                 return iteration, True
         return options["iterations"], False
 
-    def _compare_stretches(self, stretches: Array) -> None:
-        size, lists = stretches.shape[1], self._lists
-        for block in self._blocks(len(stretches), size * (size + self._width)):
-            nodes = stretches[block]
+    def _compare_windows(self, windows: Array) -> None:
+        size, lists = windows.shape[1], self._lists
+        for block in self._blocks(len(windows), size * (size + self._width)):
+            nodes = windows[block]
             scores = self._compare(nodes, nodes)
             floors = lists.floors.take(nodes)
             if floors.min() < 0:

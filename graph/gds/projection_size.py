@@ -1,6 +1,6 @@
 """Refuses a native projection that cannot fit, before its relationships are read and sorted.
 
-How well relationships compress depends on the graph. So some stretches of each type are packed as
+How well relationships compress depends on the graph. So some samples of each type are packed as
 the projection would pack them, and their size is scaled to the whole. A small projection is not
 sampled, and one that is close to a limit is tried. Where the estimate is in doubt, it is too low.
 """
@@ -23,8 +23,8 @@ from rayft.graph.storage.reading.interface import GraphReads
 _SAMPLED_BYTES_MIN = 128 * 2**20
 # A type is sampled if it has this share of the projection, since that reads all adjacency lists.
 _SAMPLED_SHARE_MIN = 1 / 8
-_STRETCHES = 8
-_STRETCH_ROWS = 1 << 18
+_SAMPLES = 8
+_SAMPLE_ROWS = 1 << 18
 # A projection is refused only if this share of its estimate exceeds a limit.
 _SURE_SHARE = 0.8
 
@@ -90,14 +90,14 @@ def _sampled(
         budget.check()
         ends[start : start + PAGE_ROWS] = root.degree(ids[start : start + PAGE_ROWS], *selection)
     total = int(ends.cumsum(out=ends)[-1])
-    rows = min(_STRETCH_ROWS, total // _STRETCHES)
-    counts, sizes = np.zeros((2, _STRETCHES))
-    for number in range(_STRETCHES):
-        # A stretch has whole nodes. One that lies within a hub's list counts as empty.
-        begin = total * number // _STRETCHES
+    rows = min(_SAMPLE_ROWS, total // _SAMPLES)
+    counts, sizes = np.zeros((2, _SAMPLES))
+    for number in range(_SAMPLES):
+        # A sample has whole nodes. One that lies within a hub's list counts as empty.
+        begin = total * number // _SAMPLES
         first, stop = ends.searchsorted([begin, begin + rows], "right").tolist()
         before = int(ends[first - 1]) if first else 0
-        if first == stop or ends[stop - 1] - before > 2 * _STRETCH_ROWS:
+        if first == stop or ends[stop - 1] - before > 2 * _SAMPLE_ROWS:
             continue
         _, relationships, neighbours = root.expand(ids[first:stop], *selection)
         targets = positions[neighbours]
@@ -106,7 +106,7 @@ def _sampled(
         used = budget.used_bytes
         packed = len(pack({}, {"targets": targets[targets >= 0], **arrays}, budget))
         budget.release(budget.used_bytes - used)
-        share = total / _STRETCHES / len(relationships)
+        share = total / _SAMPLES / len(relationships)
         counts[number] = len(kept) * share
         sizes[number] = packed * share
     return _winsorized_sum(counts), _winsorized_sum(sizes)

@@ -198,14 +198,14 @@ def _of_packed_chunk(piece: Chunked, arrays: Arrays, pack: Pack) -> bytes:
     starts = np.diff(numbers, prepend=-1).nonzero()[0]
     if isinstance(piece, Column | Bitmap):
         heap = piece.heap if isinstance(piece, Column) else None
-        digests = _of_stretches(starts, offsets, fields[0], fields[-1], heap)
+        digests = _of_ranges(starts, offsets, fields[0], fields[-1], heap)
     else:
-        digests = _of_relationship_stretches(starts, np.array([offsets, *fields], "<i8"))
+        digests = _of_relationship_ranges(starts, np.array([offsets, *fields], "<i8"))
     found = zip(numbers[starts].tolist(), digests, strict=True)
     return b"".join([_NUMBER.pack(number) + digest for number, digest in found])
 
 
-def _of_relationship_stretches(starts: IntArray, columns: IntArray) -> Iterator[bytes]:
+def _of_relationship_ranges(starts: IntArray, columns: IntArray) -> Iterator[bytes]:
     for start, stop in pairwise([*starts.tolist(), columns.shape[1]]):
         state = hashlib.blake2b(digest_size=DIGEST_BYTES)
         for cells in columns[:, start:stop]:
@@ -254,7 +254,7 @@ def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew
     ids, names = table.packing.ids_in(number, arrays.offsets), arrays.names.astype(np.int64)
     numbers = ids >> CHUNK_BITS
     starts = (np.diff(names, prepend=-1) | np.diff(numbers, prepend=-1)).nonzero()[0]
-    hashed = _of_stretches(starts, ids & CHUNK_MASK, arrays.tags, arrays.cells, heap)
+    hashed = _of_ranges(starts, ids & CHUNK_MASK, arrays.tags, arrays.cells, heap)
     for start, one in zip(starts.tolist(), hashed, strict=True):
         found += struct.pack("<qq", names.item(start), numbers.item(start)) + one
     digests = chunk.digests = np.frombuffer(found, "<i8").reshape(-1, 4)
@@ -262,7 +262,7 @@ def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew
     return digests
 
 
-def _of_stretches(
+def _of_ranges(
     starts: IntArray, offsets: IntArray, tags: TagArray, cells: IntArray, heap: Heap | None
 ) -> Iterator[bytes]:
     """Split sparse cells at ``starts``, and hash each slice as if it were a dense chunk."""

@@ -52,7 +52,7 @@ PATIENCE_SECONDS = 60.0
 # Scattered writes make a large graph's digest costly. If one takes longer than this, the interval
 # to the next one grows in proportion, up to a limit.
 CHEAP_SECONDS = 0.3
-STRETCH_MAX = 60.0
+INTERVAL_FACTOR_MAX = 60.0
 # A digest is throttled after this time. All servers take it at once, and may share their cores.
 UNPAUSED_SECONDS = 0.01
 # A digest's pauses add up to at most this time, which is half of the longest interval between two
@@ -61,8 +61,9 @@ PAUSED_SECONDS_MAX = 300.0
 # The first digest after a start reads all data. Above this stored size, it is delayed in
 # proportion.
 CHEAP_BYTES = 32 * 2**20
-# A log entry of at least this size postpones the next digest, up to ``STRETCH_MAX`` intervals. A
-# digest would take processor time from a bulk write, and keep the overwritten data in memory.
+# A log entry of at least this size postpones the next digest, up to ``INTERVAL_FACTOR_MAX``
+# intervals. A digest would take processor time from a bulk write, and keep the overwritten data in
+# memory.
 BULK_ENTRY_BYTES = 128 * 1024
 
 
@@ -125,7 +126,7 @@ class DigestWatch:
         # Whether a digest is being taken, which keeps an earlier state and its files in use.
         self.is_busy = False
         self._turn = 0
-        self._stretch = 1.0  # the factor by which the interval is lengthened
+        self._interval_factor = 1.0  # the factor by which the interval is lengthened
         # Only the state machine's thread uses these fields.
         self._asked_at = 0  # index of the newest DigestAsked
         self._asked_when = clock()
@@ -141,7 +142,7 @@ class DigestWatch:
     @any_thread
     def started_with(self, stored_bytes: int) -> None:
         """Delay the first digest of a large store, so that it does not slow the first queries."""
-        self._stretch = min(max(1.0, stored_bytes / CHEAP_BYTES), STRETCH_MAX)
+        self._interval_factor = min(max(1.0, stored_bytes / CHEAP_BYTES), INTERVAL_FACTOR_MAX)
 
     # --- applying the log --------------------------------------------------------------
 
@@ -183,7 +184,9 @@ class DigestWatch:
                 continue  # this server takes no part in the comparison
             del roots
             with self._lock:
-                self._stretch = min(max(1.0, throttle.worked_seconds / CHEAP_SECONDS), STRETCH_MAX)
+                self._interval_factor = min(
+                    max(1.0, throttle.worked_seconds / CHEAP_SECONDS), INTERVAL_FACTOR_MAX
+                )
                 self._found[index] = found
                 while len(self._found) > KEPT_MAX:
                     del self._found[min(self._found)]
@@ -252,8 +255,11 @@ class DigestWatch:
         waited, open_ = now - self._asked_when, self._asked_at > self._closed
         return (
             applied_index - self._asked_at >= self._entries
-            and waited >= self._seconds * self._stretch
-            and (now - self._bulk_when >= self._seconds or waited >= self._seconds * STRETCH_MAX)
+            and waited >= self._seconds * self._interval_factor
+            and (
+                now - self._bulk_when >= self._seconds
+                or waited >= self._seconds * INTERVAL_FACTOR_MAX
+            )
             and (not open_ or (waited >= PATIENCE_SECONDS and not self.is_busy))
         )
 

@@ -1,7 +1,7 @@
 """Reads the adjacency lists of many nodes directly from the sorted runs of their groups.
 
-A *stretch* is the range of one node's entries in a run. Each run costs a few NumPy calls to find
-the stretches, and a few more to fetch their entries. All other work is done once for all runs.
+One node's entries lie side by side in a run, as an *entry range*. Each run costs a few NumPy calls
+to find the ranges, and a few more to fetch their entries. All other work is done once for all runs.
 """
 
 from collections.abc import Mapping
@@ -32,8 +32,8 @@ from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import BoolArray, IntArray
 
 
-class Stretches:
-    """Locates the ranges of adjacency entries (*stretches*) of the nodes ``ids``, for ``types``.
+class EntryRanges:
+    """Locates the ranges of adjacency entries of the nodes ``ids``, for ``types``.
 
     ``ids`` must not be empty. ``inexact`` marks the rows whose ranges may include deleted
     relationships or other types. Raises ``CorruptionError`` for a damaged block.
@@ -88,7 +88,7 @@ class Stretches:
             self._marked[rows] = group.marked_nodes().take(local)
 
     def _joined(self) -> tuple[IntArray, IntArray, IntArray, IntArray]:
-        """Concatenate the entry ranges (stretches) that were found in all runs.
+        """Concatenate the entry ranges that were found in all runs.
 
         Returns each range's input row, start and length, and the index of each run's first range.
         """

@@ -16,7 +16,7 @@ import numpy as np
 
 from rayft.graph.storage.adjacency.buffer import BufferedGroups
 from rayft.graph.storage.adjacency.flat import FlatAdjacency, GroupsCopy, flat_copy
-from rayft.graph.storage.adjacency.gather import Stretches
+from rayft.graph.storage.adjacency.gather import EntryRanges
 from rayft.graph.storage.adjacency.groups import COUNTED_AT_ONCE, AdjacencyGroup, node_bits
 from rayft.graph.storage.adjacency.runs import (
     ANY_TYPE,
@@ -416,9 +416,9 @@ class Adjacency:
         slots = self.packing.slots(nodes)
         edges = self._expand_singly(table, types, nodes) if _are_few(slots) else None
         if edges is None:
-            stretches = Stretches(self.groups, slots, types)
-            edges = stretches.edges(table)
-            debt = stretches.run_count + (len(nodes) + len(edges[0]) // 4) // _ROWS_PER_RUN
+            ranges = EntryRanges(self.groups, slots, types)
+            edges = ranges.edges(table)
+            debt = ranges.run_count + (len(nodes) + len(edges[0]) // 4) // _ROWS_PER_RUN
         else:
             debt = len(nodes) // _NODES_PER_RUN
         self._owe(table, types, count, debt)
@@ -469,9 +469,9 @@ class Adjacency:
         if _are_few(slots):
             found = np.array([self.entry_count(types, node) for node in nodes.tolist()], np.int64)
         else:
-            stretches = Stretches(self.groups, slots, types)
-            found = stretches.counts()
-            self._owe(table, types, count, stretches.run_count + len(nodes) // _ROWS_PER_RUN)
+            ranges = EntryRanges(self.groups, slots, types)
+            found = ranges.counts()
+            self._owe(table, types, count, ranges.run_count + len(nodes) // _ROWS_PER_RUN)
         if lists is None:
             return found
         counts = lists.of(ids)[1]
@@ -484,12 +484,12 @@ class Adjacency:
         slots = self.packing.slots(ids)
         if _are_few(slots):
             return np.array([self.degree(table, types, node) for node in ids.tolist()], np.int64)
-        stretches = Stretches(self.groups, slots, types)
-        degrees, inexact = stretches.counts(), stretches.inexact
+        ranges = EntryRanges(self.groups, slots, types)
+        degrees, inexact = ranges.counts(), ranges.inexact
         if inexact.any():
             sizes = degrees[inexact]
             degrees[inexact] = self.listed_counts(table, types, count, ids[inexact], sizes)
-        self._owe(table, types, count, stretches.run_count + len(ids) // _ROWS_PER_RUN)
+        self._owe(table, types, count, ranges.run_count + len(ids) // _ROWS_PER_RUN)
         return degrees
 
     def listed_counts(

@@ -54,8 +54,8 @@ _STRINGS_PER_SINGLE = 8  # randomized: 1..64
 _FEW_VALUES = 64  # randomized: 0..4
 # The maximum number of array slots that a heap's cache allocates per decoded value.
 _PLACES_PER_DECODED = 64  # randomized: 1..16
-# The cache allocates slots for a *stretch* of ``2 ** _STRETCH_BITS`` consecutive values at a time.
-_STRETCH_BITS = 8  # randomized: 1..3
+# The cache allocates slots for a *slab* of ``2 ** _SLAB_BITS`` consecutive values at a time.
+_SLAB_BITS = 8  # randomized: 1..3
 _NO_PLACE = 2**62
 # Sizes in bytes: a dictionary entry, a string without its characters, and an object like a date.
 _ITEM_BYTES = 90
@@ -364,20 +364,20 @@ DECODED = Decoded()
 
 
 class _Taken(NamedTuple):
-    """A cache of decoded values, allocated in *stretches* of consecutive heap numbers.
+    """A cache of decoded values, allocated in *slabs* of consecutive heap numbers.
 
-    Only the stretches in use have slots. A value's index in ``objects`` is its heap number plus the
-    shift of its stretch. The last shift and the last slot are sentinels for out-of-range numbers,
+    Only the slabs in use have slots. A value's index in ``objects`` is its heap number plus the
+    shift of its slab. The last shift and the last slot are sentinels for out-of-range numbers,
     and never have a value.
     """
 
     shifts: IntArray
     objects: ObjectArray
     known: BoolArray  # marks the slots of ``objects`` that are filled
-    used: int  # the number of slots assigned to stretches
+    used: int  # the number of slots assigned to slabs
 
     def places(self, numbers: IntArray) -> IntArray:
-        places: IntArray = self.shifts.take(numbers >> _STRETCH_BITS, mode="clip") + numbers
+        places: IntArray = self.shifts.take(numbers >> _SLAB_BITS, mode="clip") + numbers
         return places
 
     def with_room(self, length: int) -> _Taken:
@@ -386,20 +386,20 @@ class _Taken(NamedTuple):
         objects[: len(self.known)], known[: len(self.known)] = self.objects, self.known
         return _Taken(self.shifts, objects, known, self.used)
 
-    def with_stretches(self, stretches: IntArray) -> _Taken:
-        """Return a copy that also assigns slots to the sorted ``stretches`` (ranges of numbers).
+    def with_slabs(self, slabs: IntArray) -> _Taken:
+        """Return a copy that also assigns slots to the sorted ``slabs`` (ranges of numbers).
 
         The arrays must already be large enough.
         """
-        shifts = np.full(max(len(self.shifts), stretches.item(-1) + 2), _NO_PLACE)
+        shifts = np.full(max(len(self.shifts), slabs.item(-1) + 2), _NO_PLACE)
         shifts[: len(self.shifts)] = self.shifts
-        shifts[stretches] = self.used + ((np.arange(len(stretches)) - stretches) << _STRETCH_BITS)
-        return self._replace(shifts=shifts, used=self.used + (len(stretches) << _STRETCH_BITS))
+        shifts[slabs] = self.used + ((np.arange(len(slabs)) - slabs) << _SLAB_BITS)
+        return self._replace(shifts=shifts, used=self.used + (len(slabs) << _SLAB_BITS))
 
 
-# The empty cache. Null has heap number 0, so its stretch always occupies the first slots.
+# The empty cache. Null has heap number 0, so its slab always occupies the first slots.
 _ONLY_NULL = _Taken(
-    np.array([0, _NO_PLACE]), np.full(2, None), np.array([True, False]), 1 << _STRETCH_BITS
+    np.array([0, _NO_PLACE]), np.full(2, None), np.array([True, False]), 1 << _SLAB_BITS
 )
 _keeping = threading.Lock()
 
@@ -480,8 +480,8 @@ class StoredValues(dict[int, Any]):
         taken = self._taken
         sample = values[:: len(values) // 4 + 1].tolist()
         size = sum(map(_object_bytes, sample)) * len(values) // len(sample)
-        new = distinct(numbers[taken.places(numbers) >= _NO_PLACE] >> _STRETCH_BITS)
-        needed = length = taken.used + (len(new) << _STRETCH_BITS) + 1
+        new = distinct(numbers[taken.places(numbers) >= _NO_PLACE] >> _SLAB_BITS)
+        needed = length = taken.used + (len(new) << _SLAB_BITS) + 1
         if needed > len(taken.known):
             if not self._deserves(needed):
                 return
@@ -490,7 +490,7 @@ class StoredValues(dict[int, Any]):
         if not DECODED.admits(self, 9 * more + size, size):
             return
         taken = taken.with_room(length) if more else taken
-        self._taken = taken = taken.with_stretches(new) if len(new) else taken
+        self._taken = taken = taken.with_slabs(new) if len(new) else taken
         places = taken.places(numbers)
         taken.objects[places] = values  # set before ``known``, for concurrent readers
         taken.known[places] = True

@@ -69,8 +69,8 @@ _NARROW_BLOCKS = 4  # randomized: 1..4
 _NARROW_TRAILS_MAX = 24  # randomized: 2..64
 _STEPS_PER_NARROW_BLOCK = 256
 # The minimum and maximum size of the growing batches in which plain Python outputs trails.
-_STRETCH_TRAILS_MIN = 32  # randomized: 1..2
-_STRETCH_TRAILS_MAX = 8_192  # randomized: 2..16
+_BATCH_TRAILS_MIN = 32  # randomized: 1..2
+_BATCH_TRAILS_MAX = 8_192  # randomized: 2..16
 # The work of one trail in plain Python, in the units of ``traversal/limits.py``.
 _TRAIL_WORK = 1_000
 # A trail in plain Python costs as much as ``_PLAIN_TRAIL_COST`` short trails in a block. A trail in
@@ -99,7 +99,7 @@ class TrailBlock:
 
 
 @dataclass(slots=True)
-class _Stretch:
+class _TrailBatch:
     """A batch of trails found in plain Python, shortest first. ``places`` indexes ``trails``."""
 
     rows: IntArray
@@ -213,7 +213,7 @@ class TrailsOperator(UnaryOperator):
         advice, whole = execution.budget.advice, execution.limited(0)
         try:
             for block in self._trails(execution, chunk, inf, _MANY_TRAILS):
-                if isinstance(block, _Stretch):
+                if isinstance(block, _TrailBatch):
                     work = _PLAIN_TRAIL_COST * len(block.rows)
                 else:
                     cost = min(1 + block.trail.length // _STEPS_PER_COST, _PLAIN_TRAIL_COST)
@@ -224,7 +224,7 @@ class TrailsOperator(UnaryOperator):
 
     def _trails(
         self, execution: Execution, chunk: Chunk, work_max: float, lazy_work_max: int
-    ) -> Iterator[TrailBlock | _Stretch]:
+    ) -> Iterator[TrailBlock | _TrailBatch]:
         """Yield the trails of a chunk in blocks, including those below the minimum length."""
         ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
         rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
@@ -281,7 +281,7 @@ class TrailsOperator(UnaryOperator):
 
     def _narrowly(
         self, execution: Execution, chunk: Chunk, block: TrailBlock, trails_max: float
-    ) -> Generator[_Stretch, None, tuple[TrailBlock, int]]:
+    ) -> Generator[_TrailBatch, None, tuple[TrailBlock, int]]:
         """Extend a few trails in plain Python; return the new frontier and the number of trails."""
         if (network := self.plain_network(execution, chunk, block)) is None:
             return block, 0
@@ -292,17 +292,19 @@ class TrailsOperator(UnaryOperator):
         while len(trails.frontier) and not trails.is_wide and trails.length != maximum:
             if (first := trails.count) > trails_max:
                 raise TooManyPathsError
-            size = min(_STRETCH_TRAILS_MIN + 3 * first, _STRETCH_TRAILS_MAX)
+            size = min(_BATCH_TRAILS_MIN + 3 * first, _BATCH_TRAILS_MAX)
             nodes, lengths = trails.advance(size, maximum)
             rows = block.rows.take(trails.origins(first))
             yield (
-                stretch := _Stretch(rows, nodes, lengths, np.arange(first, trails.count), trails)
+                trail_batch := _TrailBatch(
+                    rows, nodes, lengths, np.arange(first, trails.count), trails
+                )
             )
             if self.into and chunk.length == 1 and not len(target):
-                target = nodes.take(self._arrived(chunk, stretch)[:1])
+                target = nodes.take(self._arrived(chunk, trail_batch)[:1])
             # A trail continues past its target only because a cycle might lead back to it. Stop if
             # the target is unreachable from the frontier.
-            if len(target) and len(nodes) >= size and size < _STRETCH_TRAILS_MAX:
+            if len(target) and len(nodes) >= size and size < _BATCH_TRAILS_MAX:
                 useful = leading_to(network, target, _TRAIL_WORK * size)
                 if useful is not None and not among(useful, distinct(trails.frontier)).any():
                     return block.take(NO_IDS), trails.count
@@ -329,16 +331,16 @@ class TrailsOperator(UnaryOperator):
         return block.take(np.flatnonzero((ids[:, 1:] != ids[:, :-1]).all(axis=1)))
 
     def _chunks(
-        self, execution: Execution, chunk: Chunk, blocks: Iterator[TrailBlock | _Stretch]
+        self, execution: Execution, chunk: Chunk, blocks: Iterator[TrailBlock | _TrailBatch]
     ) -> Iterator[Chunk]:
         """Convert the matching trails to output chunks, combining small blocks."""
         sizes = page_sizes(execution, FEW_ROWS)
         waiting: list[TrailBlock] = []
         weight = work = due = 0
         for block in blocks:
-            if isinstance(block, _Stretch):
+            if isinstance(block, _TrailBatch):
                 yield from self._output(chunk, waiting, sizes) if waiting else ()
-                yield from self._output_stretch(execution, chunk, block)
+                yield from self._output_trail_batch(execution, chunk, block)
                 waiting, weight = [], 0
                 continue
             work += _BLOCK_WORK + len(block.rows)
@@ -352,33 +354,35 @@ class TrailsOperator(UnaryOperator):
         if waiting:
             yield from self._output(chunk, waiting, sizes)
 
-    def _arrived(self, chunk: Chunk, block: TrailBlock | _Stretch) -> IntArray:
+    def _arrived(self, chunk: Chunk, block: TrailBlock | _TrailBatch) -> IntArray:
         """Return the indexes of the trails that end at the bound target node of their row."""
         targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
         mask = targets[block.rows] == block.nodes
         return np.flatnonzero(mask if valid is None else mask & valid[block.rows])
 
-    def _output_stretch(
-        self, execution: Execution, chunk: Chunk, stretch: _Stretch
+    def _output_trail_batch(
+        self, execution: Execution, chunk: Chunk, trail_batch: _TrailBatch
     ) -> Iterator[Chunk]:
         def listed(places: IntArray) -> IntArray:
-            lists = stretch.trails.relationships_of(places)
+            lists = trail_batch.trails.relationships_of(places)
             return np.concatenate([ids[::-1] for ids in lists] if self.reverse else lists)[None]
 
-        kept = self._arrived(chunk, stretch) if self.into else np.arange(len(stretch.rows))
-        kept = kept[stretch.lengths[kept] >= self.minimum]
-        for page in path_pages(execution, stretch.lengths[kept] * (self.relationships is not None)):
+        kept = self._arrived(chunk, trail_batch) if self.into else np.arange(len(trail_batch.rows))
+        kept = kept[trail_batch.lengths[kept] >= self.minimum]
+        for page in path_pages(
+            execution, trail_batch.lengths[kept] * (self.relationships is not None)
+        ):
             execution.budget.check()
             some, added = kept[page], dict[str, Vector]()
-            lengths = stretch.lengths[some]
+            lengths = trail_batch.lengths[some]
             if self.relationships is not None:
-                makers, places = np.full(len(some), listed, dtype=object), stretch.places[some]
+                makers, places = np.full(len(some), listed, dtype=object), trail_batch.places[some]
                 added[self.relationships] = LazyLists(Kind.RELATIONSHIP, makers, places, lengths)
             if self.length is not None:
                 added[self.length] = Vector(Kind.INT, lengths)
             if not self.into:
-                added[self.target] = Vector(Kind.NODE, stretch.nodes[some])
-            yield pick(chunk, stretch.rows[some], added)
+                added[self.target] = Vector(Kind.NODE, trail_batch.nodes[some])
+            yield pick(chunk, trail_batch.rows[some], added)
 
     def _output(
         self, chunk: Chunk, blocks: list[TrailBlock], sizes: Iterator[int]

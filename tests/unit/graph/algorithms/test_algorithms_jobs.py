@@ -508,7 +508,7 @@ def sample(metric: str, count: int) -> tuple[Any, Any]:
 )
 def test_knn_finds_the_nearest(metrics: str, count: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(nearest, "_EXACT_NODES", 20)  # so that the 700 are searched
-    monkeypatch.setattr(nearest, "_STRETCH_NODES", 60)
+    monkeypatch.setattr(nearest, "_WINDOW_NODES", 60)
     samples = {metric: sample(metric, count) for metric in metrics.split()}
     expected = np.mean([pairs for _, pairs in samples.values()], axis=0)
     np.fill_diagonal(expected, -1)

@@ -46,7 +46,7 @@ _ONE_BY_ONE = [
     (listing, "_UNPRUNED_STEPS_MAX", 2),
     (spanning, "_LISTED_STEPS_MAX", 2),
     (blocks, "_NARROW_BLOCKS", 1),
-    (blocks, "_STRETCH_TRAILS_MAX", 2),
+    (blocks, "_BATCH_TRAILS_MAX", 2),
 ]
 METHODS = {
     "python": _LOCAL,

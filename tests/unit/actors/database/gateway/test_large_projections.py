@@ -271,7 +271,7 @@ def test_a_few_values_among_the_first_nodes_cause_no_refusal(
     session: neo4j.Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(projection_size, "_SAMPLED_BYTES_MIN", 0)
-    monkeypatch.setattr(projection_size, "_STRETCH_ROWS", 300)
+    monkeypatch.setattr(projection_size, "_SAMPLE_ROWS", 300)
     keys = [f"k{number}" for number in range(10)]
     values = ", ".join(f"r.{key} = rand()" for key in keys)
     session.run(f"MATCH (a:P)-[r]->() WHERE a.i < 20 SET {values}").consume()
