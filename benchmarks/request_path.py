@@ -146,9 +146,9 @@ class Servers:
         leader = self.leader
         while leader.executor.scheduler.flush():
             pass
-        leader.machine.turn()
+        leader.machine.run_pending()
         if leader.machine.writer.long_writes.writes:  # it has run, and is taken in the next turn
-            leader.machine.turn()
+            leader.machine.run_pending()
         payloads = [payload for proposal in leader.posted for payload in proposal.payloads]
         first = leader.machine.replica.applied_index + 1
         entries = [Entry(index, 1, *payload) for index, payload in enumerate(payloads, first)]

@@ -18,8 +18,8 @@ cells would be, since servers may differ in which names are dense. Likewise, a p
 (``cells/packing.py``) is hashed as the chunks that its ids would have without packs.
 
 *Scrubbing.* A cached digest would hide memory corruption in a chunk that is never written. So each
-``quick_digest`` with another ``turn`` rehashes a different part of the chunks, and after
-``SCRUB_TURNS`` of them every chunk has been read again.
+``quick_digest`` with another ``scrub_round`` rehashes a different part of the chunks, and after
+``SCRUB_ROUNDS`` of them every chunk has been read again.
 """
 
 import hashlib
@@ -54,7 +54,7 @@ from rayft.graph.values.vector import IntArray
 
 DIGEST_BYTES = 16
 # The length of a scrub cycle, in quick digests. Each cycle rehashes every chunk at least once.
-SCRUB_TURNS = 16
+SCRUB_ROUNDS = 16
 
 # If a chunk's values exceed this size, they are decoded in batches and in several passes, instead
 # of being held in memory together.
@@ -95,15 +95,17 @@ def digest(root: Reads, reading: Verbatim = Verbatim.AS_STORED) -> bytes:
         return _digest(root, _Scan(lambda number: True, lambda: None))
 
 
-def quick_digest(root: Reads, turn: int = 0, rest: Callable[[], None] = lambda: None) -> bytes:
+def quick_digest(
+    root: Reads, scrub_round: int = 0, rest: Callable[[], None] = lambda: None
+) -> bytes:
     """Compute ``digest`` faster, from the cached digests of unchanged chunks.
 
-    Increase ``turn`` with each call: it selects the chunks that are hashed again anyway.
+    Increase ``scrub_round`` with each call: it selects the chunks that are hashed again anyway.
     ``rest`` is called after each step of hashing, and may sleep.
     """
-    part = turn % SCRUB_TURNS
+    part = scrub_round % SCRUB_ROUNDS
     with reading_by(Verbatim.AS_STORED):
-        return _digest(root, _Scan(lambda number: number % SCRUB_TURNS == part, rest))
+        return _digest(root, _Scan(lambda number: number % SCRUB_ROUNDS == part, rest))
 
 
 def _digest(root: Reads, scan: _Scan) -> bytes:

@@ -126,7 +126,7 @@ class Assembly:
         # Writes go first, so that replication and the disk sync overlap with small statements.
         self._steps: Sequence[tuple[Lane, Finish]] = (
             (mailbox.requests, self._dispatch),
-            (mailbox.machine, self.machine.turn),
+            (mailbox.machine, self.machine.run_pending),
             (mailbox.log, self.log_thread.sync),
             (mailbox.statements, self.executor.scheduler.flush),
         )

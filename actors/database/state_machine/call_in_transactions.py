@@ -110,7 +110,7 @@ class BatchedRun:
         self._end: Exception | Reply | None = None
         self._has_answered = False
         self._lock = threading.Lock()  # guards the field below
-        self._wakes = 0  # the calls of ``_wake`` that no finished turn has seen
+        self._wakes = 0  # the calls of ``_wake`` that no finished step has seen
         self._wake()
 
     @property
@@ -146,21 +146,21 @@ class BatchedRun:
             )
 
     def _wake(self) -> None:
-        """Have a query thread take a turn, after the one that may be running."""
+        """Have a query thread run a step, after the one that may be running."""
         with self._lock:
             self._wakes += 1
             is_first = self._wakes == 1
         if is_first:
-            self._queue_turn()
+            self._queue_step()
 
-    def _queue_turn(self) -> None:
-        task = job_of(QueryTask, self._turn, self._context)
+    def _queue_step(self) -> None:
+        task = job_of(QueryTask, self._run_step, self._context)
         task.priority = priority_after(self._statement.steps)
         self._own.runtime.run_reads(task)
 
     # ----------------------------------------------------------------- a query thread
 
-    def _turn(self) -> None:
+    def _run_step(self) -> None:
         seen = self._wakes
         if not self._has_answered:
             self._go_on()
@@ -168,7 +168,7 @@ class BatchedRun:
             self._wakes -= seen
             is_wanted = self._wakes > 0
         if is_wanted:
-            self._queue_turn()
+            self._queue_step()
 
     def _go_on(self) -> None:
         batches = self._batches

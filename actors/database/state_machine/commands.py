@@ -154,7 +154,7 @@ class CommandQueue:
     def _resume(self, context: RequestContext, prepared: object) -> None:
         self.waiting.appendleft((context, prepared))
 
-    def turn(self) -> None:
+    def run_pending(self) -> None:
         """Execute or refuse the commands that need not wait any longer."""
         replica = self._replica
         while self.waiting:
@@ -339,5 +339,5 @@ class CommandQueue:
 
     def _propose_directory(self, context: RequestContext, command: log_commands.Command) -> None:
         payload = log_commands.encode(command)
-        self._writer.turn()  # otherwise a stream of such changes would starve writes
+        self._writer.run_pending()  # otherwise a stream of such changes would starve writes
         self._writer.propose_directory(payload, [done(context)])

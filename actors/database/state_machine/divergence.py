@@ -125,7 +125,7 @@ class DigestWatch:
         self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None
         # Whether a digest is being taken, which keeps an earlier state and its files in use.
         self.is_busy = False
-        self._turn = 0
+        self._scrub_round = 0
         self._interval_factor = 1.0  # the factor by which the interval is lengthened
         # Only the state machine's thread uses these fields.
         self._asked_at = 0  # index of the newest DigestAsked
@@ -172,13 +172,13 @@ class DigestWatch:
                     self.is_busy = False
                     return
                 (index, roots), self._root = self._root, None
-                self._turn += 1
-                turn = self._turn
+                self._scrub_round += 1
+                scrub_round = self._scrub_round
             throttle = self._new_throttle()
             rest = partial(_rest_if_costly, throttle)
             try:
                 found = _joined(
-                    [quick_digest(opened(one, unfilled_index), turn, rest) for one in roots]
+                    [quick_digest(opened(one, unfilled_index), scrub_round, rest) for one in roots]
                 )
             except DamageError:
                 continue  # this server takes no part in the comparison

@@ -204,10 +204,10 @@ class Expiry:
                     self._waiting[database] = run
         self._go_on()
 
-    def turn(self) -> None:
+    def run_pending(self) -> None:
         """Abort pending deletions in databases where TTL was stopped.
 
-        Call before ``Writer.turn``.
+        Call before ``Writer.run_pending``.
         """
         for database, (_, then) in self.writing.items():
             if _has_stopped(database):

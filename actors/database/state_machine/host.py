@@ -28,7 +28,7 @@ class Host(Protocol):
         """Tell the server loop up to which index the log is applied."""
 
     def submit(self, task: Task) -> None:
-        """Run a task in the state machine's thread, and ``StateMachine.turn`` after it."""
+        """Run a task in the state machine's thread, and ``StateMachine.run_pending`` after it."""
 
     def leased_index(self) -> int:
         """The index that a read must include while this leader has a lease; else -1."""

@@ -367,20 +367,20 @@ class StateMachine:
             self.writer.propose(encode(FormatRaised(common)), written=named)
 
     @confined_to(MACHINE)
-    def turn(self) -> float:
+    def run_pending(self) -> float:
         """Execute the waiting commands and writes, after each batch of tasks.
 
         Returns the seconds after which to call it again, or 0 if that is not needed.
         """
         if self._restorer.loaded:
-            self._restorer.turn()
+            self._restorer.run_pending()
         if self.commands.waiting:
-            self.commands.turn()
+            self.commands.run_pending()
         if self.expiry.writing:
-            self.expiry.turn()
+            self.expiry.run_pending()
         if self._databases.backlogged and self.starts_own_writes:
-            self._backlogs.turn()
-        delay, turns = self.writer.turn(), self._turns
+            self._backlogs.run_pending()
+        delay, turns = self.writer.run_pending(), self._turns
         is_migrating = self.replica.upgrade.unmigrated and self.starts_own_writes
         if is_migrating and self.commands.migrate_graphs():
             delay = min(delay or inf, _MIGRATION_PAUSE_SECONDS)

@@ -43,7 +43,7 @@ class TriggerBacklogs:
         # The time of the next retry for each trigger that has failed.
         self._resting: dict[tuple[ServerDatabase, str], float] = {}
 
-    def turn(self) -> None:
+    def run_pending(self) -> None:
         """Start a write for each trigger with committed, queued runs and no write in progress."""
         backlogged = self._databases.backlogged
         if not (backlogged and self._progress.leading_term):

@@ -51,12 +51,12 @@ class Profile:
         """Pass on the chunks of operator ``number``, and record its rows and time."""
         measured = self.operators.setdefault(number, Measured())
         while True:
-            self._turn()
+            self._switch_operator()
             self._at_work.append(measured)
             try:
                 chunk = next(chunks, None)
             finally:
-                self._turn()
+                self._switch_operator()
                 self._at_work.pop()
             if chunk is None:
                 return
@@ -100,7 +100,7 @@ class Profile:
         if self._at_work:
             self._at_work[-1].spilled_bytes += size_bytes
 
-    def _turn(self) -> None:
+    def _switch_operator(self) -> None:
         """Credit the time since the last switch to the operator that was running."""
         if self._clock is not None:
             now = self._clock()

@@ -45,7 +45,7 @@ from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.counted_patterns import Gathered, only_narrows
 from rayft.graph.cypher.rules.ends import ends
-from rayft.graph.cypher.rules.turned_patterns import node_scan
+from rayft.graph.cypher.rules.reversed_patterns import node_scan
 from rayft.graph.cypher.rules.weighted_aggregates import has_path_weight, measurable, with_weights
 from rayft.graph.cypher.syntax.variables import Names
 from rayft.graph.values.vector import Kind

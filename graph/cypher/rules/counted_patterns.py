@@ -14,7 +14,7 @@ from rayft.graph.cypher.plan.walk import chain_of
 from rayft.graph.cypher.planner.access_paths.conditions import ensured_by
 from rayft.graph.cypher.planner.labels import labels_in
 from rayft.graph.cypher.planner.logical.joins import equated
-from rayft.graph.cypher.rules.turned_patterns import turned
+from rayft.graph.cypher.rules.reversed_patterns import turned
 from rayft.graph.cypher.syntax import Binary, Expression, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.storage.base.nested_values import is_path

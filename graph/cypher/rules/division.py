@@ -27,7 +27,7 @@ from rayft.graph.cypher.algebra.effects import ROW_WISE, has_state, is_random, s
 from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.plan.walk import split_chain, stacked, steps_of
 from rayft.graph.cypher.rules.partial_aggregates import in_two_steps
-from rayft.graph.cypher.rules.turned_patterns import as_expansion, node_scan
+from rayft.graph.cypher.rules.reversed_patterns import as_expansion, node_scan
 from rayft.graph.cypher.syntax import Binary, Property, Variable
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 

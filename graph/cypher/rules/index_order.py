@@ -38,8 +38,8 @@ from rayft.graph.cypher.planner.access_paths.conditions import ensured_by, prope
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.labels import labels_in
 from rayft.graph.cypher.rules.ordered_access import LeafRequirements, OrderedLeaf, ordered_access
+from rayft.graph.cypher.rules.reversed_patterns import beginning_at
 from rayft.graph.cypher.rules.semi_join_reducers import reducers_for
-from rayft.graph.cypher.rules.turned_patterns import beginning_at
 from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 

@@ -48,7 +48,7 @@ from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.logical.pushdown import is_simple
 from rayft.graph.cypher.planner.matching.estimates import SIDES
-from rayft.graph.cypher.rules.turned_patterns import turned
+from rayft.graph.cypher.rules.reversed_patterns import turned
 from rayft.graph.cypher.syntax import Binary, Expression, Variable
 from rayft.graph.cypher.syntax.kinds import NODE
 from rayft.graph.cypher.syntax.variables import Names, free_variables

@@ -225,7 +225,7 @@ def test_an_exception_is_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
     def broken(machine: StateMachine) -> float:
         raise ZeroDivisionError("a defect")
 
-    monkeypatch.setattr(StateMachine, "turn", broken)
+    monkeypatch.setattr(StateMachine, "run_pending", broken)
     result = run_seed(1, Options(swarm=QUIET))
     assert result.failure is not None
     assert result.failure.kind == "crash"

@@ -40,8 +40,9 @@ GATEWAY = 7
 class OneMachine:
     """A server's dispatcher and state machine, with what they posted and replied. It is their Host.
 
-    Tasks run at once, but writes wait for ``machine.turn``. ``for_readers``, if it is a list, gets
-    the tasks of query threads instead. A leader has a lease as long as ``leased`` is true.
+    Tasks run at once, but writes wait for ``machine.run_pending``. ``for_readers``, if it is a
+    list, gets the tasks of query threads instead. A leader has a lease as long as ``leased`` is
+    true.
     """
 
     failed_index = 0
@@ -189,7 +190,7 @@ class Machines:
             leads = server.id == server_id
             role = Role.LEADER if leads else Role.FOLLOWER
             server.machine.role_changed(SoftState(role, self.term, server_id))
-            server.machine.turn()
+            server.machine.run_pending()
         self.leader = self.servers[server_id]
         self.leader.posted.clear()
         self.append((EntryKind.NOOP, b""))
@@ -212,8 +213,8 @@ class Machines:
     def settle(self) -> None:
         """Commit whatever the leader proposes until it proposes nothing more."""
         while True:
-            self.leader.machine.turn()
-            self.leader.machine.turn()  # takes a long write that the first turn has run
+            self.leader.machine.run_pending()
+            self.leader.machine.run_pending()  # takes a long write that the first turn has run
             proposals = self.leader.proposals()
             if not proposals:
                 return

@@ -229,7 +229,7 @@ def test_a_backup_between_the_parts_of_a_large_write(
     with monkeypatch.context() as patch:
         patch.setattr(machines, "settle", lambda: None)
         while leader.machine.replica.staged.size < 3_000:
-            leader.machine.turn()
+            leader.machine.run_pending()
             machines.append(*(one for found in leader.proposals() for one in found.payloads))
             machines.feed()
         name = world.back_up()

@@ -95,10 +95,10 @@ class WriteAttempt(Struct, eq=False):
     missed: deque[WriteSet] | None = field(default_factory=deque)
     missed_bytes: int = 0
     missed_work: int = 0
-    # Whether no node was deleted since ``leave_out_deleted``, which each turn of the writer calls.
+    # Whether no node was deleted since ``leave_out_deleted``, which each run of the writer calls.
     are_nodes_checked: bool = False
     finished: bool = False
-    has_had_turn: bool = False  # whether the writer has considered the finished attempt
+    was_considered: bool = False  # whether the writer has considered the finished attempt
     error: Exception | None = None
     write: Write = field(default_factory=lambda: Write(None))
     seconds: float = 0.0  # processor time, set if the attempt succeeded

@@ -72,7 +72,7 @@ _Jobs = list[Job[RequestContext]]
 _Authors = Mapping[ServerDatabase, Sequence[RequestContext]]
 _TRIGGER_RUN = naming("trigger")
 # After this time, the next batch waits until the entries that were committed meanwhile are applied.
-_TURN_SECONDS, _AT_ONCE = 0.005, 1e-9
+_RUN_SECONDS_MAX, _AT_ONCE = 0.005, 1e-9
 _NUMBER = attrgetter("number")
 _STEP_SECONDS = 0.00002  # about the time to commit one step of a write set
 
@@ -178,7 +178,7 @@ class Writer:
         """Call ``task`` once all writes executed so far have been committed or undone."""
         self._after.append((self._replica.version, task))
 
-    def turn(self) -> float:
+    def run_pending(self) -> float:
         """Execute and propose waiting writes, up to the limit on uncommitted batches.
 
         Returns the seconds after which to call it again, or 0 if only an event can bring work.
@@ -187,7 +187,7 @@ class Writer:
             self._after.popleft()[1]()
         if self.waiting and self._replica.soft_state.role is not Role.LEADER:
             self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
-        long_writes, delay, end = self.long_writes, 0.0, self._clock() + _TURN_SECONDS
+        long_writes, delay, end = self.long_writes, 0.0, self._clock() + _RUN_SECONDS_MAX
         while True:
             finished = long_writes.ready() if long_writes.writes else None
             if not ((finished or self.waiting) and self.has_room()) or self.changes_directory:
@@ -284,8 +284,8 @@ class Writer:
         The first call for an attempt decides whether the write set is staged in parts at all.
         """
         attempt = write.finished
-        if not attempt.has_had_turn:
-            attempt.has_had_turn = True
+        if not attempt.was_considered:
+            attempt.was_considered = True
             if self._gains_by_staging(write.context.database, attempt):
                 self._staging.begin(attempt, self._clock() * 1000)
         return self._staging.lacks_parts_of(attempt)

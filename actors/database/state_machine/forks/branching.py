@@ -158,7 +158,7 @@ class Branching:
             return
         parent = self._databases.named(record.name)
         parent.check_not_moving()
-        self._writer.turn()  # otherwise a stream of such statements would starve writes
+        self._writer.run_pending()  # otherwise a stream of such statements would starve writes
         if decided.stored:
             self._check_parent(parent)
         if isinstance(change, CreateBranch) and change.as_of:

@@ -139,7 +139,7 @@ class Reverting:
             raise refused(
                 f"The state {change.before} is later than {change.after}. Name the earlier first"
             )
-        self._writer.turn()  # otherwise a stream of such statements would starve writes
+        self._writer.run_pending()  # otherwise a stream of such statements would starve writes
         self._take_lead(target)
         assert target.ids is not None, "this server leads"
         if not isinstance(change, RevertConflicts):

@@ -150,7 +150,7 @@ class Mover:
             manifest = arrivals.manifest(after.top)
         else:
             self._export = None
-        self._writer.turn()
+        self._writer.run_pending()
         reply = partial(context.reply, Status.DONE, body=msgpack.encode(MoveAnswer(after.stage)))
         self._writer.propose_directory(encode(MoveAdvanced(after, manifest)), [(context, reply)])
 
@@ -210,7 +210,7 @@ class Mover:
         reply = partial(
             context.reply, Status.DONE, body=msgpack.encode(MoveAnswer(MoveStage.COPYING))
         )
-        self._writer.turn()
+        self._writer.run_pending()
         self._writer.propose(encode(BlocksArrived(step.blocks)), [(context, reply)])
 
     # ----------------------------------------------------------------- helpers

@@ -136,10 +136,10 @@ class Restorer:
         self._host = host
         self._clock = runtime.clock
         self._upload: _Upload | None = None
-        # Callbacks that each finish a restore whose backup is loaded; ``turn`` runs them.
+        # Callbacks that each finish a restore whose backup is loaded; ``run_pending`` runs them.
         self.loaded: list[Callable[[], None]] = []
 
-    def turn(self) -> None:
+    def run_pending(self) -> None:
         """Finish loaded restores, unless a pending directory change might drop their database."""
         while self.loaded and not self._writer.changes_directory:
             self.loaded.pop(0)()
@@ -300,7 +300,7 @@ class Restorer:
             except Exception as error:
                 found = error
             self.loaded.append(partial(self._exchange, context, upload, found))
-            self._host.submit(self.turn)
+            self._host.submit(self.run_pending)
 
         self._runtime.run_reads(load)
 

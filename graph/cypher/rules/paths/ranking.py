@@ -18,8 +18,8 @@ from rayft.graph.cypher.plan.walk import own_parts, stacked
 from rayft.graph.cypher.rules.paths.needs import wanted_of
 from rayft.graph.cypher.rules.paths.readers import Exit, needed_below, until_consumer
 from rayft.graph.cypher.rules.paths.uses import PathUses
+from rayft.graph.cypher.rules.reversed_patterns import turned
 from rayft.graph.cypher.rules.top import rows_wanted
-from rayft.graph.cypher.rules.turned_patterns import turned
 from rayft.graph.cypher.syntax.variables import free_variables
 
 _FILTERS = (p.Filter, p.SemiApply)

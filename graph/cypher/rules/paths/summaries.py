@@ -22,7 +22,7 @@ from rayft.graph.cypher.rules.paths.readers import (
 )
 from rayft.graph.cypher.rules.paths.shapes import follows_paths, go_on
 from rayft.graph.cypher.rules.paths.uses import PathUses, with_expressions
-from rayft.graph.cypher.rules.turned_patterns import turned
+from rayft.graph.cypher.rules.reversed_patterns import turned
 from rayft.graph.cypher.syntax.trees import substitute
 
 # An expansion of at most _SHALLOW_HOPS hops has a reliable estimate. If that is below _PATHS_MIN

@@ -61,7 +61,7 @@ def _shop(life: Life) -> Iterator[Any]:
 @contextmanager
 def _backlogs_held() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(TriggerBacklogs, "turn", lambda _: None)
+        patch.setattr(TriggerBacklogs, "run_pending", lambda _: None)
         yield
 
 

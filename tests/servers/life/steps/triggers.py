@@ -45,7 +45,7 @@ def fire_triggers(life: Life) -> None:
     name = life.choose(n for n, one in life.model.databases.items() if one.has_triggers)
     require(len(site.running) == len(site.servers))
     leader = site.leader()
-    site.cluster.servers[leader].machine._backlogs.turn = lambda: None
+    site.cluster.servers[leader].machine._backlogs.run_pending = lambda: None
     for _ in range(3):
         life.run("CREATE (:Probe)", name)
     if life.rng.random() < 0.5:

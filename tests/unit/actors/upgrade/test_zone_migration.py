@@ -273,7 +273,7 @@ def test_the_first_entry_fixes_the_rules(site, monkeypatch, is_saved, runs_trigg
     copies = "MATCH (n:Copy) RETURN n.at.offset"
     with monkeypatch.context() as unmigrated, monkeypatch.context() as untriggered:
         unmigrated.setattr(ZoneMigration, "_begin", lambda *_: False)
-        untriggered.setattr(TriggerBacklogs, "turn", lambda _: None)
+        untriggered.setattr(TriggerBacklogs, "run_pending", lambda _: None)
         with site.opened("columns", "old", 1) as (_, ask):
             ask("FREE MEMORY" if is_saved else "CREATE ()", "neo4j")
         with site.opened("columns", "new", 1) as (bolt, ask):

@@ -7,7 +7,7 @@ import pytest
 
 from rayft.graph.storage import digest as digest_module
 from rayft.graph.storage.cells.columns import Column
-from rayft.graph.storage.digest import SCRUB_TURNS, digest, quick_digest
+from rayft.graph.storage.digest import SCRUB_ROUNDS, digest, quick_digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
@@ -118,6 +118,6 @@ def test_memory_gone_bad_comes_to_light_within_one_round_of_turns() -> None:
     before = quick_digest(root)
     root.node_columns[0].chunks[3].arrays[1][17] ^= 1 << 40
     assert quick_digest(root, turn=2) == before  # kept: that part was not looked at
-    found = [quick_digest(root, turn) != before for turn in range(SCRUB_TURNS)]
+    found = [quick_digest(root, turn) != before for turn in range(SCRUB_ROUNDS)]
     assert found.index(True) == 3
     assert digest(root) != before

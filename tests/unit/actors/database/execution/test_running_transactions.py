@@ -112,7 +112,7 @@ def test_a_write_that_runs_ends_and_the_others_go_on(server: Server) -> None:
 
 def test_what_has_been_executed_is_not_called_terminated(server: Server) -> None:
     late = server.send(Autocommit, "CREATE (:A)")
-    server.leader.machine.turn()
+    server.leader.machine.run_pending()
     assert [row["status"] for row in server.rows()] == ["Closing"]
     assert server.terminate(late.id) == [TOO_LATE]
     assert server.answer(late) == (Status.DONE, "")
@@ -179,7 +179,7 @@ def test_a_client_that_is_gone_leaves_no_transaction_behind(server: Server) -> N
 @pytest.mark.parametrize("leads", [True, False])
 def test_unanswered_requests_are_forgotten(server: Server, leads: bool) -> None:
     server.send(Autocommit, "CREATE (:A)")
-    server.leader.machine.turn()
+    server.leader.machine.run_pending()
     if not leads:
         server.leader.machine.role_changed(SoftState(Role.FOLLOWER, 2, 2))
     server.transactions.sweep(server.machines.now)

@@ -69,7 +69,7 @@ def db(site: Site) -> Tenant:
 
 
 def hold_backlogs(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(TriggerBacklogs, "turn", lambda _: None)
+    patch.setattr(TriggerBacklogs, "run_pending", lambda _: None)
 
 
 # --------------------------------------------------------------------- rights
@@ -471,7 +471,7 @@ def test_a_standby_runs_no_trigger_until_it_takes_over(monkeypatch: pytest.Monke
         source.execute_query("CREATE ({id: 1})")
         source.execute_query("RETURN 1")
         assert catch_up() == [1, 1]
-        first.cluster.servers[1].machine._backlogs.turn = lambda: None
+        first.cluster.servers[1].machine._backlogs.run_pending = lambda: None
         source.execute_query("CREATE ({id: 2})")
         assert catch_up() == catch_up() == [1, 1, 2]
         Standby(first.handle_of(), "there", second.handle_of()).take_over()

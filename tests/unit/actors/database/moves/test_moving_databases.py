@@ -186,7 +186,7 @@ def test_a_cursor_of_the_change_stream_goes_on_and_waiting_triggers_run_once(clu
     cluster.run(f"CREATE TRIGGER seen ON () CREATE AFTER COMMIT EXECUTE {body}", name)
     ((cursor,),) = cluster.run("CALL db.cdc.current()", name)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(TriggerBacklogs, "turn", lambda _: None)
+        patch.setattr(TriggerBacklogs, "run_pending", lambda _: None)
         cluster.run("CREATE (:N {i: 1})", name)
         cluster.move(name, 2)
         assert cluster.replica(2).databases.backlogged

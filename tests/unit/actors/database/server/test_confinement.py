@@ -43,19 +43,19 @@ def test_the_mark_of_a_class_holds_for_its_public_methods() -> None:
 
 
 def test_another_lane_may_not_call_a_confined_method(server) -> None:
-    run_step(server.mailbox.machine, server.machine.writer.turn)
+    run_step(server.mailbox.machine, server.machine.writer.run_pending)
     with pytest.raises(WrongThread, match="turn is confined to machine; requests called it"):
-        run_step(server.mailbox.requests, server.machine.writer.turn)
+        run_step(server.mailbox.requests, server.machine.writer.run_pending)
 
 
 def test_another_thread_of_the_server_may_not_call_it(server, monkeypatch) -> None:
     errors = []
     monkeypatch.setattr(threading, "excepthook", lambda raised: errors.append(raised.exc_value))
-    thread = new_thread("snapshot", server.machine.writer.turn)
+    thread = new_thread("snapshot", server.machine.writer.run_pending)
     thread.start()
     thread.join()
     assert list(map(str, errors)) == [
-        "Writer.turn is confined to machine; the thread snapshot called it"
+        "Writer.run_pending is confined to machine; the thread snapshot called it"
     ]
 
 
@@ -66,9 +66,9 @@ def test_any_lane_may_call_an_exempt_method(server) -> None:
 def test_a_test_may_call_any_method_from_anywhere(server, monkeypatch) -> None:
     errors = []
     monkeypatch.setattr(threading, "excepthook", errors.append)
-    server.machine.turn()
-    run_step(server.mailbox.requests, lambda: server.machine.turn())
-    thread = threading.Thread(target=server.machine.turn, daemon=True)
+    server.machine.run_pending()
+    run_step(server.mailbox.requests, lambda: server.machine.run_pending())
+    thread = threading.Thread(target=server.machine.run_pending, daemon=True)
     thread.start()
     thread.join()
     assert errors == []

@@ -88,10 +88,10 @@ def test_no_write_is_proposed_before_the_format_is_raised():
     leader.machine.role_changed(SoftState(Role.LEADER, 1, 1))
     machines.feed()
     leader.send(make_request(Autocommit, "CREATE ()", id=1, term=1))
-    leader.machine.turn()
+    leader.machine.run_pending()
     (raising,) = leader.proposals()
     leader.machine.proposal_refused(raising.token, RefusalReason.OVERLOADED)
-    leader.machine.turn()
+    leader.machine.run_pending()
     assert leader.proposals() == []
 
     leader.machine.sweep(machines.now)

@@ -113,7 +113,7 @@ class Bench:
         self.events.put((event, list(self.disk.log)))
 
     def turn(self, run_step: Any) -> bool:
-        steps = (self.mailbox.machine, self.machine.turn), (self.mailbox.log, self.logs.sync)
+        steps = (self.mailbox.machine, self.machine.run_pending), (self.mailbox.log, self.logs.sync)
         now = self.mailbox.clock()
         return all(run_step(lane, end) for lane, end in steps if lane.due <= now and lane.take())
 

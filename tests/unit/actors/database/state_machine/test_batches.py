@@ -43,7 +43,7 @@ class Servers(Machines):
 
     def step(self) -> int:
         """Commit what has been proposed by now, and nothing of what comes of it; entries."""
-        self.leader.machine.turn()
+        self.leader.machine.run_pending()
         proposals = self.leader.proposals()
         for proposal in proposals:
             self.append(*proposal.payloads)
@@ -155,7 +155,7 @@ def test_the_next_leader_knows_how_many_batches_were_committed(committed: int) -
     request = servers.send(CREATE)
     for _ in range(committed):
         servers.step()
-    servers.leader.machine.turn()
+    servers.leader.machine.run_pending()
     assert servers.leader.proposals()  # the next batch is on its way, and lost
     servers.lead(2)
     # Of that the deposed leader knows nothing, so it says nothing.
@@ -186,7 +186,7 @@ def test_it_can_be_terminated_between_batches() -> None:
     servers = Servers()
     request = servers.send(CREATE)
     servers.step()
-    servers.leader.machine.turn()  # the second batch is on its way, and stays
+    servers.leader.machine.run_pending()  # the second batch is on its way, and stays
     asker = make_request(ShowTransactions, id=0)
     (row,) = transaction_rows(servers.leader.executor, asker)
     found = terminate(servers.leader.executor, asker, [row[2]])

@@ -47,7 +47,7 @@ class Expiring(Branches):
         self.settle()
 
     def commit_one(self) -> None:
-        self.leader.machine.turn()
+        self.leader.machine.run_pending()
         (proposal,) = self.leader.proposals()
         self.append(*proposal.payloads)
         self.feed()
@@ -122,7 +122,7 @@ def test_a_new_leader_finishes_the_run_of_the_last_one(bench: Expiring) -> None:
     bench.sweep(90_000)
     bench.commit_one()
     assert bench.counts() == [22, 0]
-    bench.leader.machine.turn()  # this proposal is lost
+    bench.leader.machine.run_pending()  # this proposal is lost
     bench.restart()
     assert not bench.leader.machine.replica.databases.named("one").is_open
     bench.wait(0)

@@ -145,7 +145,7 @@ def test_a_late_commit_does_not_land_in_a_new_database_of_its_name(bench: Bench,
 def test_writes_wait_while_their_database_is_being_dropped(bench: Bench) -> None:
     begin = bench.open("one", "CREATE ()")
     bench.submit(bench.changing(c.DropDatabase("one")))
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     commit = bench.request(Commit, transaction=begin.id)
     bench.submit(commit)
     writes = [bench.write("CREATE ()", database="one") for _ in range(limits.OVERLAPPING_BATCH_MIN)]
@@ -157,7 +157,7 @@ def test_writes_wait_while_their_database_is_being_dropped(bench: Bench) -> None
 
 def test_a_write_that_waits_goes_to_the_database_that_has_its_name_by_then(bench: Bench) -> None:
     bench.submit(bench.changing(c.CreateDatabase("one", REPLACE)))
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     assert code(bench.add("one", "a")) == ""
     assert bench.names("one") == ["a"]
 
@@ -226,7 +226,7 @@ def test_each_database_has_its_own_default_language(bench: Bench) -> None:
 def test_a_refused_proposal_is_undone_in_all_its_databases(bench: Bench) -> None:
     for name in ("one", "two"):
         bench.write("CREATE ({name: 'undone'})", database=name)
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     (proposal,) = bench.leader.proposals()
     bench.leader.machine.proposal_refused(proposal.token, RefusalReason.OVERLOADED)
     for name in ("one", "two"):
@@ -266,13 +266,13 @@ def test_the_writes_of_a_quiet_database_overtake_those_of_a_busy_one(
         monkeypatch.setattr(limits, name, value)
     for _ in range(48):
         bench.write("CREATE ()", database="one")
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     refused = [bench.write("CREATE ()", database="one") for _ in range(17)][-1]
     quiet = bench.write("CREATE ()", database="two")
     for _ in range(2):
         bench.append(*bench.leader.proposals()[0].payloads)
         bench.feed()
-        bench.leader.machine.turn()
+        bench.leader.machine.run_pending()
     replies = bench.leader.take()
     assert (code(replies[refused.id]), code(replies[quiet.id])) == ("OVERLOADED", "")
 
@@ -354,11 +354,11 @@ def test_a_command_waits_for_a_restore_that_changes_the_directory(bench, monkeyp
     machine = bench.leader.machine
     loads = bench.leader.for_readers = []
     bench.submit(end)
-    machine.turn()
+    machine.run_pending()
     bench.leader.for_readers = None
     loads.pop()()
     bench.submit(create)
-    machine.turn()
+    machine.run_pending()
     assert len(machine.replica.pending) == 1
     bench.settle()
     replies = bench.leader.take()

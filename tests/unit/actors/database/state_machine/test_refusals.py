@@ -66,12 +66,12 @@ def test_who_does_not_lead_keeps_no_write_waiting() -> None:
     write = make_request(Autocommit, "CREATE ()", id=1, term=1)
     for request in (write, Settle(id=2, term=1, idempotency_key=b"a")):
         bench.server.send(request)
-        bench.machine.turn()
+        bench.machine.run_pending()
         assert bench.answers() == [(request.id, Status.NOT_LEADER)]
     # A leader keeps them until it is ready.
     bench.machine.role_changed(SoftState(Role.LEADER, 3, 1))
     bench.server.send(make_request(Autocommit, "CREATE ()", id=3, term=3))
-    bench.machine.turn()
+    bench.machine.run_pending()
     assert bench.answers() == []
     assert bench.machine.writer.waiting == 1
 

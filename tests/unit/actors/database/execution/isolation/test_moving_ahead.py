@@ -17,7 +17,7 @@ class SlowLog(Bench):
     def propose_commit(self, begin):
         commit = self.request(Commit, transaction=begin.id)
         self.submit(commit)
-        self.leader.machine.turn()
+        self.leader.machine.run_pending()
         return commit
 
     def is_answered(self, request):
@@ -114,7 +114,7 @@ def test_a_lock_holder_waits_for_the_writes_before_one_that_was_undone(bench):
     bench.propose_commit(second)
     kept, refused = bench.leader.proposals()
     bench.leader.machine.proposal_refused(refused.token, RefusalReason.OVERLOADED)
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     bench.leader.post(kept)
     assert bench.answer(request) == [[2]]
     assert bench.end(third) == []

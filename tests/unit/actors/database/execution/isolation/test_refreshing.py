@@ -120,7 +120,7 @@ def test_a_batch_waits_for_its_turn_only_while_the_holder_works(
         bench.now += 2 * turns.PAUSE_SECONDS_MAX
     if holder == "goes on":
         bench.send(holding, add(9))
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     assert bench.answer(waiting) == [[200]]
 
 
@@ -276,7 +276,7 @@ def test_autocommit_writes_wait_and_then_share_an_entry(bench: Bench) -> None:
 def test_a_statement_waits_for_a_write_that_is_on_its_way(bench: Bench, is_refused: bool) -> None:
     one = bench.open(read(5))
     bench.write(add(1))
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     waiting = bench.send(one, add(1))
     assert not bench.leader.replies
     if is_refused:

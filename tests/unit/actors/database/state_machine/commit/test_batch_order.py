@@ -40,7 +40,7 @@ def told(reply):
 
 def next_proposals(servers):
     servers.now += 0.01
-    servers.leader.machine.turn()
+    servers.leader.machine.run_pending()
     return servers.leader.proposals()
 
 

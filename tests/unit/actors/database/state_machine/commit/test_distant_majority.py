@@ -27,7 +27,7 @@ def in_flight(servers, each_ms=lambda: None):
     for _ in range(80):
         servers.now += 0.001
         each_ms()
-        servers.leader.machine.turn()
+        servers.leader.machine.run_pending()
     return servers.leader.proposals()
 
 

@@ -361,7 +361,7 @@ def test_writes_that_wait_go_before_a_large_entry_and_not_in_it() -> None:
     large = bench.write("CREATE (:T {text: apoc.text.repeat('x', 300000)})" + LONG)
     bench.run_readers()
     small = bench.machines.write(SMALL["count"])
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     first, second = bench.leader.proposals()
     bench.machines.append(*first.payloads)
     bench.machines.feed()

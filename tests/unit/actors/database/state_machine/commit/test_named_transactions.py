@@ -75,7 +75,7 @@ def test_two_of_one_name_in_one_batch_are_one(machines: Machines) -> None:
 
 def test_a_repeat_of_what_is_pending_is_answered_after_it(machines: Machines) -> None:
     first = machines.write(CREATE, idempotency_key=b"a")
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
     (pending,) = machines.leader.proposals()
     second = machines.write(CREATE, idempotency_key=b"a")
     writer = machines.leader.machine.writer
@@ -125,7 +125,7 @@ def test_a_repeat_after_a_snapshot(machines: Machines) -> None:
 
 def test_what_was_lost_with_its_leader_may_be_sent_again(machines: Machines) -> None:
     machines.write(CREATE, idempotency_key=b"a")
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
     machines.lead(2)  # the batch of server 1 is in nobody's log
     machines.lead(1)
     assert machines.done(machines.write(CREATE, idempotency_key=b"a")) == [Status.DONE]
@@ -134,7 +134,7 @@ def test_what_was_lost_with_its_leader_may_be_sent_again(machines: Machines) -> 
 
 def test_what_was_refused_may_be_sent_again(machines: Machines) -> None:
     lost = machines.write(CREATE, idempotency_key=b"a")
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
     (proposal,) = machines.leader.proposals()
     machines.leader.machine.proposal_refused(proposal.token, RefusalReason.OVERLOADED)
     assert machines.leader.take()[lost.id].status is Status.OVERLOADED
@@ -172,7 +172,7 @@ def test_never_is_said_only_when_it_is_final(machines: Machines) -> None:
     """A tombstone that is lost with its leader has settled nothing, so nobody was told."""
     question = machines.request(Settle, idempotency_key=b"a")
     machines.submit(question)
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
     assert machines.leader.take() == {}
     machines.lead(2)
     assert machines.servers[1].take() == {}

@@ -112,7 +112,7 @@ def test_the_head_equals_the_replayed_log(
     for name, after in STEPS:
         proposed, *batch = bystander(), bystander(), KINDS[kind](bench), bystander()
         bench.submit(proposed)
-        bench.leader.machine.turn()
+        bench.leader.machine.run_pending()
         with monkeypatch.context() as patch:
             patch.setattr(limits, "OVERLAPPING_BATCH_MIN", 1)
             inject(patch, batch[1], name, after=after)
@@ -142,7 +142,7 @@ def test_small_transactions_of_one_entry_are_applied_as_one(monkeypatch) -> None
 
     monkeypatch.setattr(Root, "apply", counted)
     bench.submit(*[bench.request(Commit, transaction=begin.id) for begin in begins])
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     assert applied == [5] and database.head.node_count == 6 and digest(head) == before
 
 
@@ -196,7 +196,7 @@ def test_chained_statements_behave_as_if_each_ran_alone(
     texts = add, add, middle, add, add
     writes = [bench.request(Autocommit, text, database="one") for text in texts]
     bench.submit(*writes)
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     (pending,) = bench.leader.machine.replica.pending
     assert len(log_commands.decode(pending.payload).write_sets) == write_sets
     bench.settle()

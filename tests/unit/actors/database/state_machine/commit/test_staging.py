@@ -41,7 +41,7 @@ def finished(bench):
 
 def one_round(bench):
     """Commit what the leader proposes in one turn, and return how many bytes that is."""
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     payloads = [one for proposal in bench.leader.proposals() for one in proposal.payloads]
     bench.machines.append(*payloads)
     bench.machines.feed()
@@ -146,7 +146,7 @@ def test_a_deposed_leader_applies_the_write_from_its_own_parts(bench):
     finished(bench)
     for _ in range(PARTS):
         one_round(bench)
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     (last,) = bench.leader.proposals()
     bench.machines.append(*last.payloads)
     bench.machines.lead(2)
@@ -157,7 +157,7 @@ def test_a_deposed_leader_applies_the_write_from_its_own_parts(bench):
 def test_a_write_goes_whole_after_raft_has_refused_a_part(bench):
     large = finished(bench)
     one_round(bench)
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     (part,) = bench.leader.proposals()
     bench.leader.machine.proposal_refused(part.token, RefusalReason.OVERLOADED)
     assert bench.status(large) is Status.DONE

@@ -70,7 +70,7 @@ class Bench(Machines):
         return commit
 
     def commit_one_entry(self) -> None:
-        self.leader.machine.writer.turn()
+        self.leader.machine.writer.run_pending()
         for proposal in self.leader.proposals():
             self.append(*proposal.payloads)
         self.feed()

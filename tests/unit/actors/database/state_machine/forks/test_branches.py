@@ -183,7 +183,7 @@ def test_a_merge_keeps_the_constraints_and_settings_of_the_parent(bench: Branche
 def test_a_merge_that_raft_refuses_is_undone(bench: Branches) -> None:
     bench.add(TRIAL, "c")
     bench.submit(bench.changing(c.MergeBranch(TRIAL)))
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     (proposal,) = bench.leader.proposals()
     bench.leader.machine.proposal_refused(proposal.token, RefusalReason.OVERLOADED)
     bench.add("one", "d")
@@ -253,7 +253,7 @@ def test_a_lost_merge_leaves_nothing_in_a_parent_that_was_closed(bench: Branches
     parent = replica.databases.named("one")
     parent.replace_graph(parent.view().fork())  # as closing an idle graph and opening it do
     bench.submit(bench.changing(c.MergeBranch(TRIAL)))
-    deposed.machine.turn()
+    deposed.machine.run_pending()
     assert deposed.proposals() and parent.view().node_count == 2
     bench.lead(3 - deposed.id)
     assert parent.view().node_count == 2

@@ -284,7 +284,7 @@ def test_a_reset_that_raft_refuses_is_undone(bench: History) -> None:
     _, first = bench.put("a")
     bench.put("b")
     bench.submit(bench.changing(c.ResetDatabase("one", first)))
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     (proposal,) = bench.leader.proposals()
     bench.leader.machine.proposal_refused(proposal.token, RefusalReason.OVERLOADED)
     bench.put("c")
@@ -365,12 +365,12 @@ def test_a_past_state_cannot_be_named_while_a_restore_is_on_its_way(bench: Histo
     machine, tasks = bench.leader.machine, []
     bench.leader.for_readers = tasks
     bench.submit(reset := bench.changing(c.ResetDatabase("one", first)))
-    machine.turn()
+    machine.run_pending()
     ended = log_commands.RestoreEnded("ab" * 16, 0, log_commands.NOBODY, 1)
     database = machine.replica.databases.named("one")
     machine.writer.propose(log_commands.encode(ended), written=[database])
     tasks.pop()()
-    machine.turn()
+    machine.run_pending()
     assert b"is being restored" in bench.leader.take()[reset.id].body
 
 

@@ -84,12 +84,12 @@ class Histories(Reverts):
         replies = leader.take()
         while tasks:
             leader.for_readers = None
-            submit = leader.machine.commands.turn
-            leader.machine.commands.turn = lambda: None  # the command does not go on yet
+            submit = leader.machine.commands.run_pending
+            leader.machine.commands.run_pending = lambda: None  # the command does not go on yet
             tasks.pop(0)()
             replies |= leader.take()
             meanwhile()
-            leader.machine.commands.turn = submit
+            leader.machine.commands.run_pending = submit
             leader.for_readers = tasks
             self.settle()
             replies |= leader.take()
@@ -325,7 +325,7 @@ def test_a_write_that_is_only_proposed_counts(bench):
 
     def propose():
         bench.submit(bench.request(Autocommit, query=SET_X % 2, database="one"))
-        bench.leader.machine.turn()
+        bench.leader.machine.run_pending()
         assert bench.leader.machine.replica.pending
 
     assert (bench.beside(c.Revert("one", *span), propose), bench.x()) == ("MergeConflict", 2)
@@ -463,7 +463,7 @@ def test_a_match_in_a_branch_that_is_only_proposed_counts_at_its_merge(bench):
     span = bench.span(TAGS)
     bench.branch()
     bench.submit(bench.request(Autocommit, query=FIND_TAG, database=TRIAL))
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     assert bench.leader.machine.replica.pending
     assert (code(bench.merge()), bench.conflicts(span)) == ("", ["usedLater"])
 

@@ -274,7 +274,7 @@ def test_what_happens_while_a_revert_is_computed_counts(bench, meanwhile, outcom
 def test_a_revert_whose_leader_is_lost_is_done_wholly_or_not_at_all(bench, is_logged):
     span = bench.span("MATCH (a {name: 'a'}) DETACH DELETE a", "CREATE (:P {name: 'bad'})")
     bench.submit(bench.changing(c.Revert("one", *span)))
-    bench.leader.machine.turn()
+    bench.leader.machine.run_pending()
     (proposal,) = bench.leader.proposals()
     if is_logged:
         bench.append(*proposal.payloads)
@@ -302,13 +302,13 @@ def test_commits_of_several_clients_are_reverted_only_on_demand(bench):
 def test_a_revert_waits_for_the_trigger_runs_of_its_range_and_fires_none(bench, monkeypatch):
     bench.do("one", "CREATE TRIGGER t AFTER COMMIT EXECUTE CREATE (:Log {name: 'log'})")
     with monkeypatch.context() as patch:
-        patch.setattr(TriggerBacklogs, "turn", lambda self: None)
+        patch.setattr(TriggerBacklogs, "run_pending", lambda self: None)
         span = bench.span("CREATE (:P {name: 'bad'})")
         assert b"A trigger has yet to run" in bench.revert(span).body
     bench.do("one", "RETURN 1")
     assert rows(bench.query("one", AUTHORS))[0] == ["trigger", {}, 1]
     with monkeypatch.context() as patch:
-        patch.setattr(TriggerBacklogs, "turn", lambda self: None)
+        patch.setattr(TriggerBacklogs, "run_pending", lambda self: None)
         bench.do("one", "CREATE (:P {name: 'good'})")  # a later run need not have happened
         assert code(bench.revert(span)) == ""
     bench.do("one", "RETURN 1")

@@ -47,7 +47,7 @@ class Reviews(Branches):
         """Depose the leader after its proposal, which the next one has or lacks."""
         self.submit(merge := self.changing(c.MergeReviewed(TRIAL, state=state)))
         for _ in range(2):
-            self.leader.machine.turn()
+            self.leader.machine.run_pending()
         if not (proposals := self.leader.proposals()):
             return code(self.leader.take()[merge.id])
         for proposal in proposals if is_committed else ():

@@ -139,7 +139,7 @@ def test_the_graph_is_untouched_until_the_last_entry(machines: Machines) -> None
     client.upload(data)
     assert digests(machines) == before
     client.send("END", restore=client.name)
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
     assert digests(machines) == before, "shown before it is committed"
     machines.settle()
     assert digests(machines) == {found}
@@ -301,8 +301,8 @@ def test_the_end_is_lost_with_the_leader(machines: Machines) -> None:
     client.begin(replace=True)
     client.upload(data)
     request = client.send("END", restore=client.name)
-    machines.leader.machine.turn()
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
+    machines.leader.machine.run_pending()
     assert machines.leader.machine.replica.pending
     old = machines.leader
     machines.lead(2)
@@ -320,8 +320,8 @@ def test_the_end_is_committed_though_its_leader_is_lost(machines: Machines) -> N
     client.begin()
     client.upload(data)
     client.send("END", restore=client.name)
-    machines.leader.machine.turn()
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
+    machines.leader.machine.run_pending()
     (proposal,) = machines.leader.proposals()
     machines.append(*proposal.payloads)
     machines.lead(2)
@@ -336,8 +336,8 @@ def test_a_refused_end_leaves_the_old_graph(machines: Machines) -> None:
     client.begin(replace=True)
     client.upload(data)
     request = client.send("END", restore=client.name)
-    machines.leader.machine.turn()
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
+    machines.leader.machine.run_pending()
     (proposal,) = machines.leader.proposals()
     machines.leader.machine.proposal_refused(proposal.token, RefusalReason.OVERLOADED)
     assert machines.leader.take()[request.id].status is Status.OVERLOADED
@@ -480,8 +480,8 @@ def test_a_damaged_end_in_the_log(machines: Machines) -> None:
     client.begin()
     client.upload(data)
     client.send("END", restore=client.name)
-    machines.leader.machine.turn()
-    machines.leader.machine.turn()
+    machines.leader.machine.run_pending()
+    machines.leader.machine.run_pending()
     (proposal,) = machines.leader.proposals()
     command = decode(join([proposal.payloads[0][1]])[0])
     wrong = structs.replace(command, size=len(data) - 1)
