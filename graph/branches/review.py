@@ -14,7 +14,11 @@ from rayft.graph.branches.cells import Check
 from rayft.graph.branches.diff import Diff, DiffRow, Rule, diff, rules_of
 from rayft.graph.storage.base.distinct import without
 from rayft.graph.storage.base.value_codec import write_value
-from rayft.graph.storage.progress_notes import NOTE_LABELS, is_bookkeeping, note_count
+from rayft.graph.storage.import_checkpoints import (
+    CHECKPOINT_LABELS,
+    import_checkpoint_count,
+    is_bookkeeping,
+)
 from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
 
@@ -43,7 +47,12 @@ class Reviewer(NamedTuple):
     def count(self, changed: Diff) -> int:
         """The number of ``rows``."""
         hides = self.restrictions is not None and self.restrictions.hides
-        if hides or not self.sees_schema or note_count(changed.old) or note_count(changed.new):
+        if (
+            hides
+            or not self.sees_schema
+            or import_checkpoint_count(changed.old)
+            or import_checkpoint_count(changed.new)
+        ):
             return sum(1 for _ in self.rows(changed))
         before, after = map(rules_of, (changed.old, changed.new))
         rules = sum(before.get(name) != after.get(name) for name in before | after)
@@ -62,7 +71,7 @@ class Reviewer(NamedTuple):
         rules = sum(before.get(name) != after.get(name) == present.get(name) for name in names)
         nodes = without(changed.nodes.ids(), rest.nodes.ids())
         relationships = without(changed.relationships.ids(), rest.relationships.ids())
-        for label in NOTE_LABELS:
+        for label in CHECKPOINT_LABELS:
             nodes = nodes[~changed.old.has_label(nodes, label)]
         return rules + len(nodes) + len(relationships)
 

@@ -47,8 +47,8 @@ from rayft.actors.database.storage.roots import StoredRoot
 from rayft.graph.storage import ttl
 from rayft.graph.storage.base.zone_codec import Verbatim, reading_by
 from rayft.graph.storage.cdc.change_log import ChangeLog
+from rayft.graph.storage.import_checkpoints import import_checkpoint_count
 from rayft.graph.storage.index.sorted_entries import Doubt
-from rayft.graph.storage.progress_notes import note_count
 from rayft.graph.storage.projections.catalog import ProjectionCatalog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import NO_TRIGGERS, Fail
@@ -276,7 +276,7 @@ class Past:
         # The log's times are rounded down, so add a millisecond. Otherwise a read as of some moment
         # could see a write from just after it.
         floor_ms = self.latest.time_ms if self.periods and not self._is_set_back(time_ms) else 0
-        nodes = root.node_count - note_count(root)
+        nodes = root.node_count - import_checkpoint_count(root)
         return Mark(index, max(time_ms + 1, floor_ms), nodes, root.relationship_count)
 
     def _is_set_back(self, time_ms: int) -> bool:

@@ -13,7 +13,7 @@ from rayft.graph.storage.capture.change_capture import restated_change
 from rayft.graph.storage.capture.change_events import LoggedTransaction
 from rayft.graph.storage.cdc.change_log import FULL, OFF
 from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
-from rayft.graph.storage.progress_notes import is_bookkeeping
+from rayft.graph.storage.import_checkpoints import is_bookkeeping
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import UUID
 from rayft.graph.values.temporal.values import UTC

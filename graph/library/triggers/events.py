@@ -31,7 +31,11 @@ from rayft.graph.library.triggers.updates import (
 )
 from rayft.graph.storage.capture.touched import CREATE, DELETE, UPDATE, Kind, Touched
 from rayft.graph.storage.entity_changes import ENTITY_CHANGES
-from rayft.graph.storage.progress_notes import NOTE_KEYS, NOTE_LABELS, note_count
+from rayft.graph.storage.import_checkpoints import (
+    CHECKPOINT_KEYS,
+    CHECKPOINT_LABELS,
+    import_checkpoint_count,
+)
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import LABEL_STEPS
@@ -76,7 +80,7 @@ class EventFinder:
         self._after = after
         self._budget = budget
         self._creations_update = creations_update
-        self._has_notes = bool(note_count(before) or note_count(after))
+        self._has_notes = bool(import_checkpoint_count(before) or import_checkpoint_count(after))
         self._disguised = self._disguises() if self._has_notes else {}
 
     def events(self, needs: Sequence[Kind], fired_by: Sequence[Kind]) -> Events | None:
@@ -215,7 +219,9 @@ class EventFinder:
         return disguised
 
     def _is_note(self, root: Root, entity: str, id: int) -> bool:
-        keys = NOTE_KEYS.get(root.labels_of(id)) if self._has_notes and entity == NODE else None
+        keys = (
+            CHECKPOINT_KEYS.get(root.labels_of(id)) if self._has_notes and entity == NODE else None
+        )
         return keys is not None and root.node_properties(id).keys() - keys[1] == keys[0]
 
     def _are_notes(self, root: Root, entity: str, ids: IntArray) -> BoolArray:
@@ -228,7 +234,7 @@ class EventFinder:
 
 
 def _may_be_notes(root: Root, ids: IntArray) -> BoolArray:
-    mask: BoolArray = np.any([root.has_label(ids, label) for label in NOTE_LABELS], axis=0)
+    mask: BoolArray = np.any([root.has_label(ids, label) for label in CHECKPOINT_LABELS], axis=0)
     return mask
 
 

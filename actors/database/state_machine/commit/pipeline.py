@@ -40,7 +40,7 @@ from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
 from rayft.graph.storage.capture.change_capture import changes_ends, shows_ends
 from rayft.graph.storage.cdc.change_log import OFF
-from rayft.graph.storage.progress_notes import NOTE_KEYS
+from rayft.graph.storage.import_checkpoints import CHECKPOINT_KEYS
 from rayft.graph.storage.read_dependencies import Match, ReadDependency
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Step, WriteSet
@@ -157,7 +157,7 @@ class CommitPipeline:
         ):
             return
         # Progress notes appear nowhere in the past.
-        taken = [one for one in taken if not (type(one) is Match and one.labels in NOTE_KEYS)]
+        taken = [one for one in taken if not (type(one) is Match and one.labels in CHECKPOINT_KEYS)]
         if self.database.keeps_read_dependencies and taken:
             self._read_dependencies += taken
             if context not in (authors := self.entry.authors.setdefault(self.database, [])):

@@ -12,7 +12,7 @@ from rayft.graph.storage.store import Root
 # The keys of a subscriber's position, which programs read, and so may see change.
 _POSITION_KEYS: Final = {"position", "history", "owns"}
 # The required and the optional property keys of a note, by its labels.
-NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
+CHECKPOINT_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
     ("RayftImport",): (
         {"import", "phase"},
         {"token", "files", "done", "digest"}
@@ -21,15 +21,15 @@ NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
     ),
     ("RayftWrite",): ({"write", "task"}, {"batches"}),
 }
-NOTE_LABELS: Final = tuple(label for (label,) in NOTE_KEYS)
+CHECKPOINT_LABELS: Final = tuple(label for (label,) in CHECKPOINT_KEYS)
 
 
-def note_count(root: Root) -> int:
+def import_checkpoint_count(root: Root) -> int:
     """The number of a graph's nodes that have the label of a note."""
-    return sum(map(root.label_count, NOTE_LABELS))
+    return sum(map(root.label_count, CHECKPOINT_LABELS))
 
 
 def is_bookkeeping(labels: Iterable[str], keys: Iterable[str]) -> bool:
     """Whether a node with these labels and keys is a note, but not a subscriber's position."""
-    allowed = NOTE_KEYS.get(tuple(labels))
+    allowed = CHECKPOINT_KEYS.get(tuple(labels))
     return allowed is not None and (allowed[0] | allowed[1] - _POSITION_KEYS).issuperset(keys)
