@@ -41,7 +41,9 @@ class Reviewer(NamedTuple):
             if number % _ROWS_PER_CHECK == 0:
                 self.check()
             is_shown = self.sees_schema or not isinstance(row.before or row.after, Rule)
-            if is_shown and not all(_is_note(side) for side in row if side is not None):
+            if is_shown and not all(
+                _is_import_checkpoint(side) for side in row if side is not None
+            ):
                 yield row
 
     def count(self, changed: Diff) -> int:
@@ -85,7 +87,7 @@ class Reviewer(NamedTuple):
         return UNCHANGED if is_empty else digest.hexdigest()
 
 
-def _is_note(item: Node | Relationship | Rule) -> bool:
+def _is_import_checkpoint(item: Node | Relationship | Rule) -> bool:
     return isinstance(item, Node) and is_bookkeeping(item.labels, item.properties)
 
 

@@ -1,7 +1,8 @@
-"""Progress notes: the nodes in which imports and writes of Ray datasets record how far they are.
+"""Import checkpoints: the nodes in which imports and writes of Ray datasets record how far they
+are.
 
-They fire no triggers, and appear in no diff and no stream of changes. A node is a note only with
-the label and the keys of one, so that nobody hides data there.
+They fire no triggers, and appear in no diff and no stream of changes. A node is a checkpoint only
+with the label and the keys of one, so that nobody hides data there.
 """
 
 from collections.abc import Iterable
@@ -11,7 +12,7 @@ from rayft.graph.storage.store import Root
 
 # The keys of a subscriber's position, which programs read, and so may see change.
 _POSITION_KEYS: Final = {"position", "history", "owns"}
-# The required and the optional property keys of a note, by its labels.
+# The required and the optional property keys of a checkpoint, by its labels.
 CHECKPOINT_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
     ("RayftImport",): (
         {"import", "phase"},
@@ -25,11 +26,11 @@ CHECKPOINT_LABELS: Final = tuple(label for (label,) in CHECKPOINT_KEYS)
 
 
 def import_checkpoint_count(root: Root) -> int:
-    """The number of a graph's nodes that have the label of a note."""
+    """The number of a graph's nodes that have the label of a checkpoint."""
     return sum(map(root.label_count, CHECKPOINT_LABELS))
 
 
 def is_bookkeeping(labels: Iterable[str], keys: Iterable[str]) -> bool:
-    """Whether a node with these labels and keys is a note, but not a subscriber's position."""
+    """Whether such a node is an import checkpoint other than a subscriber's position."""
     allowed = CHECKPOINT_KEYS.get(tuple(labels))
     return allowed is not None and (allowed[0] | allowed[1] - _POSITION_KEYS).issuperset(keys)

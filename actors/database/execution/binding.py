@@ -99,9 +99,9 @@ class Binder:
         self._contexts: dict[tuple[Any, ...], StatementContext] = {}
         self.guard.version += 1
 
-    def function_notes(self) -> list[str]:
+    def function_warnings(self) -> list[str]:
         """Describe the registered functions that this server cannot run."""
-        return self._health.notes(self._runtime.clock(), self._failed_at) if self._health else []
+        return self._health.warnings(self._runtime.clock(), self._failed_at) if self._health else []
 
     def engine(self, record: DatabaseRecord) -> Engine:
         """The engine for a database's language and dialect. Databases share engines and plans."""

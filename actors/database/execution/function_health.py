@@ -34,7 +34,7 @@ class FunctionHealth:
         self._missing: dict[str, str] = {}
         self._look_at = -inf
 
-    def notes(self, now: float, failed_at: Mapping[str, float]) -> list[str]:
+    def warnings(self, now: float, failed_at: Mapping[str, float]) -> list[str]:
         """Describe each problem. ``failed_at`` says when calls have found functions unavailable."""
         if self._lasting is None:
             self._lasting = {name: text for name in self._records if (text := self._examine(name))}

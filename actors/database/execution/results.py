@@ -266,16 +266,16 @@ def _summary(
     is_unreadable: bool,
 ) -> bytes:
     """Encode a finished result's summary, except the final duration, which the caller appends."""
-    plan, notes = result.plan, result.notifications
+    plan, notifications = result.plan, result.notifications
     explained = plan is not None and not result.profiled  # EXPLAIN returns no rows
-    notes = (*notes, UNKNOWN_TYPE) if is_unreadable else notes
+    notifications = (*notifications, UNKNOWN_TYPE) if is_unreadable else notifications
     encode: Callable[..., bytes] = _cached_summary if plan is None else _encode_summary
     summary = encode(
         result.query_type,
         database,
         None if result.counters is None else structs.astuple(result.counters),
         ROWS if has_rows else NO_ROWS if result.fields and not explained else OMITTED,
-        wanted(notes, statement.notifications) if notes else (),
+        wanted(notifications, statement.notifications) if notifications else (),
         statement.dialect,
         bookmark is not None,
         None if plan is None else {"profile" if result.profiled else "plan": plan},

@@ -26,10 +26,10 @@ def server_exchange(
     """Build a server's ``Exchange`` and ``Relay``. ``peers`` returns the reachable members."""
     relay = Relay(
         host.server_id,
-        lambda note: exchange.receive(note),
+        lambda message: exchange.receive(message),
         readers,
         peers,
-        lambda peer, note: host.post(SendNote(peer, note)),
+        lambda peer, message: host.post(SendNote(peer, message)),
         runtime.clock,
     )
     helper = Helper(runtime, threads, views, host.submit, context, relay.send)

@@ -94,9 +94,9 @@ class Poll:
         while not self._is_complete() and self.age_seconds < seconds_max:
             self.repeat(REPEAT_SECONDS / 4)
             with suppress(Empty):
-                note = self.inbox.get(timeout=REPEAT_SECONDS / 4)
-                if isinstance(note, MorselMessage) and isinstance(note.body, Holding):
-                    self.answers[note.sender] = note.body
+                message = self.inbox.get(timeout=REPEAT_SECONDS / 4)
+                if isinstance(message, MorselMessage) and isinstance(message.body, Holding):
+                    self.answers[message.sender] = message.body
 
     def _is_complete(self) -> bool:
         settled = {who: one.hold for who, one in self.answers.items() if one.slots is not None}

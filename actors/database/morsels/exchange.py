@@ -53,16 +53,16 @@ class Exchange:
         """A copy of ``runtime`` with this exchange as its workers; unchanged without threads."""
         return replace(runtime, workers=self) if self._threads.count else runtime
 
-    def receive(self, note: MorselMessage) -> None:
-        body = note.body
+    def receive(self, message: MorselMessage) -> None:
+        body = message.body
         if isinstance(body, Hold):
-            self.helper.on_hold(note.sender, body, is_own=body.read in self._inboxes)
+            self.helper.on_hold(message.sender, body, is_own=body.read in self._inboxes)
         elif isinstance(body, RunMorsel):
             self.helper.on_morsel(body)
         elif isinstance(body, Release):
             self.helper.on_release(body.read)
         elif (inbox := self._inboxes.get(body.read)) is not None:
-            inbox.put(note)
+            inbox.put(message)
 
     def thread_seconds(self) -> float:
         return self._runtime.thread_time()

@@ -60,9 +60,9 @@ class Relay:
         """Whether a read in the server's process can ask any other process for help."""
         return bool(self._readers(True) or (is_asked and self._peers()))
 
-    def send(self, note: MorselMessage, reader: int = OWN) -> None:
+    def send(self, message: MorselMessage, reader: int = OWN) -> None:
         """Forward a message from the server's own process, or from one of its readers."""
-        to, body, sender = note.to, note.body, Address(self._id, reader)
+        to, body, sender = message.to, message.body, Address(self._id, reader)
         servers = [*self._peers(), self._id] if to.server == EVERY else [to.server or self._id]
         if isinstance(body, Hold):
             body = structs.replace(body, servers=len(servers))
@@ -75,21 +75,21 @@ class Relay:
             else:
                 self._to_peer(server, addressed)
 
-    def deliver(self, note: MorselMessage) -> None:
+    def deliver(self, message: MorselMessage) -> None:
         """Deliver a message to its recipients among this server and its readers."""
-        body, reader = note.body, note.to.reader
+        body, reader = message.body, message.to.reader
         readers = self._readers(reader == EVERY)
         if reader == EVERY:
             receivers = [*readers.values()] or [self._own]
         else:
             receivers = [self._own] if reader == OWN else [*filter(None, [readers.get(reader)])]
         if isinstance(body, Hold):
-            is_near = note.sender.server == self._id
+            is_near = message.sender.server == self._id
             body = structs.replace(body, processes=len(receivers), is_near=is_near)
             if body.age_seconds >= LONG_SECONDS:
                 self._long_read_at = self._clock()
         for receive in receivers:
-            receive(structs.replace(note, body=body))
+            receive(structs.replace(message, body=body))
 
     def _may_send(self, size_bytes: int) -> bool:
         with self._lock:

@@ -346,7 +346,7 @@ class Fleet:
             ):
                 call.then(message.reply)
         elif isinstance(message, messages.ParallelRead):
-            self._relay.send(message.note, link.number)
+            self._relay.send(message.message, link.number)
         elif isinstance(message, messages.Logged):
             # This is the server loop, which must not wait for a disk.
             self._machine.host.submit(partial(self._executor.runtime.log_query, message.fields))

@@ -62,8 +62,8 @@ class ReaderLink:
     def send(self, message: ToReader) -> None:
         self.process.send(encode(message))
 
-    def send_morsel_message(self, note: MorselMessage) -> None:
-        self.send(ParallelRead(note))
+    def send_morsel_message(self, message: MorselMessage) -> None:
+        self.send(ParallelRead(message))
 
     def is_heard(self, now: float) -> bool:
         return now - self.heard_at < SILENT_SECONDS

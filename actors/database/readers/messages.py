@@ -98,7 +98,7 @@ class Logged(_Message):
 class ParallelRead(_Message):
     """A message about a parallel read, in either direction (``morsels/``)."""
 
-    note: MorselMessage
+    message: MorselMessage
 
 
 class Damaged(_Message):

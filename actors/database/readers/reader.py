@@ -116,7 +116,7 @@ class Reader(Keeper):
             self._views,
             lambda task: links.submit(task),
             lambda: self.executor.morsel_context(),
-            lambda note: self._send(messages.ParallelRead(note)),
+            lambda message: self._send(messages.ParallelRead(message)),
         )
         runtime = self.morsels.within(runtime)
         self.executor = Executor(
@@ -184,7 +184,7 @@ class Reader(Keeper):
         elif isinstance(message, messages.Entries):
             submit(partial(self._following.on_entries, message))
         elif isinstance(message, messages.ParallelRead):
-            self.morsels.receive(message.note)
+            self.morsels.receive(message.message)
         elif isinstance(message, messages.Asked):
             (request,) = decode_requests(message.request)
             request.id = message.call

@@ -25,11 +25,11 @@ class Address(NamedTuple):
 HERE = Address(OWN, OWN)  # the process itself
 
 
-class _NoteBody(Struct, array_like=True, frozen=True):
+class _MessageBody(Struct, array_like=True, frozen=True):
     read: int  # a random number for one run of a statement
 
 
-class Hold(_NoteBody, tag=1, frozen=True):
+class Hold(_MessageBody, tag=1, frozen=True):
     """Asks a helper to keep a database's state as of a log index, and to answer with ``Holding``.
 
     The coordinator repeats this message while morsels run. Index 0 asks to keep all states of the
@@ -48,7 +48,7 @@ class Hold(_NoteBody, tag=1, frozen=True):
     is_near: bool = False  # whether the helper belongs to the coordinator's server
 
 
-class Holding(_NoteBody, tag=2, frozen=True):
+class Holding(_MessageBody, tag=2, frozen=True):
     """A helper's answer to a ``Hold`` message."""
 
     hold: Hold
@@ -58,22 +58,22 @@ class Holding(_NoteBody, tag=2, frozen=True):
     running: list[int]  # the morsels that the helper has received and not yet answered
 
 
-class RunMorsel(_NoteBody, tag=3, frozen=True):
+class RunMorsel(_MessageBody, tag=3, frozen=True):
     number: int
     task: bytes  # see ``graph/cypher/statements/remote_morsels.py``
 
 
-class MorselDone(_NoteBody, tag=4, frozen=True):
+class MorselDone(_MessageBody, tag=4, frozen=True):
     number: int
     outcome: bytes  # empty if the coordinator has to run the morsel itself
 
 
-class Release(_NoteBody, tag=5, frozen=True):
+class Release(_MessageBody, tag=5, frozen=True):
     """Stop the morsels of a read, and drop its state."""
 
 
 class MorselMessage(Struct, array_like=True, frozen=True):
-    """A note between two processes. The sender's relay fills in its address."""
+    """A message between two processes. The sender's relay fills in its address."""
 
     to: Address
     body: Hold | Holding | RunMorsel | MorselDone | Release

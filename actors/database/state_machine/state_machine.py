@@ -178,7 +178,7 @@ class StateMachine:
     def report_findings(self, about_indexes: list[str]) -> None:
         """Have SHOW SERVERS show what needs attention here, but leaves the server fit to serve."""
         before = self._findings
-        self._findings = about_indexes + self.executor.binder.function_notes()
+        self._findings = about_indexes + self.executor.binder.function_warnings()
         if before or self._findings:
             notes = tuple(_stuck_notes(self._findings.copy()))
             self._tell_leader(DamageReport(notes, are_findings=True))

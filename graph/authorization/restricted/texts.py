@@ -1,4 +1,4 @@
-"""The live_segment of a full-text index that a restricted user sees.
+"""The part of a full-text index that a restricted user sees.
 
 Leaving out hidden hits is not enough. A score depends on how many documents have the word, so a
 user could learn which words hidden texts contain from the scores of visible ones. Here every

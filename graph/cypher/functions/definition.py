@@ -136,7 +136,7 @@ class Family:
         declared = self.declare(signature, text, **options)
         min_args, max_args = declared[0].arity()
 
-        def note(implementation: ImplementationT) -> ImplementationT:
+        def decorate(implementation: ImplementationT) -> ImplementationT:
             demand = demand_of(implementation)
             assert not (demand and needs_context), "a function with a context asks its budget"
             call = implementation if demand is None else _admitted(implementation, demand)
@@ -159,7 +159,7 @@ class Family:
                 )
             return implementation
 
-        return note
+        return decorate
 
 
 def _admitted(implementation: Implementation, demand: Demand) -> Implementation:

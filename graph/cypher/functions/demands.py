@@ -23,11 +23,11 @@ def demands[Implementation: Callable[..., Any]](
 ) -> Callable[[Implementation], Implementation]:
     """Attach a memory estimator to a function. Put this below the registering decorator."""
 
-    def note(implementation: Implementation) -> Implementation:
+    def decorate(implementation: Implementation) -> Implementation:
         _DEMANDS[implementation] = demand
         return implementation
 
-    return note
+    return decorate
 
 
 def demand_of(implementation: Callable[..., Any]) -> Demand | None:

@@ -469,7 +469,7 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
     The value defaults to the current time, and the map of fields to an empty one.
     """
 
-    def note(implementation: Callable[..., Any]) -> Callable[..., Any]:
+    def decorate(implementation: Callable[..., Any]) -> Callable[..., Any]:
         def truncate(context: Context, unit: Any, value: Any = _NOTHING, fields: Any = None) -> Any:
             if unit is None or value is None:
                 return None
@@ -490,7 +490,7 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
         )(truncate)
         return implementation
 
-    return note
+    return decorate
 
 
 @_truncation("date.truncate")

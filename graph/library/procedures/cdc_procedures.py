@@ -126,7 +126,7 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
         metadata = _metadata(root, database, logged.metadata)
         whole = metadata["captureMode"] == FULL
         for seq, event in enumerate(_events(logged, whole)):
-            if (transaction == number and seq <= place) or _is_of_note(event):
+            if (transaction == number and seq <= place) or _is_of_import_checkpoint(event):
                 continue
             if is_selected(selectors, (metadata, event)):
                 name = identifier(root, transaction, seq)
@@ -139,7 +139,7 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
     yield chunk_of(_CHANGE, rows)
 
 
-def _is_of_note(event: dict[str, Any]) -> bool:
+def _is_of_import_checkpoint(event: dict[str, Any]) -> bool:
     """Whether an event shows only an import's progress. A state may list only what differs."""
     labels = event.get("labels", ())
     return is_bookkeeping(labels, ()) and all(

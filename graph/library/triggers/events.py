@@ -6,10 +6,10 @@ gives none. Both graphs are read through the view of the user for whom the trigg
 never contains anything that is hidden from that user. Few entities are read one by one, and many
 as columns (``updates.py``).
 
-Rayft's own tools record their progress in nodes called *notes*, which raise no events. A note has
-exactly one label, and only the tool's property keys. Any client can create such a node. To keep
-data from bypassing triggers that way, a node that turns into a note counts as deleted, and a note
-that turns into an ordinary node counts as created.
+Rayft's own tools record their progress in nodes called *import checkpoints*, which raise no events.
+A checkpoint has exactly one label, and only the tool's property keys. Any client can create such a
+node. To keep data from bypassing triggers that way, a node that turns into a checkpoint counts as
+deleted, and a checkpoint that turns into an ordinary node counts as created.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -17,6 +17,7 @@ from itertools import chain
 from typing import Any, Final
 
 import numpy as np
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.library.triggers.updates import (
@@ -36,7 +37,6 @@ from rayft.graph.storage.import_checkpoints import (
     CHECKPOINT_LABELS,
     import_checkpoint_count,
 )
-from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import LABEL_STEPS
 from rayft.graph.values import Node, Relationship
@@ -80,8 +80,10 @@ class EventFinder:
         self._after = after
         self._budget = budget
         self._creations_update = creations_update
-        self._has_notes = bool(import_checkpoint_count(before) or import_checkpoint_count(after))
-        self._disguised = self._disguises() if self._has_notes else {}
+        self._has_checkpoints = bool(
+            import_checkpoint_count(before) or import_checkpoint_count(after)
+        )
+        self._disguised = self._disguises() if self._has_checkpoints else {}
 
     def events(self, needs: Sequence[Kind], fired_by: Sequence[Kind]) -> Events | None:
         """Return the events of the kinds ``needs``, or None if no event has a kind in ``fired_by``.
@@ -126,10 +128,10 @@ class EventFinder:
         root = self._after if event == CREATE else self._before
         if is_many(self._charge(kind)):
             column = self._touched.ids(kind)
-            ids = column[alive(root, entity, column) & ~self._are_notes(root, entity, column)]
+            ids = column[alive(root, entity, column) & ~self._are_checkpoints(root, entity, column)]
             return [*ids.tolist(), *self._disguised.get(kind, ())]
         existing = filter(_existence(root, entity), self._touched.id_list(kind))
-        ordinary = [id for id in existing if not self._is_note(root, entity, id)]
+        ordinary = [id for id in existing if not self._is_checkpoint(root, entity, id)]
         return [*ordinary, *self._disguised.get(kind, ())]
 
     def _entities(self, kind: Kind) -> list[Any]:
@@ -170,7 +172,9 @@ class EventFinder:
                 self._budget.check()
                 if not (existed(id) and exists(id)):
                     continue
-                if self._is_note(before, entity, id) and self._is_note(after, entity, id):
+                if self._is_checkpoint(before, entity, id) and self._is_checkpoint(
+                    after, entity, id
+                ):
                     continue
                 if differ(old := old_of(id), new := new_of(id)):
                     self._budget.charge(value_bytes(old) + value_bytes(new))
@@ -184,9 +188,13 @@ class EventFinder:
         before, after = self._before, self._after
         self._budget.before_rows(self._touched.rows((entity, UPDATE)))
         for cells in self._touched.cells(entity):
-            is_note = self._are_notes(before, entity, cells.ids)
-            is_note[is_note] = self._are_notes(after, entity, cells.ids[is_note])
-            ordinary = cells._replace(ids=cells.ids[~is_note], ranks=cells.ranks[~is_note])
+            is_checkpoint = self._are_checkpoints(before, entity, cells.ids)
+            is_checkpoint[is_checkpoint] = self._are_checkpoints(
+                after, entity, cells.ids[is_checkpoint]
+            )
+            ordinary = cells._replace(
+                ids=cells.ids[~is_checkpoint], ranks=cells.ranks[~is_checkpoint]
+            )
             yield from changed_cells(ordinary, entity, before, after, self._budget)
 
     def _initial_columns(self, entity: str) -> Iterator[UpdateColumn]:
@@ -195,45 +203,52 @@ class EventFinder:
             first_rank = self._touched.rows((entity, UPDATE))
             yield from initial_cells(ids, entity, self._after, first_rank, self._budget)
 
-    # notes
+    # checkpoints
 
     def _disguises(self) -> dict[Kind, list[int]]:
-        """Report updates that turn a node into a progress note, or back, as deletions or creations.
+        """Report updates that turn a node into an import checkpoint, or back, as deletions or
+        creations.
 
-        Progress notes fire no triggers, so such an update could otherwise hide data from them.
+        Import checkpoints fire no triggers, so such an update could otherwise hide data from them.
         """
         before, after, kind = self._before, self._after, (NODE, UPDATE)
         if is_many(rows := self._touched.rows(kind)):
             self._budget.before_rows(rows)
             column = self._touched.ids(kind)
-            ids = column[_may_be_notes(before, column) | _may_be_notes(after, column)].tolist()
+            ids = column[
+                _may_be_checkpoints(before, column) | _may_be_checkpoints(after, column)
+            ].tolist()
         else:
             ids = self._touched.id_list(kind)
         disguised: dict[Kind, list[int]] = {}
         for id in dict.fromkeys(ids):
             self._budget.check()
             if before.has_node(id) and after.has_node(id):
-                was_note = self._is_note(before, NODE, id)
-                if was_note is not self._is_note(after, NODE, id):
-                    disguised.setdefault((NODE, CREATE if was_note else DELETE), []).append(id)
+                was_checkpoint = self._is_checkpoint(before, NODE, id)
+                if was_checkpoint is not self._is_checkpoint(after, NODE, id):
+                    disguised.setdefault((NODE, CREATE if was_checkpoint else DELETE), []).append(
+                        id
+                    )
         return disguised
 
-    def _is_note(self, root: Root, entity: str, id: int) -> bool:
+    def _is_checkpoint(self, root: Root, entity: str, id: int) -> bool:
         keys = (
-            CHECKPOINT_KEYS.get(root.labels_of(id)) if self._has_notes and entity == NODE else None
+            CHECKPOINT_KEYS.get(root.labels_of(id))
+            if self._has_checkpoints and entity == NODE
+            else None
         )
         return keys is not None and root.node_properties(id).keys() - keys[1] == keys[0]
 
-    def _are_notes(self, root: Root, entity: str, ids: IntArray) -> BoolArray:
-        are_notes = np.zeros(len(ids), np.bool_)
-        if self._has_notes and entity == NODE:
-            for row in np.flatnonzero(_may_be_notes(root, ids)).tolist():
+    def _are_checkpoints(self, root: Root, entity: str, ids: IntArray) -> BoolArray:
+        are_checkpoints = np.zeros(len(ids), np.bool_)
+        if self._has_checkpoints and entity == NODE:
+            for row in np.flatnonzero(_may_be_checkpoints(root, ids)).tolist():
                 self._budget.check()
-                are_notes[row] = self._is_note(root, entity, ids.item(row))
-        return are_notes
+                are_checkpoints[row] = self._is_checkpoint(root, entity, ids.item(row))
+        return are_checkpoints
 
 
-def _may_be_notes(root: Root, ids: IntArray) -> BoolArray:
+def _may_be_checkpoints(root: Root, ids: IntArray) -> BoolArray:
     mask: BoolArray = np.any([root.has_label(ids, label) for label in CHECKPOINT_LABELS], axis=0)
     return mask
 

@@ -156,7 +156,7 @@ class CommitPipeline:
             taken := context.transaction.read_dependencies.take()
         ):
             return
-        # Progress notes appear nowhere in the past.
+        # Import checkpoints appear nowhere in the past.
         taken = [one for one in taken if not (type(one) is Match and one.labels in CHECKPOINT_KEYS)]
         if self.database.keeps_read_dependencies and taken:
             self._read_dependencies += taken

@@ -203,7 +203,7 @@ class Namespace:
         name, _, rest = signature.partition("(")
         arguments = _Arguments(name, rest.rpartition(") :: ")[0])
 
-        def note(implementation: AnyFunction) -> AnyFunction:
+        def decorate(implementation: AnyFunction) -> AnyFunction:
             demand = demand_of(implementation)
 
             def run(context_: Any, *values: Any) -> Any:
@@ -247,7 +247,7 @@ class Namespace:
             )
             return implementation
 
-        return note
+        return decorate
 
     def aggregate[AnyFunction: Callable[..., Any]](
         self, signature: str, text: str
@@ -264,7 +264,7 @@ class Namespace:
                     row[place] = default
             return row
 
-        def note(implementation: AnyFunction) -> AnyFunction:
+        def decorate(implementation: AnyFunction) -> AnyFunction:
             def value(rows: list[list[Any]]) -> Any:
                 try:
                     return implementation(rows)
@@ -276,7 +276,7 @@ class Namespace:
             self.descriptions.append(Description("Aggregating", signature, text))
             return implementation
 
-        return note
+        return decorate
 
     def procedure[AnyFunction: Callable[..., Any]](
         self,
@@ -297,7 +297,7 @@ class Namespace:
         columns = _Arguments(name, result.removesuffix(")"))
         outputs = tuple(zip(columns.names, map(_kind, columns.types), strict=True))
 
-        def note(implementation: AnyFunction) -> AnyFunction:
+        def decorate(implementation: AnyFunction) -> AnyFunction:
             def rows(call: Call, values: tuple[Any, ...]) -> Iterator[Any]:
                 complete = arguments.with_maps(values, call)
                 try:
@@ -320,7 +320,7 @@ class Namespace:
             )
             return implementation
 
-        return note
+        return decorate
 
 
 def _kind(type: str) -> str:

@@ -106,10 +106,10 @@ def test_what_nobody_wrote_to_is_not_read_again(monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(
         digest_module, "_column_rows", lambda *args: reads.append(args[1]) or rows(*args)
     )
-    quick_digest(root.fork(), turn=15)
+    quick_digest(root.fork(), scrub_round=15)
     assert not reads
     twin = changed(root, lambda w: w.set_node_property([7], "n", Vector.from_values([8])))
-    quick_digest(twin, turn=15)
+    quick_digest(twin, scrub_round=15)
     assert reads == [twin.node_columns[0]]
 
 
@@ -117,7 +117,7 @@ def test_memory_gone_bad_comes_to_light_within_one_round_of_turns() -> None:
     root = sample()
     before = quick_digest(root)
     root.node_columns[0].chunks[3].arrays[1][17] ^= 1 << 40
-    assert quick_digest(root, turn=2) == before  # kept: that part was not looked at
+    assert quick_digest(root, scrub_round=2) == before  # kept: that part was not looked at
     found = [quick_digest(root, turn) != before for turn in range(SCRUB_ROUNDS)]
     assert found.index(True) == 3
     assert digest(root) != before

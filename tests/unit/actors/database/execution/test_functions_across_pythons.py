@@ -104,10 +104,10 @@ def test_each_server_reports_a_function_before_anybody_calls_it(monkeypatch):
 def test_a_missing_module_is_named_without_running_code(tmp_path, monkeypatch):
     record = make_registration(with_module, "f", None)[1].replace(b"colorsys", b"not_here")
     health = FunctionHealth({"f": record}, are_allowed=True)
-    assert "without the module not_here" in health.notes(0, {})[0]
+    assert "without the module not_here" in health.warnings(0, {})[0]
     (tmp_path / "not_here.py").write_text("raise SystemExit")
     monkeypatch.syspath_prepend(tmp_path)
-    assert health.notes(100, {}) == []
+    assert health.warnings(100, {}) == []
 
 
 @pytest.mark.parametrize("cause", ["python", "module", "late import", "flag", "unregistered"])

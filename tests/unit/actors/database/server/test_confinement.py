@@ -44,7 +44,7 @@ def test_the_mark_of_a_class_holds_for_its_public_methods() -> None:
 
 def test_another_lane_may_not_call_a_confined_method(server) -> None:
     run_step(server.mailbox.machine, server.machine.writer.run_pending)
-    with pytest.raises(WrongThread, match="turn is confined to machine; requests called it"):
+    with pytest.raises(WrongThread, match="run_pending is confined to machine; requests called it"):
         run_step(server.mailbox.requests, server.machine.writer.run_pending)
 
 

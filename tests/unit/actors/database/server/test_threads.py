@@ -75,7 +75,7 @@ class FakeMachine:
     def restored(self) -> None:
         pass
 
-    def turn(self) -> None:
+    def run_pending(self) -> None:
         pass
 
 
