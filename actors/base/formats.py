@@ -98,6 +98,9 @@ GROUPS = 7
 # From this format on, a server knows the request ``AwaitChanges``.
 AWAITED_CHANGES = 15
 
+# From this format on, a graph may have records of its sources (``graph/storage/sources.py``).
+SOURCE_RECORDS = 15
+
 
 def require(needed: int, in_force: int, what: str) -> None:
     """Raise a retryable error if ``what`` needs a format that not all servers can read yet."""

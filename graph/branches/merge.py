@@ -65,6 +65,7 @@ from rayft.graph.library.provenance import unmerge
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.names import ROWS
 from rayft.graph.storage.schema import CLOSED_SCHEMA, NODE, ConstraintInfo, IndexSpec
+from rayft.graph.storage.sources import merged_changes
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import CreateConstraint, DropConstraint, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -94,6 +95,7 @@ class BranchMerge(Struct):
     data: WriteSet = field(default_factory=lambda: WriteSet(allows_nested=True))
     # New indexes and constraints.
     defined: WriteSet = field(default_factory=lambda: WriteSet(allows_nested=True))
+    remembered: WriteSet = field(default_factory=WriteSet)  # changes the records of sources
     # The constraints of the merged graph, each with a root (parent or branch) that satisfies it.
     constraints: list[tuple[ConstraintInfo, Root]] = field(default_factory=list)
     conflicts: list[Conflict] = field(default_factory=list)
@@ -111,7 +113,8 @@ class BranchMerge(Struct):
         """The write sets that the parent must apply atomically; empty if the merge is blocked."""
         if self.conflict_count or self.visible.has_hidden:
             return []
-        return [each for each in (self.dropped, self.data, self.defined) if not each.empty]
+        in_order = self.dropped, self.data, self.defined, self.remembered
+        return [each for each in in_order if not each.empty]
 
     def add_conflicts(self, conflicts: Iterable[Conflict], count: int) -> None:
         self.conflicts += islice(conflicts, CONFLICTS_MAX - len(self.conflicts))
@@ -155,6 +158,9 @@ def merge(
     planned = BranchMerge(sides, visible, winner, check, is_revert=assigned is not None)
     work = _Merger(planned, assigned or Assignments(), has_undone)
     work.schema()
+    planned.remembered.sources = merged_changes(
+        base.sources, parent.sources, branch.sources, is_revert=planned.is_revert
+    )
     left_out_nodes, left_out_relationships = work.create(nodes, relationships)
     work.change(relationships, False, left_out_relationships)
     work.change(nodes, True, left_out_nodes)

@@ -44,7 +44,7 @@ class PreparedMerge(Struct):
         If they are, ``merged`` becomes ``parent`` with the write sets applied, or None if that
         result is not available. Call this method only once.
         """
-        if parent.schema is not self.start.schema:
+        if parent.schema is not self.start.schema or parent.sources is not self.start.sources:
             return False
         try:
             missed = merge(self.start, self.start, parent).write_sets
@@ -61,7 +61,8 @@ class PreparedMerge(Struct):
         ):
             return False
         if self.merged is not None:
-            fork = WriteFork(self.merged, WriteSet())
+            sources = tuple(change for each in self.write_sets for change in each.sources)
+            fork = WriteFork(self.merged, WriteSet(sources=sources))
             fork.catch_up(missed)
             self.merged = root = fork.in_place_of(parent)
             # The fork caught up through a diff, which omits projections and the ids of entities

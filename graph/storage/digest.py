@@ -127,6 +127,8 @@ def _digest(root: Reads, scan: _Scan) -> bytes:
         _numbers(state, projection.identity, projection.checksum)
     for part in root.triggers.parts():
         _block(state, part)
+    if root.sources.records:
+        _block(state, root.sources.encode())
     return state.digest()
 
 

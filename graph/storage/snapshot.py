@@ -20,11 +20,12 @@ Adjacency and indexes are rebuilt from the tables: they are larger than what the
 
 Measured on 100,000 nodes with seven properties and 500,000 relationships (33 MB): Zstandard 1 gives
 13.9 MB in 0.15 s and gives it back in 0.08 s, zlib 1 15.6 MB in 0.58 and 0.18 s; higher levels cost
-more than they save. Only the newest version is written, and all are read. Version 1 has zlib in its
+more than they save. An image is written in version 8, unless it needs version 9. All versions are
+read. Version 1 has zlib in its
 place. Version 3 adds constraints to META, and 4 the labels and options of search indexes. Version 5
 adds the change log in CHANGES: its position, and then its segments. Version 6 adds the graph
 catalog in PROJECTIONS, and 7 a section TRIGGERS for each trigger. In version 8, the constraints of
-a graph type have a sixth text.
+a graph type have a sixth text. Version 9 adds a section SOURCES for the records of sources.
 
 An image is the same graph whatever its bytes: two servers may write different images of equal
 roots. ``digest.py`` compares roots.
@@ -79,14 +80,16 @@ from rayft.graph.storage.schema import (
     IndexInfo,
     Schema,
 )
+from rayft.graph.storage.sources import SourceCatalog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import ByteReader, write_options, write_vector
 from rayft.graph.storage.writes.index_maintenance import build_index
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 VERSION = 8
+_WITH_SOURCES = 9
 
-_READABLE = (1, 2, 3, 4, 5, 6, 7, VERSION)
+_READABLE = (1, 2, 3, 4, 5, 6, 7, VERSION, _WITH_SOURCES)
 _DEPENDENT = "dependent"
 _MAGIC = b"RAYFTGRF"
 _HEADER = struct.Struct("<8sHH")
@@ -114,6 +117,7 @@ class _Tag(IntEnum):
     CHANGES = 8
     PROJECTIONS = 9
     TRIGGERS = 10
+    SOURCES = 11
 
 
 # A section's tag and contents. Large contents are an iterator that produces them in parts.
@@ -125,7 +129,7 @@ _Section = tuple[_Tag, bytes | Iterator[bytes]]
 
 def write_snapshot(root: Root) -> Iterator[bytes]:
     """Yield the snapshot image of ``root`` in sections. ``root`` must not change meanwhile."""
-    yield _HEADER.pack(_MAGIC, VERSION, 0)
+    yield _HEADER.pack(_MAGIC, _WITH_SOURCES if root.sources.records else VERSION, 0)
     count = 0
     for tag, raw in _sections(root):
         count += 1
@@ -169,6 +173,8 @@ def _sections(root: Root) -> Iterator[_Section]:
     yield from ((_Tag.CHANGES, part) for part in log_parts(root.changes))
     yield from ((_Tag.PROJECTIONS, part) for part in catalog_parts(root.projections))
     yield from ((_Tag.TRIGGERS, part) for part in root.triggers.parts())
+    if root.sources.records:
+        yield _Tag.SOURCES, root.sources.encode()
 
 
 def _batches(array: Chunked, packing: Packing) -> Iterator[dict[int, Arrays]]:
@@ -313,8 +319,8 @@ def read_snapshot(
         raise CorruptionError("these bytes are not a snapshot image")
     if version not in _READABLE:
         raise CorruptionError(
-            f"snapshot of version {version}, but this server reads versions up to {VERSION}; "
-            "upgrade it"
+            f"snapshot of version {version}, but this server reads versions up to "
+            f"{max(_READABLE)}; upgrade it"
         )
     loader = _SnapshotLoader(version)
     count = 0
@@ -441,6 +447,8 @@ class _SnapshotLoader:
         elif tag == _Tag.PROJECTIONS:
             data = reader.raw(reader.end - reader.position)
             self.root.projections = with_catalog_part(self.root.projections, data)
+        elif tag == _Tag.SOURCES:
+            self.root.sources = SourceCatalog.decode(reader.raw(reader.end - reader.position))
         elif tag == _Tag.TRIGGERS:
             data = reader.raw(reader.end - reader.position)
             self.root.triggers = self.root.triggers.with_part(data)

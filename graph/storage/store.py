@@ -88,7 +88,7 @@ class Root(SingleReads):
         set that makes no sense (an id used twice, schema and data mixed), ``CorruptionError`` for
         a stored block that cannot be read. After the last of these, the root must be dropped.
         """
-        if not (write_set.projections or write_set.triggers):
+        if not (write_set.projections or write_set.triggers or write_set.sources):
             return apply(self, write_set, partial)
         projections, triggers = self.projections, self.triggers
         if write_set.projections:
@@ -97,6 +97,8 @@ class Root(SingleReads):
             triggers = triggers.changed(write_set.triggers)
         counters = apply(self, write_set, partial) if write_set.steps else Counters()
         self.projections, self.triggers = projections, triggers
+        if write_set.sources:
+            self.sources = self.sources.changed(write_set.sources)
         return counters
 
     def skip_ids_of(self, other: Root) -> None:

@@ -37,6 +37,7 @@ class WriteFork:
         self._root: Root | None = root
         self._changes_catalog = bool(write_set.projections)
         self._trigger_changes = write_set.triggers
+        self._source_changes = write_set.sources
         self._steps = write_set.steps
         self._blind_keys = _blind_keys(write_set.steps)
         self._names = _names(root)
@@ -73,6 +74,9 @@ class WriteFork:
             root.triggers = head.triggers.changed(self._trigger_changes)
         except GraphError:
             return None
+        root.sources = head.sources
+        if self._source_changes:
+            root.sources = head.sources.changed(self._source_changes)
         root.database, root.changes = head.database, head.changes
         return root
 

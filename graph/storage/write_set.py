@@ -69,6 +69,7 @@ from rayft.graph.storage.schema import (
     ConstraintSpec,
     IndexSpec,
 )
+from rayft.graph.storage.sources import SourceChange
 from rayft.graph.storage.triggers import Alter, Define, Drop, Pause, TriggerChange
 from rayft.graph.values.arrow_texts import ArrowTexts, is_for_kernels, text_array, where_present
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
@@ -268,6 +269,8 @@ class WriteSet:
     projections: tuple[CatalogChange, ...] = ()
     # Changes of triggers and their backlogs, which are independent of the steps, too.
     triggers: tuple[TriggerChange, ...] = ()
+    # Changes of the records of sources. Only format 15 and later can have these.
+    sources: tuple[SourceChange, ...] = ()
     # Whether relationships may come back with their ids. A release that would list them twice at
     # their nodes cannot decode this, and so its standby stops.
     restores_relationships: bool = False
@@ -283,7 +286,7 @@ class WriteSet:
 
     @property
     def empty(self) -> bool:
-        return not (self.steps or self.projections or self.triggers)
+        return not (self.steps or self.projections or self.triggers or self.sources)
 
     @property
     def operations(self) -> Sequence[Operation]:
@@ -343,6 +346,7 @@ class WriteSet:
         self.merged += other.merged
         self.projections += other.projections
         self.triggers += other.triggers
+        self.sources += other.sources
         if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
             raise _too_many_steps()
 

@@ -65,6 +65,7 @@ from rayft.graph.storage.schema import (
     IndexSpec,
     Options,
 )
+from rayft.graph.storage.sources import SourceChange
 from rayft.graph.storage.triggers import decode_change, encode_change
 from rayft.graph.storage.write_set import (
     AddLabel,
@@ -150,6 +151,7 @@ _TRIGGER_CHANGE = 24
 _DEPENDENT_CONSTRAINT = 25
 _RESTORES_RELATIONSHIPS = 26
 _CONFIRMED = 27
+_SOURCE_CHANGE = 28
 # The first bytes of a write set that has only ``confirmed``.
 CONFIRMED_PREFIX = _HEADER.pack(_MAGIC, VERSION, 0, 1) + bytes([_CONFIRMED])
 _TYPES = {
@@ -188,6 +190,8 @@ def encoded_pieces(write_set: WriteSet, *, matrices: bool = False) -> list[_Piec
         annexes.append((_CATALOG_CHANGE, change.encode()))  # noqa: PERF401 - mostly there is none
     if write_set.triggers:
         annexes += [(_TRIGGER_CHANGE, encode_change(change)) for change in write_set.triggers]
+    if write_set.sources:
+        annexes += [(_SOURCE_CHANGE, change.encode()) for change in write_set.sources]
     out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(steps) + len(annexes)))
     writer: _MatrixWriter | None = None
     matrix_bytes = 0
@@ -578,6 +582,8 @@ def _read_other(reader: ByteReader, write_set: WriteSet) -> int:
         write_set.confirmed = reader.raw(reader.u32())
     elif tag == _CATALOG_CHANGE:
         write_set.projections += (CatalogChange.decode(reader.raw(reader.u32())),)
+    elif tag == _SOURCE_CHANGE:
+        write_set.sources += (SourceChange.decode(reader.raw(reader.u32())),)
     elif tag == _TRIGGER_CHANGE:
         write_set.triggers += (decode_change(reader.raw(reader.u32())),)
     else:

@@ -204,7 +204,7 @@ class ReadSet:
         if write_set.has_schema or (write_set.triggers and write_set.defines_triggers):
             return True
         if self.everything:
-            return bool(write_set.steps or write_set.projections)
+            return bool(write_set.steps or write_set.projections or write_set.sources)
         seen = self.labels, self.types, self.anchors, self.given, self.nodes, self.relationships
         if not any(seen):
             return False

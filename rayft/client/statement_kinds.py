@@ -49,7 +49,7 @@ READING_PROCEDURES: Final = re.compile(
     | algo\.(all_simple_paths|betweenness|bfs|closeness|cover|degree|dfs|fastRP|kCore|knn|leiden)
     | algo\.(labelPropagation|louvain|nodeSimilarity|pageRank|scc|shortestPaths|topologicalSort)
     | algo\.(triangleCount|wcc|yens)
-    | rayft\.((arrays|changes|past|search)\.\w+|branch\.diff)
+    | rayft\.((arrays|changes|past|search)\.\w+|branch\.diff|import\.sources)
     | (pagerank|\w+_centrality|\w*community_detection|weakly_connected_components)\.get
     | (text_search|vector_search)\.(aggregate|regex_search|search)\w*
     | mg\.(functions|procedures)

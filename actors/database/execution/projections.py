@@ -67,7 +67,7 @@ def changes_only_catalog(context: RequestContext) -> bool:
     if context.prepared is not None:
         return context.prepared.only_catalog
     work = None if context.transaction is None else context.transaction.work
-    if work is None or work.write_set.steps or work.write_set.triggers:
+    if work is None or work.write_set.steps or work.write_set.triggers or work.write_set.sources:
         return False
     return bool(work.write_set.projections)
 

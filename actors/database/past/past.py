@@ -241,16 +241,15 @@ class Past:
         ):
             changes = write_set.triggers if with_triggers else ()
             changes = changes and tuple(change for change in changes if type(change) is not Fail)
-            if write_set.steps or changes or write_set.confirmed:
+            if write_set.steps or changes or write_set.sources or write_set.confirmed:
                 work += _work(write_set, root)
                 has_more = write_set.capture or write_set.projections or write_set.triggers
                 # Re-encode write sets with matrices too: the journal may move to a group whose
                 # servers cannot read that encoding yet.
                 is_reencoded = has_more or has_matrices(encoded)
-                kept.append(
-                    encode(WriteSet(write_set.steps, triggers=changes)) if is_reencoded else encoded
-                )
-        if decoded and not any(one.steps or one.triggers for one in decoded):
+                journaled = WriteSet(write_set.steps, triggers=changes, sources=write_set.sources)
+                kept.append(encode(journaled) if is_reencoded else encoded)
+        if decoded and not any(one.steps or one.triggers or one.sources for one in decoded):
             authors = without_load_commits(authors)
         # All servers must agree on the first state that includes triggers. So that state starts a
         # new period, even if this entry adds nothing to the journal.

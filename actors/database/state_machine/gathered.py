@@ -68,7 +68,8 @@ def _apply_decoded(root: Root, logged: Iterable[tuple[WriteSet, bytes]]) -> None
 
 def is_small_capture(write_set: WriteSet, encoded: bytes) -> bool:
     """Whether a write set with before-images may be applied together with others."""
-    is_plain = write_set.entity_changes is not None and not write_set.projections
+    changes_catalogs = write_set.projections or write_set.sources
+    is_plain = write_set.entity_changes is not None and not changes_catalogs
     return bool(write_set.capture) and is_plain and len(encoded) <= _SMALL_BYTES_MAX
 
 

@@ -54,6 +54,7 @@ SHARED = (
     "rows_as_objects",  # used only to size batches
     "rows_that_fit",  # used only to size batches
     "schema",  # for lookups by name; listings of indexes use ``indexes()``
+    "sources",  # listing them needs the privilege to list constraints
     "triggers",  # listing them needs a privilege that implies seeing everything
     "type_id",
     "type_name",

@@ -1,4 +1,4 @@
-"""Memgraph's ``DROP GRAPH``, as a query that removes triggers, the schema and the data in turn.
+"""Memgraph's ``DROP GRAPH``, as a query that removes triggers, sources, schema and data in turn.
 
 Each step has its own transactions, and the data is deleted in batches. The privileges of all steps
 are checked before the first one.
@@ -6,6 +6,7 @@ are checked before the first one.
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.parser.base import TokenCursor
+from rayft.graph.cypher.parser.sources import drop_call
 
 
 def read_drop_graph(parser: TokenCursor, mode: s.Mode) -> s.Query | None:
@@ -21,6 +22,7 @@ def read_drop_graph(parser: TokenCursor, mode: s.Mode) -> s.Query | None:
         _committed(
             s.CallProcedure("apoc.trigger.dropAll", (s.Literal(None),), (("name", "_"),), None)
         ),
+        _committed(drop_call(None, None, if_exists=True)),
         _committed(s.CallProcedure("@drop schema", (), None, None)),
         s.Match((nodes,), None, False),
         _committed(s.Delete((s.Variable("n"),), True)),

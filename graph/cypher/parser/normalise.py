@@ -87,7 +87,8 @@ _HOPS_FOLLOW: Final = frozenset(
 )
 # Statements that keep their literals, as a map from their second word to their first. CREATE
 # TRIGGER stores its query as written. In ALTER CURRENT GRAPH TYPE, numbers are parts of types.
-_VERBATIM: Final = {"TRIGGER": "CREATE", "CURRENT": "ALTER"}
+# In DROP SOURCE, strings are names.
+_VERBATIM: Final = {"TRIGGER": "CREATE", "CURRENT": "ALTER", "SOURCE": "DROP"}
 _BOUNDS: Final = frozenset({"{", "bound"})
 _OPEN: Final = frozenset("([{")
 _CLOSE: Final = frozenset(")]}")

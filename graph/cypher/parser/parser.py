@@ -51,6 +51,7 @@ from rayft.graph.cypher.parser.lexer import ANY_NAMES, syntax_error, tokenize
 from rayft.graph.cypher.parser.options import read_options
 from rayft.graph.cypher.parser.schema import read_schema_command
 from rayft.graph.cypher.parser.show import read_show_clause
+from rayft.graph.cypher.parser.sources import read_drop_source
 from rayft.graph.cypher.parser.triggers import read_trigger_command
 from rayft.graph.cypher.parser.ttl import read_ttl_command
 from rayft.graph.cypher.syntax.commands import Command
@@ -109,6 +110,7 @@ class Parser(ExpressionParser):
             read_command(self, mode)
             or read_trigger_command(self, mode)
             or read_drop_graph(self, mode)
+            or read_drop_source(self, mode)
             or read_schema_command(self, mode)
             or read_ttl_command(self, mode)
             or read_graph_type_command(self, mode)

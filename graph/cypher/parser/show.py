@@ -73,6 +73,7 @@ _SHOWN: Final = {
     "TRIGGER INFO": "triggers",
     "TRIGGERS": "triggers",
     "SERVERS": "servers",
+    "SOURCES": "sources",
     "STORAGE INFO": "storage info",
     "TRANSACTION OUTCOME": "transaction outcome",
     "TRANSACTION": "transactions",

@@ -26,6 +26,7 @@ from rayft.graph.library.graph_types.specification import (
 from rayft.graph.library.memgraph.searching import VECTOR_INFO, vector_indexes
 from rayft.graph.library.procedures.dump_database import dump_database
 from rayft.graph.library.procedures.show_functions import FUNCTION_COLUMNS, function_rows
+from rayft.graph.library.procedures.source_procedures import SHOW_SOURCES, SOURCE_COLUMNS
 from rayft.graph.library.procedures.tool_procedures import CONFIGURATION, schema_info
 from rayft.graph.library.procedures.ttl_commands import SHOW_TTL, TTL_COLUMNS
 from rayft.graph.library.triggers import procedures as triggers
@@ -137,6 +138,7 @@ SHOW_COLUMNS: dict[str, tuple[str, ...]] = {
     "config": ("name", "default_value", "current_value", "description"),
     "current graph type": ("specification", "closed", "createStatements"),
     "ttl": TTL_COLUMNS,
+    "sources": SOURCE_COLUMNS,
     "triggers": triggers.COLUMNS,
     "schema info": ("schema",),
     "node labels": ("node labels",),
@@ -216,6 +218,8 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
             return Procedure("@show schema info", (), (("schema", "string"),), compute=schema_info)
         if what == "ttl":
             return SHOW_TTL
+        if what == "sources":
+            return SHOW_SOURCES
         if what == "dump":
             return Procedure("@show dump", (), (("QUERY", "string"),), compute=_dump)
         if what == "triggers":

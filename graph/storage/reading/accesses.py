@@ -237,7 +237,7 @@ def accesses_of(
         rewrites: whether a step that sets a property changes no value.
         merge: the mark for the nodes that it creates.
     """
-    has_other = bool(write_set.projections or write_set.triggers)
+    has_other = bool(write_set.projections or write_set.triggers or write_set.sources)
     for step in write_set.operations:
         match step:
             case w.CreateNodes():

@@ -21,6 +21,7 @@ from rayft.graph.storage.index.words import FulltextReader
 from rayft.graph.storage.projections.catalog import ProjectionCatalog
 from rayft.graph.storage.reading.single import Connector, Expander
 from rayft.graph.storage.schema import NODE, RANGE, ConstraintInfo, IndexInfo, Schema
+from rayft.graph.storage.sources import SourceCatalog
 from rayft.graph.storage.triggers import Triggers
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.feature_arrays import Array
@@ -44,6 +45,8 @@ class GraphReads(Protocol):
     def projections(self) -> ProjectionCatalog: ...
     @property
     def triggers(self) -> Triggers: ...
+    @property
+    def sources(self) -> SourceCatalog: ...
     @property
     def changes(self) -> ChangeLog: ...  # raises in a restricted view that hides data
     @property

@@ -24,6 +24,7 @@ from rayft.graph.storage.index.search_entries import SearchEntries
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.projections.catalog import ProjectionCatalog
 from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.sources import NO_SOURCES
 from rayft.graph.storage.triggers import NO_TRIGGERS
 
 _NO_CHANGES = ChangeLog()
@@ -51,6 +52,7 @@ class RootState:
         "relationship_columns",
         "schema",
         "searches",
+        "sources",
         "table",
         "topology",
         "triggers",
@@ -80,6 +82,7 @@ class RootState:
         self.changes = _NO_CHANGES
         self.projections = _NO_PROJECTIONS
         self.triggers = NO_TRIGGERS
+        self.sources = NO_SOURCES
         # Nodes that an unfinished transaction has deleted before their relationships.
         self.dangling: tuple[int, ...] = ()
         # Whether an unfinished clause may have given a unique key to several entities.
@@ -115,16 +118,17 @@ class RootState:
         self.changes = parent.changes
         self.projections = parent.projections
         self.triggers = parent.triggers
+        self.sources = parent.sources
         self.dangling = parent.dangling
         self.has_duplicates = parent.has_duplicates
         self.epoch = Epoch()
         parent.epoch = Epoch()
 
     def go_back_to(self, fork: RootState) -> None:
-        """Roll back to an earlier fork, except for UUID, change log, projections and triggers."""
-        kept = self.database, self.changes, self.projections, self.triggers
+        """Roll back to an earlier fork, except for the UUID, the change log and the catalogs."""
+        kept = self.database, self.changes, self.projections, self.triggers, self.sources
         self._become_fork_of(fork)
-        self.database, self.changes, self.projections, self.triggers = kept
+        self.database, self.changes, self.projections, self.triggers, self.sources = kept
 
     def heap_owners(self) -> list[TaggedCells]:
         """The columns of nodes and relationships that keep values in a heap."""

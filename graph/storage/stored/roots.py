@@ -35,6 +35,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.projections.catalog import catalog_parts, with_catalog_part
 from rayft.graph.storage.schema import ORDERED, ConstraintInfo, IndexInfo, Schema
+from rayft.graph.storage.sources import SourceCatalog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells, write_cells
 from rayft.graph.storage.stored.description import open_description, write_description
@@ -57,7 +58,9 @@ SEARCH_VERSION = 4
 WITH_PACKS = 256
 # This bit is added to the version of a root that may have narrow blocks.
 WITH_NARROW = 512
-_FLAGS = WITH_PACKS | WITH_NARROW
+# This bit is added to the version of a root that has records of sources.
+WITH_SOURCES = 1024
+_FLAGS = WITH_PACKS | WITH_NARROW | WITH_SOURCES
 # A graph with fewer relationships would gain little from narrow blocks.
 _NARROW_RELATIONSHIPS_MIN = 1 << 18  # randomized: 0..4
 # Change log segments are grouped into directories, each covering this many transaction numbers.
@@ -99,6 +102,8 @@ def write_root(
         version = SEARCH_VERSION
     if root.has_packs:
         version |= WITH_PACKS
+    if root.sources.records:
+        version |= WITH_SOURCES
     top.numbers(version)
     write_description(root, sink, top)
     if root.has_packs:
@@ -115,6 +120,8 @@ def write_root(
         top.numbers(index.distinct_keys(entries))
         top.directories.append((yield from write_entries(entries, sink)))
     yield from _write_changes(root.changes, sink, top)
+    if root.sources.records:
+        top.leaves.append(put(sink, root.sources.encode()))
     if root.triggers.by_name:
         top.numbers(len(root.triggers.by_name))
     for part in chain(root.triggers.parts(), catalog_parts(root.projections)):
@@ -206,6 +213,8 @@ def _open(
         entries = root.ranges[index.info.name] = open_entries(top.next_directory())
         index.set_distinct_keys(entries, distinct)
     root.changes = _open_changes(top)
+    if version & WITH_SOURCES:
+        root.sources = SourceCatalog.decode(top.next_block().read().tobytes())
     for _ in range(top.number() if top.has_more else 0):
         root.triggers = root.triggers.with_part(top.next_block().read().tobytes())
     while top.leaves:

@@ -549,11 +549,15 @@ class Recording:
         if rebased is None:
             return False
         root = rebased.fork()
-        root.apply(WriteSet(projections=whole.projections, triggers=whole.triggers), partial=True)
+        catalogs = WriteSet(
+            projections=whole.projections, triggers=whole.triggers, sources=whole.sources
+        )
+        root.apply(catalogs, partial=True)
         work = self._begin(root, self.work.began)
         work.take_writes(self.work, *ends)
         work.write_set.projections = whole.projections
         work.write_set.triggers = whole.triggers
+        work.write_set.sources = whole.sources
         self.work = work
         self.written = self.written.go_on(newer.root, work, ends)
         self._saved = root, ends[0]
@@ -734,7 +738,8 @@ class Recording:
         """
         whole, again, (old, new) = self.work.write_set, replay.write_set.steps, changes.roots
         before = whole.steps[: self._steps_of(count)]
-        if whole.projections or whole.triggers or whole.has_schema or len(before) != len(again):
+        changes_catalogs = whole.projections or whole.triggers or whole.sources
+        if changes_catalogs or whole.has_schema or len(before) != len(again):
             return None
         # Give up if the replay wrote anything different. Also give up if they write an entity that
         # another transaction has changed: the merge cannot see a write that stored the old value.

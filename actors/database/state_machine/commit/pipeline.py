@@ -20,7 +20,7 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
@@ -42,6 +42,7 @@ from rayft.graph.storage.capture.change_capture import changes_ends, shows_ends
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.import_checkpoints import CHECKPOINT_KEYS
 from rayft.graph.storage.read_dependencies import Match, ReadDependency
+from rayft.graph.storage.sources import NOT_UPGRADED
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -85,6 +86,7 @@ class CommitPipeline:
         room: RoomWatch,
         long_writes: LongWrites,
         would_stage: Callable[[ServerDatabase, int], bool],
+        log_format: int,
     ) -> None:
         self.database = database
         self.entered = entry.written.setdefault(database, [])  # the write sets for the log
@@ -103,6 +105,7 @@ class CommitPipeline:
         self.long_writes = long_writes
         self._would_stage = would_stage
         self._read_dependencies: list[ReadDependency] = []  # of the transactions that commit
+        self._log_format = log_format
         self._branch_writes: list[WriteSet] = []  # those whose cells the parent's past will need
 
     def newest(self) -> Root:
@@ -238,7 +241,7 @@ class CommitPipeline:
         if database.parent_keeps_past and not write.is_revert:
             self._branch_writes += write_sets
         database.uncommitted += [(database.version + 1, each) for each in write_sets]
-        if any(one.steps or one.triggers for one in write_sets):
+        if any(one.steps or one.triggers or one.sources for one in write_sets):
             authors = self.entry.authors.setdefault(database, [])
             authors += write.authors or filter(None, [write.author])
 
@@ -292,6 +295,8 @@ class CommitPipeline:
         fork, size = None, 0
         for part in write.parts:
             write_set = part.write_set
+            if write_set.sources:
+                self._check_source_format()
             if author is not None and not part.is_captured:
                 # The transaction keeps its own write set, which it may submit again.
                 part.write_set = write_set = write_set.copy()
@@ -306,7 +311,7 @@ class CommitPipeline:
             self._room.admit(self.database, write_set, len(part.encoded))
             if given is None:
                 is_small = is_packed(part.encoded) or is_small_capture(write_set, part.encoded)
-                if may_wait and is_small and not write_set.triggers:
+                if may_wait and is_small and not (write_set.triggers or write_set.sources):
                     return None
                 fork = fork or self.newest().fork()
                 restricted(fork, write.restrictions, writes=True).apply(write_set)
@@ -347,6 +352,21 @@ class CommitPipeline:
         if part.unique is None:
             part.unique = hashed(claims.items())
         return claims
+
+    def _check_source_format(self) -> None:
+        """Raise ``GraphError`` while a server could not read the records of sources.
+
+        A standby waits for the upgrade. An import must not, and goes on without its record.
+        """
+        what = "The record of a source"
+        if self.base.changes.following:
+            formats.require(formats.SOURCE_RECORDS, self._log_format, what)
+        if self._log_format < formats.SOURCE_RECORDS:
+            raise GraphError(
+                f"{what} cannot be written until all servers of this cluster are upgraded. SHOW "
+                "SERVERS shows the versions. Nothing was done.",
+                code=NOT_UPGRADED,
+            )
 
     def _check_quota(self, write: Write, root: Root, *, measures: bool) -> None:
         write_sets = [part.write_set for part in write.parts]

@@ -129,7 +129,8 @@ def own_fork(transaction: OpenTransaction, newest: Callable[[], Root]) -> Root |
     if database.missed is None or recording is None or view is None or recording.serializable:
         return None
     write_set, conflicts = recording.work.write_set, database.conflicts
-    if write_set.entity_changes is not None or write_set.triggers or is_blind(write_set):
+    changes_catalogs = write_set.triggers or write_set.sources
+    if write_set.entity_changes is not None or changes_catalogs or is_blind(write_set):
         return None
     head, keys = newest(), recording.written.joined()[0]
     if head.triggers.by_name or not conflicts.reaches(view.version):

@@ -376,9 +376,10 @@ class Firer:
             pass  # a read-only statement raises its errors only while its rows are consumed
         if is_partial:
             check_connected(stored_root(work.root))  # this also applies the pending writes
-        if work.write_set.has_schema or work.write_set.projections or work.write_set.triggers:
+        written = work.write_set
+        if written.has_schema or written.projections or written.triggers or written.sources:
             raise GraphError(
-                "A trigger cannot change indexes, constraints, projections or triggers.",
+                "A trigger cannot change indexes, constraints, projections, triggers or sources.",
                 code=codes.FORBIDDEN_IN_TRANSACTION,
             )
         return work.write_set

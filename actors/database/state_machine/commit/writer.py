@@ -475,6 +475,7 @@ class Writer:
             self.room,
             self.long_writes,
             self._would_stage,
+            self._replica.format,
         )
 
     def exchange(self, database: ServerDatabase, root: Root) -> None:

@@ -159,7 +159,7 @@ class StatementWriter:
 
     def _record(self, step: WriteSet, entities: Entities | None, merge: Hashable = None) -> None:
         """Enter a step into the log of the batch. That may raise ``OutOfOrderError``."""
-        if step.projections or step.triggers or step.has_schema:
+        if step.projections or step.triggers or step.sources or step.has_schema:
             self.calls.announce()  # a savepoint does not cover these
         if (log := self.batch) is None and not self.watches:
             return
