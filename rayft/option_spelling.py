@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
-type OptionValue = str | int | float | bool  # a switch, such as ``--append``, has the value True
+type OptionValue = str | int | float | bool  # a switch, such as ``--append``, has a Boolean value
 type Option = tuple[str, OptionValue]  # a flag without its dashes, and a value
 
 _KEYWORDS: Final = {"from": "start", "to": "end"}  # Python reserves the word ``from``
@@ -50,10 +50,15 @@ def spelled(options: Iterable[Option]) -> str:
         return ", ".join(f"{name}={value!r}" for name, value in arguments_of(options).items())
     words = []
     for flag, value in options:
-        words.append(f"--{flag}")
-        if value is not True:
+        words.append(f"--no_{flag}" if value is False else f"--{flag}")
+        if not isinstance(value, bool):
             words.append(str(value))
     return shlex.join(words)
+
+
+def source_flag() -> str:
+    """Return the name of the option that chooses one database of a backup."""
+    return either(command="database", python="source")
 
 
 def keyword_of(flag: str) -> str:

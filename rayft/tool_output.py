@@ -1,8 +1,8 @@
 """What an import, an export, a backup or a restore tells its user, and what it asks.
 
-A tool neither prints nor prompts. It names an option by its flag, such as ``--no_users``, and each
-caller spells that for its own users: the command in ``cli/terminal.py``, and the handle in
-``handle/program_output.py``.
+A tool neither prints nor prompts. The command gives it a ``Terminal`` (``cli/terminal.py``), and
+the handle a ``ProgramOutput`` (``handle/program_output.py``). Its messages name options through
+``option_spelling.py``.
 """
 
 from abc import ABC, abstractmethod

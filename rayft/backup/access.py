@@ -19,6 +19,7 @@ from rayft.backup.remote_directory import in_system, listed, read_directory
 from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText
+from rayft.option_spelling import option
 
 if TYPE_CHECKING:
     from rayft.client.base_handle import BaseHandle
@@ -93,7 +94,7 @@ class SavedAccess:
                 raise
             raise BackupRefused(
                 f"the users cannot be restored. {ErrorText.from_error(error).reason}. To go "
-                "without them, add --no_users"
+                f"without them, add {option('users', False)}"
             ) from error
         if is_asked_for or not report.is_same_cluster:
             return
@@ -101,7 +102,8 @@ class SavedAccess:
         if gaining := self._send(self._saved, targets, with_users=True, is_dry_run=True).gaining:
             raise BackupRefused(
                 "these users and roles were dropped, or have lost privileges, since the backup: "
-                f"{listed(gaining)}. Add --users to give them their access back, or --no_users"
+                f"{listed(gaining)}. Add {option('users', True)} to give them their access back, "
+                f"or {option('users', False)}"
             )
 
     def check_exposure(self, targets: Mapping[DatabaseRecord, str]) -> None:
@@ -121,7 +123,8 @@ class SavedAccess:
         if exposed := send_access(self._db, request).exposed:
             raise BackupRefused(
                 f"{listed(exposed)} could read here what the backup's roles deny. First create "
-                "those roles, and grant them; or accept that with --users or --no_users"
+                f"those roles, and grant them; or accept that with {option('users', True)} or "
+                f"{option('users', False)}"
             )
 
     def restore_users(self, targets: Mapping[DatabaseRecord, str]) -> None:

@@ -34,6 +34,7 @@ from rayft.backup.remote_directory import listed
 from rayft.backup.restoring import RestoreOptions, check_holds
 from rayft.backup.saved import SavedBackup, opened_saved
 from rayft.backup.scratch import Scratch
+from rayft.option_spelling import option, source_flag
 
 _READ_BYTES = 2**20
 
@@ -222,7 +223,7 @@ def _add_groups(
             )
             raise BackupRefused(
                 f"{error}, and {reason}. To restore a database of another group, name it with "
-                "--database"
+                f"{option(source_flag())}"
             ) from None
         with file.open("wb") as joined:
             joined.writelines(rows)
@@ -257,7 +258,7 @@ def _plans(
         return [_plan_without_log(location, newest, group)]
     if plans := plan_restore(chains_of(log_heads(location).readable.items()), names, point):
         return plans
-    raise BackupRefused("a file of the archived log was deleted meanwhile. Run the command again")
+    raise BackupRefused("a file of the archived log was deleted meanwhile. Try again")
 
 
 def _plan_without_log(location: Location, name: str, group: int) -> RestorePlan:

@@ -12,6 +12,7 @@ from rayft.backup.files import BackupRefused
 from rayft.backup.remote_directory import in_system, listed
 from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText
+from rayft.option_spelling import option
 
 if TYPE_CHECKING:
     from rayft.client.base_handle import BaseHandle
@@ -45,8 +46,9 @@ class SavedFunctions:
                 self._send(name, dry_run=True)
             except QueryError as error:
                 raise BackupRefused(
-                    f"the function {name} cannot be restored. {ErrorText.from_error(error).reason}"
-                    ". To go without functions, add --no_functions"
+                    f"the function {name} cannot be restored. "
+                    f"{ErrorText.from_error(error).reason}. To go without functions, add "
+                    f"{option('functions', False)}"
                 ) from error
 
     def restore(self, *, dry_run: bool = False) -> None:

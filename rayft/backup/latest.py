@@ -17,6 +17,7 @@ from rayft.backup.locations import Location
 from rayft.backup.log_points import point_at_index
 from rayft.backup.point_in_time import Chain, LogPoint, chains_of, milliseconds_of, moment_text
 from rayft.backup.restoring import RestoreOptions
+from rayft.option_spelling import option
 
 _SKEW = timedelta(milliseconds=SKEW_MS)
 
@@ -64,7 +65,7 @@ def latest_point(
             chain, end = other, theirs
     for reason in _hidden(logs, chains, names, chain, end):
         advice = (
-            f"Add --until '{moment_text(end.moment)}' instead"
+            f"Add {option('until', moment_text(end.moment))} instead"
             if chain
             else f"Name the file {newest} to restore the backup of {moment_text(end.moment)}"
         )
@@ -84,7 +85,9 @@ def _rivalry(base: str, theirs: LogPoint, newest: str, group: int, is_used: bool
         f"{moment_text(theirs.moment)}, at {bookmark_of(theirs.log_index, group)} after {base}"
     )
     outcome = "That log is used" if is_used else "That clock was ahead, so that log is not used"
-    return f"{text}. {outcome}. To choose, name a backup's file, with a bookmark for --until"
+    return (
+        f"{text}. {outcome}. To choose, name a backup's file, with a bookmark for {option('until')}"
+    )
 
 
 def _hidden(

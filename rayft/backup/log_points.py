@@ -30,6 +30,7 @@ from rayft.backup.point_in_time import (
     moment_text,
     spans_text,
 )
+from rayft.option_spelling import option
 
 # While the log is archived, the leader adds an entry every 20 seconds (``LogArchived``).
 _IDLE_MS_MAX = 600_000
@@ -87,17 +88,19 @@ def point_at_moment(
     own = [candidates for chain, candidates in found if chain.cluster_id == cluster_id]
     indexes = sorted({index for candidates in own for index in candidates.indexes})
     if len(indexes) > 1 or own[0].is_ambiguous:
+        states = " or ".join(bookmark_of(index, group) for index in indexes)
         raise BackupRefused(
             f"{moment_text(moment)} is ambiguous, because a leader's clock was changed. It may "
-            f"mean the state {' or '.join(bookmark_of(index, group) for index in indexes)}"
-            f"{', or precede the archive' * own[0].may_precede_all}. Give --until such a bookmark; "
-            "for several groups, give one of each, with commas between them"
+            f"mean the state {states}{', or precede the archive' * own[0].may_precede_all}. "
+            f"Give {option('until')} such a bookmark; for several groups, give one of each, with "
+            "commas between them"
         )
     for base, (chain, candidates) in zip(bases, found, strict=True):
         if chain.cluster_id != cluster_id:
             warn(
                 f"another cluster has archived {moment_text(moment)}, too. To restore its state, "
-                f"name the file {base}, with --until {bookmark_of(candidates.indexes[0], group)}"
+                f"name the file {base}, with "
+                f"{option('until', bookmark_of(candidates.indexes[0], group))}"
             )
     return LogPoint(cluster_id, indexes[0], moment)
 

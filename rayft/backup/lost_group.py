@@ -31,6 +31,7 @@ from rayft.backup.restoring import PartlyRestored
 from rayft.backup.saved import SavedBackup
 from rayft.backup.upload import Uploader
 from rayft.graph.errors import ErrorText
+from rayft.option_spelling import option, source_flag
 
 if TYPE_CHECKING:
     from rayft.client.base_handle import BaseHandle
@@ -99,8 +100,9 @@ def restore_lost_group(
     before = {one.name: one for one in _databases(db) if group in (one.group, one.lost_group)}
     if not before:
         raise BackupRefused(
-            f"the cluster has no database of group {group}. Add --database NAME to restore one "
-            f"that was dropped. DROP GROUP {group} FORCE ends a lost group without databases"
+            f"the cluster has no database of group {group}. Add {option(source_flag(), 'NAME')} "
+            f"to restore one that was dropped. DROP GROUP {group} FORCE ends a lost group without "
+            "databases"
         )
     if not any(map(archive.find, before.values())):
         raise BackupRefused(
@@ -124,7 +126,7 @@ def restore_lost_group(
             report(_described(found, present, group))
     except Exception as error:  # after any error, the user must learn that the group is gone
         reason = ErrorText.from_error(error).reason
-        problems.append(f"{reason}. Run the command again to restore the rest")
+        problems.append(f"{reason}. Run the restore again to restore the rest")
     if problems:
         raise PartlyRestored(f"not all databases were restored: {'. '.join(problems)}")
 

@@ -24,6 +24,7 @@ from rayft.backup.restoring import NEVER_SAVED
 from rayft.backup.schedule import BackupSchedule
 from rayft.client.errors import NotReachable, QueryError
 from rayft.graph.errors import ErrorText
+from rayft.option_spelling import option
 from rayft.tool_output import ToolOutput
 
 if TYPE_CHECKING:
@@ -56,9 +57,9 @@ class BackupOptions:
     def validate(self) -> None:
         """Raise ``ValueError`` for options that do not go together."""
         if type(self.keep) is not int or self.keep < 0:
-            raise ValueError(f"--keep takes a number of backups, not {self.keep!r}")
+            raise ValueError(f"{option('keep')} takes a number of backups, not {self.keep!r}")
         if self.forget_dropped and not self.keep:
-            raise ValueError("--forget_dropped needs --keep")
+            raise ValueError(f"{option('forget_dropped', True)} needs {option('keep')}")
 
     def place(self, target: str) -> tuple[Location, str]:
         """Return a target's folder, and the name of the file, which is empty for a folder."""

@@ -23,6 +23,7 @@ from rayft.backup.remote_directory import listed
 from rayft.backup.restoring import PartlyRestored, RestoreOptions, restore_backup
 from rayft.backup.saved import SavedBackup, opened_saved
 from rayft.backup.unused_log import dropped_with_their_groups, later_writes
+from rayft.option_spelling import option
 from rayft.tool_output import ToolOutput
 
 if TYPE_CHECKING:
@@ -38,20 +39,23 @@ def chosen_state(
     group = options.lost_group
     location, name = resolve(source)
     if name and ((options.until and not until.indexes) or options.cluster or group):
-        flag = "--cluster" if options.cluster else "--lost_group" if group else "--until"
+        flag = option("cluster" if options.cluster else "lost_group" if group else "until")
         raise BackupRefused(
             f"{flag} needs the directory or URL where `backup --every` keeps its backups"
         )
     if options.replace and not (name or options.until):
         raise BackupRefused(
-            "--replace from a folder needs the moment to return to, because the newest state may "
-            "include what you want to undo. Add --until MOMENT or --until latest, or name a "
-            "backup's file. `rayft backup --verify` lists the moments"
+            f"{option('replace', True)} from a folder needs the moment to return to, because the "
+            f"newest state may include what you want to undo. Add {option('until', 'MOMENT')} or "
+            f"{option('until', 'latest')}, or name a backup's file. `rayft backup --verify` lists "
+            "the moments"
         )
-    remedy = "Say which one to restore with --cluster ID, or name a file"
+    remedy = f"Say which one to restore with {option('cluster', 'ID')}, or name a file"
     names = [name] if name else choosing.backups_of_one_cluster(location, options.cluster, remedy)
     if group and until.indexes and group not in until.indexes and until.moment is None:
-        raise BackupRefused(f"--until has no bookmark of group {group}. Give one, or a moment")
+        raise BackupRefused(
+            f"{option('until')} has no bookmark of group {group}. Give one, or a moment"
+        )
     if group and options.only:
         with choosing.last_state_of_group(location, names, group, until) as (saved, _):
             saved.is_recovery = True

@@ -50,6 +50,7 @@ from rayft.backup.upload import Uploader
 from rayft.bolt import status as codes
 from rayft.client.errors import QueryError
 from rayft.graph.errors import ErrorText
+from rayft.option_spelling import option, source_flag, spelled
 
 if TYPE_CHECKING:
     from rayft.client.base_handle import BaseHandle
@@ -85,13 +86,14 @@ class RestoreOptions:
         needs_database = not self.only and (self.target or self.replace)
         if self.lost_group and (self.users or self.functions or needs_database):
             raise ValueError(
-                "--lost_group cannot be combined with --users or --functions, and needs "
-                "--database for --as or --replace"
+                f"{option('lost_group')} cannot be combined with {option('users', True)} or "
+                f"{option('functions', True)}, and needs {option(source_flag())} for --as or "
+                f"{option('replace', True)}"
             )
         try:
             Until.parse(self.until or "latest")
         except ValueError as error:
-            raise ValueError(f"the value of --until is invalid: {error}") from None
+            raise ValueError(f"the value of {option('until')} is invalid: {error}") from None
 
     def lacking_in(self, holds: BackupRequest) -> list[str]:
         """The parts that are asked for by name, and that a backup does not hold."""
@@ -176,7 +178,7 @@ def _check_branches_are_whole(contents: BackupContents, choice: RestoreOptions) 
     if lost := [name for name in manifest.omitted_branches if name.partition("@")[0] in chosen]:
         raise BackupRefused(
             f"the branches {listed(lost)} begin before the oldest backup, and cannot be restored. "
-            "Add --branches to restore the others, or --no_branches"
+            f"Add {option('branches', True)} to restore the others, or {option('branches', False)}"
         )
 
 
@@ -186,12 +188,14 @@ def _lost_data(
     for group in () if choice.only else contents.missing_groups:
         yield (
             f"the backup lacks the databases of group {group}, which did not answer. With its "
-            "folder, --until latest takes them from an earlier backup and the archived log"
+            f"folder, {option('until', 'latest')} takes them from an earlier backup and the "
+            "archived log"
         )
     for record in (one for one in chosen if one.lost_group):
         yield (
             f"{record.name} was waiting for its restore when it was saved, and may be empty. "
-            f"--lost_group {record.lost_group} --database {record.name} restores its data"
+            f"{spelled([('lost_group', record.lost_group), (source_flag(), record.name)])} "
+            "restores its data"
         )
 
 
@@ -219,7 +223,7 @@ def _left_out(contents: BackupContents, choice: RestoreOptions) -> Iterator[str]
         if not getattr(holds, part):
             lacking.append(what)
         elif getattr(available, part) and not getattr(choice, part):
-            yield f"left out: {what}. --{part} restores them"
+            yield f"left out: {what}. {option(part, True)} restores them"
     if manifest and manifest.omitted_branches and choice.branches:
         names = listed(manifest.omitted_branches)
         yield f"left out: the branches {names}, which begin before the oldest backup"
@@ -300,7 +304,8 @@ class _RestoreRun:
             if one.ttl_runs is not None and backup.next_expiry(one) <= time.time():
                 raise BackupRefused(
                     f"{one.name} has data that has expired by now, and time to live would delete "
-                    "it. Add --no_ttl to keep that data, or --ttl to resume the deletions"
+                    f"it. Add {option('ttl', False)} to keep that data, or {option('ttl', True)} "
+                    "to resume the deletions"
                 )
 
     def _check_target(self, backup: SavedBackup, branches: list[DatabaseRecord], name: str) -> None:
@@ -343,15 +348,17 @@ class _RestoreRun:
         restored.
         """
         present = self._present.named(name)
-        for option, wanted, has in (
+        for setting, wanted, has in (
             ("nestedProperties", record.nested_properties, present and present.nested_properties),
             ("dialect", record.dialect, present and present.dialect),
         ):
             if wanted and wanted != has:
-                self._command(f"ALTER DATABASE $name SET OPTION {option} $to", name=name, to=wanted)
+                self._command(
+                    f"ALTER DATABASE $name SET OPTION {setting} $to", name=name, to=wanted
+                )
                 if present is not None:
-                    self.altered.setdefault(option, []).append(name)
-                    self.remarks.append(f"{name} now has the option {option} of the backup")
+                    self.altered.setdefault(setting, []).append(name)
+                    self.remarks.append(f"{name} now has the option {setting} of the backup")
 
     def finish(self) -> None:
         """Give the databases their settings and aliases, and then restore the users."""
@@ -434,17 +441,19 @@ class _RestoreRun:
         done = f" ({listed(self.done)})" if self.done else ""
         text = f"{ErrorText.from_error(error).reason}. Restored before that: {len(self.done):,} of "
         text += f"{len(self.targets):,} databases{done}"
-        for option, names in self.altered.items():
-            text += f"; {option} was set for {listed(names)}"
+        for setting, names in self.altered.items():
+            text += f"; {setting} was set for {listed(names)}"
         text += f", and '{empty[0]}' was created. " if empty else ". "
-        return f"{text}To complete the restore, run it again with --replace"
+        return f"{text}To complete the restore, run it again with {option('replace', True)}"
 
 
 def _targets(contents: BackupContents, choice: RestoreOptions) -> Mapping[DatabaseRecord, str]:
     """Map each database that is chosen from a backup to the name under which it is restored."""
     if choice.only.lower() == SYSTEM_DATABASE:
         if choice.target or choice.branches:
-            raise BackupRefused("the database 'system' has no graph for --as or --branches")
+            raise BackupRefused(
+                f"the database 'system' has no graph for --as or {option('branches', True)}"
+            )
         if not (choice.users or choice.functions):
             raise BackupRefused("there are no users, roles or functions to restore into 'system'")
         return {}
@@ -453,14 +462,15 @@ def _targets(contents: BackupContents, choice: RestoreOptions) -> Mapping[Databa
     if choice.only:
         if (record := contents.directory.named(choice.only)) is None:
             raise BackupRefused(
-                f"the backup has no database '{choice.only}', only {names}. --database chooses "
-                "among those, and --as gives another name"
+                f"the backup has no database '{choice.only}', only {names}. "
+                f"{option(source_flag())} chooses among those, and --as gives another name"
             )
         records = [record]
     if choice.target and len(records) > 1:
         if (record := contents.directory.named(choice.target)) is None:
             raise BackupRefused(
-                f"the backup has several databases ({names}). Choose one with --database"
+                f"the backup has several databases ({names}). Choose one with "
+                f"{option(source_flag())}"
             )
         records = [record]
     return {record: choice.target.lower() or record.name for record in records}

@@ -30,6 +30,7 @@ from rayft.actors.database.storage.backup_manifest import BackupJobKind
 from rayft.actors.database.storage.log_file import LogHead
 from rayft.backup.file_names import made_at
 from rayft.backup.remote_directory import listed
+from rayft.option_spelling import option
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +74,7 @@ def decide_retention(
             by_maker.setdefault(maker, []).append(name)
     own = [*by_maker.pop("", ()), newest]
     reasons = [
-        f"--keep does not delete the backups of {maker}: {listed(names)}"
+        f"{option('keep')} does not delete the backups of {maker}: {listed(names)}"
         for maker, names in by_maker.items()
     ]
     start = _first_kept(own, backups, policy)

@@ -11,6 +11,7 @@ from rayft.backup.listing import backup_outlines, log_heads
 from rayft.backup.locations import Location
 from rayft.backup.point_in_time import chains_of, has_changes
 from rayft.backup.remote_directory import listed
+from rayft.option_spelling import source_flag, spelled
 
 
 def later_writes(
@@ -59,5 +60,6 @@ def dropped_with_their_groups(
         if gone := [one.name for one in records if used.directory.numbered(one.number) is None]:
             yield (
                 f"group {group} was dropped, and so were its databases {listed(gone)}. If it was "
-                f"lost, --lost_group {group} --database NAME restores one from its archive"
+                f"lost, {spelled([('lost_group', group), (source_flag(), 'NAME')])} restores one "
+                "from its archive"
             )

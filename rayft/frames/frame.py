@@ -52,7 +52,14 @@ _PLAIN: Final = frozenset({bool, int, float, str, bytes, type(None)})
 
 
 class FrameError(RayftError, ValueError):
-    """A frame, a file or a NetworkX graph cannot be imported. The message says what was written."""
+    """A frame, a file or a NetworkX graph cannot be imported. The message says what was written.
+
+    If an import or a refresh of files needs answers, ``questions`` lists what it asks. Each
+    question has a ``text`` and ``choices``. Each choice has a ``meaning``, and the ``arguments``
+    that select it when you repeat the call.
+    """
+
+    questions: tuple[Any, ...] = ()
 
 
 class Frame(Struct, frozen=True):

@@ -569,11 +569,10 @@ class Database(
             keep=keep,
             forget_dropped=forget_dropped,
         )
-        output = ProgramOutput({"keep": 0, "forget_dropped": False})
+        output = ProgramOutput()
         maker = making.BackupMaker(self.independent(), options, output)
-        with output.rewording(ValueError, backup_files.BackupRefused):
-            options.validate()
-            head = maker.once(*options.place(str(path)))
+        options.validate()
+        head = maker.once(*options.place(str(path)))
         output.issue_warnings(stacklevel=2)
         return head
 
@@ -624,14 +623,11 @@ class Database(
         moment = "" if until is None else bookmark_of(until) if type(until) is int else str(until)
         chosen = source or "", target, replace, users, branches, functions, moment, cluster
         options = restoring.RestoreOptions(*chosen, lost_group=lost_group, ttl=ttl)
-        switches = dict.fromkeys(("replace", "users", "branches", "functions", "ttl"), False)
-        values = dict.fromkeys(("source", "until", "cluster", "lost_group"), "")
-        output = ProgramOutput(switches | values, database="source")
+        output = ProgramOutput()
         try:
-            with output.rewording(ValueError, backup_files.BackupRefused, restoring.PartlyRestored):
-                options.validate()
-                with restore_source.chosen_state(str(path), options, output) as state:
-                    head = restore_source.restore_state(self.independent(), state, options, output)
+            options.validate()
+            with restore_source.chosen_state(str(path), options, output) as state:
+                head = restore_source.restore_state(self.independent(), state, options, output)
         except restoring.PartlyRestored:
             output.issue_warnings(stacklevel=2)
             raise

@@ -89,11 +89,10 @@ class GraphMethods:
         self._runner.check_read("An export", any_database=has_use_clause(query))
         target = Path(os.path.abspath(Path(path).expanduser()))
         options = exporting.ExportOptions(target, query, parameters or {}, format, raw, replace)
-        output = ProgramOutput({"replace": False, "format": ""}, force="replace")
+        output = ProgramOutput()
         try:
-            with output.rewording(ValueError, FileExistsError):
-                options.validate()
-                counts = exporting.export_database(cast("Database", self), options, output)
+            options.validate()
+            counts = exporting.export_database(cast("Database", self), options, output)
         except entities.FileProblem as error:
             raise FrameError(f"{str(error).rstrip('.')}. Nothing was exported.") from None
         output.issue_warnings(stacklevel=2)

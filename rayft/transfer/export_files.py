@@ -10,6 +10,7 @@ from typing import IO, Final, cast
 
 from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.base.stray_files import has_lasting_strays, own_paths, remove_tree
+from rayft.option_spelling import either
 from rayft.transfer.cypher_writer import CypherWriter
 from rayft.transfer.databases.exported_denials import ExportedDenials, WithSecondLine
 from rayft.transfer.exporter import ExportReader
@@ -51,7 +52,10 @@ def _check_target(target: Path, replace: bool, force: bool, new: Path | None = N
             "another name"
         )
     if not replace and (contents if target.is_dir() else os.path.lexists(target)):
-        raise FileExistsError(f"{target} exists already; choose another name, or add --force")
+        raise FileExistsError(
+            f"{target} exists already; choose another name, or add "
+            f"{either(command='--force', python='replace=True')}"
+        )
 
 
 def write_graph(

@@ -10,6 +10,7 @@ import neo4j
 
 from rayft.client.handle_result import Result
 from rayft.client.transaction import Transaction
+from rayft.option_spelling import option
 from rayft.tool_output import ToolOutput
 from rayft.transfer.databases.automation import omitted_automation
 from rayft.transfer.databases.exported_denials import ExportedDenials, denials_of
@@ -46,14 +47,15 @@ class ExportOptions:
             forms = ", ".join(sorted(set(ENDINGS.values())))
             raise ValueError(
                 f"{self.format or self.target.suffix.lower()} is not a known file extension or "
-                f"format. The extension, or the value of --format, must be one of {forms}"
+                f"format. The extension, or the value of {option('format')}, must be one of "
+                f"{forms}"
             )
         if self.query is None and self.form == "xlsx":
             raise ValueError("a workbook holds the rows of a query, and not a graph; give a query")
         if str(self.target) == "-" and self.query is None and self.form in ("csv", "parquet"):
             raise ValueError(
-                f"a graph exported as {self.form} needs a folder; to write to standard output (-), "
-                "use --format jsonl"
+                f"a graph exported as {self.form} needs a folder; to write to standard output "
+                f"(-), use {option('format', 'jsonl')}"
             )
 
 

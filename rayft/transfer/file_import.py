@@ -16,7 +16,6 @@ from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.loads import import_with, name_part
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
-from rayft.transfer.mapping.options import encoding_question
 from rayft.transfer.mapping.proposal import Proposal
 from rayft.transfer.mapping.rounding import refuse_rounding
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal
@@ -26,7 +25,6 @@ from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.script_runner import check_script
 from rayft.transfer.sources.external import ExternalSources
 from rayft.transfer.target_graph import stores_nested
-from rayft.transfer.text_files import UnknownEncoding
 from rayft.transfer.unfinished import forget_all, undo_all, unfinished
 
 _SET_GRAPH_TYPE: Final = "ALTER CURRENT GRAPH TYPE SET"
@@ -37,32 +35,41 @@ class FileImport(ExitStack):
 
     ``target`` is None if the options only read, and the graph is assumed to be empty. The methods
     raise ``FileProblem``, ``ImportStopped``, ``OSError``, and the errors of ``JobHandle``.
+    ``is_upload`` says that the files are copies on a server's host, which may name no other source.
     """
 
     def __init__(
-        self, target: JobHandle | None, options: ImportOptions, output: ToolOutput
+        self,
+        target: JobHandle | None,
+        options: ImportOptions,
+        output: ToolOutput,
+        *,
+        is_upload: bool = False,
     ) -> None:
         super().__init__()
         self._target = target
         self._options = options
         self._output = output
+        self._is_upload = is_upload
         self._answers: list[Choice] = []
 
     def plan(self, locations: Sequence[Location]) -> ImportPlan | None:
         """Open the files, clean up earlier imports, and report the mapping. None without files."""
         output = self._output
         saved = MappingFile(self._options.mapping) if self._options.mapping else None
-        files = self._decoded(locations, saved)
+        files = self._open(locations, saved)
         options = self._options
         if self._target and (options.undo or options.forget) and not options.only_reads:
             self._clean(self._target)
         if files.is_empty:
             return None
         if saved:
+            while files.questions and self.ask(files.questions):
+                files = self._open(locations, saved)
             proposal = saved_proposal(files, saved)
             for table, mapping in proposal.tables:
                 refuse_rounding(table, mapping, saved.rounding[table])
-            tables = options.tables.of_files(saved.options)
+            tables = self._options.tables.of_files(saved.options)
         else:
             files, proposal = self._settled(locations, files)
             tables = self._options.tables
@@ -115,6 +122,7 @@ class FileImport(ExitStack):
             skipped_max=options.bad_tolerance,
             skips_existing=options.skip_existing,
             confirm=self._confirm,
+            is_upload=self._is_upload,
         ) as report:
             show_report(report, self._output)
         return report
@@ -132,28 +140,16 @@ class FileImport(ExitStack):
         for note in plan.late_notes():
             self._output.note(f"note: {note}")
 
-    def _decoded(self, locations: Sequence[Location], saved: MappingFile | None) -> Files:
-        """Open the files, and ask for the encoding of each that is not Unicode."""
-        while True:
-            try:
-                return self._open(locations, saved)
-            except UnknownEncoding as error:
-                options = self._options
-                named = [*map(str, locations), *options.nodes, *options.relationships]
-                is_alone = len(named) == 1 and named[0].rpartition("=")[2] == str(error.path)
-                question = encoding_question(error, is_alone=is_alone)
-                if not self._output.can_ask or {*question.choices} & {*self._answers}:
-                    raise OpenQuestions([question]) from None
-                self._ask(question)
-
     def _open(self, locations: Sequence[Location], saved: MappingFile | None) -> Files:
         """The files that the user names, or else those that the mapping file names."""
         options = self._options
         nested = stores_nested(self._target)
-        external = self.enter_context(
-            ExternalSources(options.login, self._target, shows_values=self._output.shows_values)
-        )
-        if saved:
+        external = None
+        if not self._is_upload:
+            shows_values = self._output.shows_values
+            sources = ExternalSources(options.login, self._target, shows_values=shows_values)
+            external = self.enter_context(sources)
+        if saved and external:
             return saved.open_files(locations, options.tables, nested, external)
         earlier = earlier_mapping(options.save_mapping) if options.save_mapping else None
         named = options.nodes, options.relationships
@@ -164,26 +160,44 @@ class FileImport(ExitStack):
         return files
 
     def _settled(self, locations: Sequence[Location], files: Files) -> tuple[Files, Proposal]:
-        """Propose a mapping, and ask one question at a time, since its answer may settle others."""
+        """Propose a mapping. If the user can be asked, go on until no question is left."""
         while True:
             options = self._options
             proposal = propose_for(files, options.tables, self._target, refreshes=options.refresh)
-            questions = proposal.questions + ([] if options.yes else proposal.doubts)
-            if not (questions and self._output.can_ask):
+            doubts = [] if options.yes else proposal.doubts
+            if not self.ask(files.questions or proposal.questions or doubts):
                 return files, proposal
-            self._ask(questions[0])
-            if self._options.tables.of_files().convention != options.tables.of_files().convention:
-                files = self._decoded(locations, None)  # a table has another header
+            before = options.tables.of_files().convention
+            if files.questions or self._options.tables.of_files().convention != before:
+                files = self._open(locations, None)
 
-    def _ask(self, question: Question) -> None:
+    def ask(self, questions: Sequence[Question]) -> bool:
+        """Prompt for answers, and add them to the options. Returns False if nothing was asked.
+
+        The prompts end early at an answer that changes the tables, because that may settle or
+        change the remaining questions.
+        """
+        new = [one for one in questions if set(one.choices).isdisjoint(self._answers)]
+        if not (new and self._output.can_ask):
+            return False
+        for question in new:
+            if not set(question.choices).isdisjoint(self._answers):
+                continue  # it has the same answer as an earlier question
+            answer = self._prompt(question)
+            self._answers.append(answer)
+            self._options = self._options.answered(answer)
+            if answer.reshapes_tables:
+                break
+        return True
+
+    def _prompt(self, question: Question) -> Choice:
         meanings = [choice.meaning for choice in question.choices]
         if len(meanings) == 1:
             meanings.append("import nothing")
-        if (place := self._output.choose(question.text, meanings)) == len(question.choices):
+        number = self._output.choose("\n".join([question.text, *question.details]), meanings)
+        if number == len(question.choices):
             raise FileProblem("nothing was imported")
-        answer = question.choices[place]
-        self._answers.append(answer)
-        self._options = self._options.answered(answer)
+        return question.choices[number]
 
     @property
     def bad_tolerance(self) -> int:

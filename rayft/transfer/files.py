@@ -7,13 +7,14 @@ import glob
 import hashlib
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Final
 
 from rayft.actors.base.stray_files import is_stray, own_paths
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.graphml import GraphMLSource
 from rayft.transfer.json_lines import JsonLinesSource, is_graph_file
@@ -25,9 +26,11 @@ from rayft.transfer.mapping.options import (
     MappingOptions,
     NamedTable,
     column_among,
+    for_one_table,
 )
 from rayft.transfer.mapping.reshaping import reshaped
 from rayft.transfer.mapping.sheet_series import is_series, with_joined_sheets
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.sources.address import SourceAddress, is_address
 from rayft.transfer.sources.catalog import Relation
 from rayft.transfer.sources.external import ExternalSources
@@ -44,7 +47,7 @@ from rayft.transfer.tables.part_names import is_numbered, is_part, partition_of,
 from rayft.transfer.tables.sqlite_tables import sqlite_tables
 from rayft.transfer.tables.table import Table
 from rayft.transfer.tables.workbook_tables import workbook_tables
-from rayft.transfer.text_files import TextFile, open_bytes
+from rayft.transfer.text_files import TextFile, UnclearText, open_bytes
 
 _FORMATS: Final = {
     **dict.fromkeys((".csv", ".tsv", ".txt"), "CSV"),
@@ -68,7 +71,6 @@ _BEGINNINGS: Final = {
 # Matches ``[NAMES=]URL``, where NAMES are labels or a type. The URL's query string may itself
 # contain equals signs and commas.
 _NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
-_NO_HEADERS: Final = "seem to have no header. Put one first: --nodes LABEL=header.csv,'part-*'"
 # Progress is a number of rows, so only a release that forms the same batches may resume an import.
 _BATCHES_VERSION: Final = b"2"
 
@@ -99,6 +101,7 @@ class Files:
     was_ignored: IgnoresColumn | None = None
     saved_options: MappingOptions | None = None  # those of the mapping that is being saved again
     saved_tables: Collection[str] = ()  # the tables that a mapping file names or has seen
+    _unclear: list[UnclearText] = field(default_factory=list)  # opened with an assumed answer
     _opened: list[NamedTable] | None = None  # the tables before ``reshape``
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
@@ -109,6 +112,15 @@ class Files:
     @property
     def is_empty(self) -> bool:
         return not (self.paths or self.tables)
+
+    @property
+    def questions(self) -> list[Question]:
+        """The open questions about reading the files. The tables assume their first choices."""
+        if len(self.paths) == 1:
+            questions = [error.question for error in self._unclear]
+        else:
+            questions = [for_one_table(error.question, error.path) for error in self._unclear]
+        return [replace(question, text=self.shown(question.text)) for question in questions]
 
     def shown(self, text: str) -> str:
         """Replace the temporary paths of downloaded files in a message with their URLs."""
@@ -122,7 +134,7 @@ class Files:
         for flag, text in unused:
             if text in getattr(options, flag):
                 wanted = "list of objects" if flag == "unnest" else "column"
-                raise FileProblem(f"--{flag}: no JSON file has a {wanted} {text!r}")
+                raise FileProblem(f"{option(flag)}: no JSON file has a {wanted} {text!r}")
 
     def add(
         self,
@@ -198,7 +210,10 @@ class Files:
         """Copy tables from one snapshot of a database."""
         assert self.external is not None
         if kind and address.is_database and len(request.names) != 1:
-            raise FileProblem(f"--{kind} takes one table of {address}: name it with --table NAME")
+            raise FileProblem(
+                f"{option(kind)} takes one table of {address}: name it with "
+                f"{option('table', 'NAME')}"
+            )
         tables, notes, omissions = self.external.tables_at(address, request, self.nested)
         self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
         self.notes += notes
@@ -222,6 +237,26 @@ class Files:
             self.external.downloads.fetch(group)
         refuse_lake_files(filter(lake_format, group))
         self.paths += group
+        sizes = len(self.tables), len(self.graphs), len(self.scripts)
+        while True:
+            try:
+                self._open_group(group, options, kind, names)
+                return
+            except UnclearText as error:
+                # Go on with an assumed answer, to find the other questions of the import.
+                if any(earlier.question == error.question for earlier in self._unclear):
+                    raise
+                self._unclear.append(error)
+                for opened, size in zip(
+                    (self.tables, self.graphs, self.scripts), sizes, strict=True
+                ):
+                    del opened[size:]
+                options = options.answered(for_one_table(error.question, error.path).choices[0])
+
+    def _open_group(
+        self, group: list[Path], options: MappingOptions, kind: str, names: Sequence[str]
+    ) -> None:
+        """Add the tables, graphs or scripts of local files that belong together."""
         is_alone = len(group) == 1 and not kind
         if is_alone and (declared := self._export(group[0].parent).get(group[0])):
             kind = RELATIONSHIPS if declared.ends else NODES
@@ -235,7 +270,7 @@ class Files:
             options = options.of_files(layout)
             table = CsvTable(
                 group,
-                options.delimiter,
+                options.delimiter_of(group[0]),
                 options.encoding_of,
                 options.dialect,
                 options.ignore_extra_columns,
@@ -245,7 +280,10 @@ class Files:
             own = {*table.header} - partition_of(group[0]).keys()
             for other in (one.table for one in self.tables[-1:] if is_numbered(group[0])):
                 if other.name == table.name and own.isdisjoint(other.header):
-                    raise FileProblem(f"{table.origin} and {other.origin} {_NO_HEADERS}")
+                    raise FileProblem(
+                        f"{table.origin} and {other.origin} seem to have no header. Put one "
+                        f"first: {option('nodes', 'LABEL=header.csv,part-*')}"
+                    )
             self.tables.append(NamedTable(table, kind, tuple(names)))
             return
         if all(map(is_part, group)):
@@ -255,9 +293,13 @@ class Files:
             opened = self._open(path, form, options)
             tables = _chosen(opened, path, options, is_named=bool(kind))
             for other in (one for one in opened if one not in tables):
-                self._omit(other.name, f"{other.origin} is not the table of --{kind}", options)
+                self._omit(
+                    other.name, f"{other.origin} is not the table of {option(kind)}", options
+                )
             if kind and not tables:
-                raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
+                raise FileProblem(
+                    f"{path} is a whole graph, not a table: name it without {option(kind)}"
+                )
             self.tables += [
                 NamedTable(table) if table.is_aside else NamedTable(table, kind, tuple(names))
                 for table in tables
@@ -338,7 +380,7 @@ def find_files(
     parts = [named.table for named in files.tables if named.table.part]
     for name in options.table:
         if not any(means_table(name, table.name, table.part) for table in parts):
-            raise FileProblem(f"--table: no file has a sheet or table {name!r}")
+            raise FileProblem(f"{option('table')}: no file has a sheet or table {name!r}")
     return files
 
 
@@ -358,7 +400,16 @@ def _chosen(
         chosen = as_file
     if (is_named and len(chosen) != 1) or not (chosen or asides):
         parts = ", ".join(table.part for table in tables if table.part)
-        raise FileProblem(f"{path} has the tables {parts}: choose with --table NAME")
+        choices = (
+            Choice(f"the table {one.part}", (("table", one.part),)) for one in tables if one.part
+        )
+        if wanted:
+            raise FileProblem(
+                f"{path} has the tables {parts}: choose one with {option('table', 'NAME')}"
+            )
+        raise OpenQuestions(
+            [Question(f"{path} has the tables {parts}. Which is meant?", tuple(choices))]
+        )
     return chosen + asides
 
 

@@ -56,11 +56,21 @@ ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
 def propose_for(
     files: Files, options: MappingOptions, database: JobHandle | None, *, refreshes: bool = False
 ) -> Proposal:
-    files.reshape(options, database)
-    proposal = propose(
-        files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
-    )
-    proposal.questions += _about(omissions_of(files, proposal, options), files)
+    """Propose the mappings of all tables, and collect all questions about the files."""
+    try:
+        files.reshape(options, database)
+        proposal = propose(
+            files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
+        )
+        proposal.questions += _about(omissions_of(files, proposal, options), files)
+    except FileProblem:
+        if not files.questions:
+            raise
+        return Proposal(questions=files.questions)  # the assumed answers may be the cause
+    if files.questions:
+        # A name outside ASCII may be spelled differently once its encoding is known.
+        certain = (one for one in proposal.questions if all(str(c).isascii() for c in one.choices))
+        return Proposal(questions=[*files.questions, *certain])
     return proposal
 
 
@@ -103,6 +113,8 @@ def _about(omissions: Mapping[str, str], files: Files) -> list[Question]:
 
 def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
     """Build a proposal from a mapping file, and list what that lacks among the omissions."""
+    if files.questions:
+        return Proposal(questions=files.questions, is_saved=True)
     tables = saved.mappings([named.table for named in files.tables])
     files.omissions |= saved.unlisted
     for table in (table for table, mapping in tables if mapping.skip_footer):

@@ -27,8 +27,9 @@ from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 from rayft.graph.cypher.parser.use_clauses import without_use
 from rayft.graph.cypher.syntax.commands import Command, UseDatabase
 from rayft.graph.errors import GraphError
+from rayft.option_spelling import either
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.loads import ImportStopped
+from rayft.transfer.loads import ImportStopped, import_with
 from rayft.transfer.older_scripts import modernized
 from rayft.transfer.text_files import TextFile
 from rayft.transfer.unfinished import forget
@@ -65,7 +66,8 @@ def check_script(path: Path, encoding: str, statements_max: int | None = None) -
         if _leaves_database(parsed):
             raise FileProblem(
                 f"{path}:{statement.line}: an import writes to a single database. Remove USE "
-                "DATABASE, and name the database with --database. Nothing was done"
+                "DATABASE, and name the database with "
+                f"{either(command='--database', python='use()')}. Nothing was done"
             )
 
 
@@ -148,7 +150,7 @@ class ScriptRunner:
     def _changed(self) -> FileProblem:
         return FileProblem(
             f"{self.path}: an earlier run has executed {self._done} statements that are not at "
-            "the start of the script any more. rayft import --forget lets it start over"
+            f"the start of the script any more. {import_with('forget')} lets it start over"
         )
 
     def _count(self, statement: ScriptStatement) -> None:
@@ -193,6 +195,6 @@ class ScriptRunner:
     def _failure(self, statement: ScriptStatement, error: QueryError) -> ImportStopped:
         return ImportStopped(
             f"{self.path}:{statement.line}: {error.message}\nThe script stopped; what it has "
-            "committed stays. Correct it and run the same command again to continue, or rayft "
-            "import --forget to abandon it"
+            "committed stays. Correct it and run it again to continue, or "
+            f"{import_with('forget')} to abandon it"
         )

@@ -252,7 +252,7 @@ def constrain_keys(database: JobHandle, tables: Sequence[MappedTable]) -> None:
             if not error.code.endswith(("IndexAlreadyExists", "Forbidden")):
                 raise FileProblem(
                     f"{', '.join(key)} cannot be the key of :{label}: {error.message} Choose "
-                    "another key (--id, or key= in Python). No rows were imported"
+                    "another key. No rows were imported"
                 ) from None
             existing.append((label, key))
     if existing and keeps_past(database, with_parent=True):

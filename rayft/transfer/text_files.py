@@ -16,7 +16,9 @@ from pathlib import Path
 from typing import IO, Any, Final, cast
 
 from rayft._lazy_modules import LazyModule
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 
 chardet: Any = LazyModule("chardet")
 
@@ -49,14 +51,22 @@ _WORD: Final = re.compile(r"[A-Za-z]{0,12}[^\0-\x7f][A-Za-z\x80-\U0010ffff]{0,12
 _SHORT_WORD: Final = re.compile(r"(?<!\w)[\u00c0-\u07ff]{1,3}(?!\w)")
 
 
-class UnknownEncoding(FileProblem):
-    """Bytes that are not Unicode. ``readings`` has some of their words in each likely encoding."""
+class UnclearText(OpenQuestions):
+    """The text of the file ``path`` cannot be read until the user has answered ``question``."""
+
+    def __init__(self, path: Path, question: Question) -> None:
+        super().__init__([question])
+        self.path = path
+        self.question = question
+
+
+class UnknownEncoding(UnclearText):
+    """Bytes are not Unicode. Each choice shows some of their words in a likely encoding."""
 
     def __init__(self, path: Path, sample: bytes) -> None:
-        self.path = path
-        self.readings = _readings(sample)
-        answers = (f"  {words}: add --encoding {name}" for name, words in self.readings.items())
-        super().__init__("\n".join([f"{path} is not UTF-8. Which words are right?", *answers]))
+        readings = _readings(sample)
+        choices = tuple(Choice(words, (("encoding", name),)) for name, words in readings.items())
+        super().__init__(path, Question(f"{path} is not UTF-8. Which words are right?", choices))
 
 
 def _readings(sample: bytes) -> dict[str, str]:
@@ -130,7 +140,8 @@ class TextFile:
                     line = lines + error.object[: error.start].count(b"\n") + 1
                     raise FileProblem(
                         f"{self.path}:{line}: this is not {self.encoding} text. Repair the line. "
-                        "If the whole file has another encoding, name it with --encoding"
+                        "If the whole file has another encoding, name it with "
+                        f"{option('encoding')}"
                     ) from None
                 if not piece:
                     return lines + 1

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.typed_text import (
     JSON,
@@ -79,7 +80,8 @@ def list_text(value: Any, raw: bool) -> tuple[str, bool]:
         if members == [""] or any(DELIMITER in m for m in members):
             raise FileProblem(
                 f"a list cannot be written as it is: {members!r} has an element with a semicolon, "
-                "or only one empty element. Leave out --raw, or use --format jsonl"
+                f"or only one empty element. Leave out {option('raw', True)}, or use "
+                f"{option('format', 'jsonl')}"
             )
         return text, False
     escaped = (one.replace("\\", "\\\\").replace(DELIMITER, f"\\{DELIMITER}") for one in members)

@@ -31,6 +31,7 @@ from rayft.graph.values.number_vectors import (
 from rayft.graph.values.temporal.values import temporal_text
 from rayft.graph.values.temporal.vector import TemporalType
 from rayft.graph.values.temporal.wide_dates import refuse_wide
+from rayft.option_spelling import option
 
 ANY: Final = "any"
 JSON: Final = "json"
@@ -175,7 +176,9 @@ def _grouped_integer(text: str, reading: TextConventions) -> int:
         )
     number = _float(text, reading)
     if not number.is_integer():
-        raise ValueError(f"{text!r} is not a whole number; --decimal sets the decimal separator")
+        raise ValueError(
+            f"{text!r} is not a whole number; {option('decimal')} sets the decimal separator"
+        )
     return int(number)
 
 
@@ -190,7 +193,7 @@ def _float(text: str, reading: TextConventions) -> float:
     if not reading.decimal and _GROUPED.fullmatch(text) and len(set(text) & set(",.")) == 1:
         raise ValueError(
             f"{text!r} may have a decimal separator or a thousands separator: say which with "
-            "--decimal , or --decimal ."
+            f"{option('decimal', ',')} or {option('decimal', '.')}"
         )
     if other in text and not _GROUPED.fullmatch(text.partition(decimal)[0]):
         raise ValueError(f"{text!r} is not a number with {decimal!r} as its decimal separator")
@@ -223,14 +226,17 @@ def _iso_date(text: str, reading: TextConventions) -> str:
         first, second, year, rest = int(found[1]), int(found[3]), found[4], found[5]
         if len(year) == 2:
             if not (reading.century and reading.dates):
-                raise ValueError(f"the year of {text!r} has two digits: add --dates and --century")
+                raise ValueError(
+                    f"the year of {text!r} has two digits: add {option('dates')} and "
+                    f"{option('century')}"
+                )
             year = str(reading.century + (int(year) - reading.century) % 100)
         order = reading.dates or ("dmy" if found[2] == "." or first > 12 else "")
         order = order or ("mdy" if second > 12 or first == second else "")
         if not order:
             raise ValueError(
-                f"{text!r} may have the day or the month first: say which with --dates dmy or "
-                "--dates mdy"
+                f"{text!r} may have the day or the month first: say which with "
+                f"{option('dates', 'dmy')} or {option('dates', 'mdy')}"
             )
         day, month = (first, second) if order == "dmy" else (second, first)
     else:

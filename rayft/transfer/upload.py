@@ -1,8 +1,9 @@
-"""The process that proposes or imports the files of one upload (``gateway/http/transfers.py``).
+"""The process that previews or loads the files of one upload (``gateway/http/transfers.py``).
 
-Its input is a line of JSON from the gateway (``_UploadLogin``), a line from the page
+Its input is a line of JSON from the gateway (``_UploadLogin``), a line from the web UI
 (``_UploadRequest``), and the contents of the files, one after another. Its output is lines of JSON:
-any number with ``progress``, and then one with ``proposal``, ``report`` or ``error``.
+any number with ``progress``, and then one with ``questions``, ``preview``, ``report`` or
+``error``.
 
 The files come from a client, and are read on a server's host. So the process runs at low priority,
 and has limits on its memory and on the size of its files.
@@ -11,12 +12,12 @@ and has limits on its memory and on the size of its files.
 import json
 import logging
 import os
-import shlex
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import replace
 from pathlib import Path
-from typing import IO, Annotated, Any, Final
+from typing import IO, Annotated, Any, Final, Literal
 
 import msgspec
 
@@ -27,23 +28,32 @@ from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import place_at
 from rayft.client.errors import NotReachable, QueryError
 from rayft.client.job_handle import JobHandle
-from rayft.option_spelling import command_spelling, keyword_of
+from rayft.option_spelling import Option, OptionValue, command_spelling, keyword_of
+from rayft.tool_output import ToolOutput
 from rayft.transfer.entities import FileProblem
-from rayft.transfer.files import find_files
+from rayft.transfer.file_import import FileImport
 from rayft.transfer.import_options import DEFAULTS, TABLE_OPTIONS, ImportOptions
 from rayft.transfer.loads import ImportStopped, failure_text
-from rayft.transfer.mapping.description import describe
-from rayft.transfer.mapping.mapped_table import MappedTable
-from rayft.transfer.mapping.options import encoding_question
-from rayft.transfer.plan import ImportPlan, carried_out, propose_for
-from rayft.transfer.questions import Choice, Question
+from rayft.transfer.mapping.model import TableMapping
+from rayft.transfer.plan import ImportPlan
+from rayft.transfer.questions import OpenQuestions
 from rayft.transfer.tables.part_names import is_nameless
-from rayft.transfer.target_graph import stores_nested
-from rayft.transfer.text_files import UnknownEncoding
+from rayft.transfer.target_graph import has_any
+from rayft.transfer.upload_preview import changes_as_json, plan_as_json, question_as_json
 from rayft.transfer.worker_limits import limit_this_process
 
 _FILES_MAX: Final = 200
-_OPTIONS: Final = TABLE_OPTIONS | {"append", "skip_existing", "bad_tolerance"}
+# The options that an answer may set. None of them names a file, because this is a server's host.
+_OPTIONS: Final = TABLE_OPTIONS | {
+    "append",
+    "bad_tolerance",
+    "forget",
+    "max_removed",
+    "skip_existing",
+    "skip_missing_nodes",
+    "unclaimed",
+    "undo",
+}
 
 
 class _UploadLogin(msgspec.Struct):
@@ -59,11 +69,36 @@ class _UploadedFile(msgspec.Struct):
 
 class _UploadRequest(msgspec.Struct):
     files: Annotated[list[_UploadedFile], msgspec.Meta(min_length=1, max_length=_FILES_MAX)]
-    flags: str = ""  # the flags of ``rayft import``, as one string
-    run: bool = False  # otherwise the mapping is only proposed
+    answers: list[tuple[str, OptionValue]] = []  # the flags of the choices that the user has made
+    action: Literal["preview", "import", "refresh"] = "preview"
 
 
-def _answer(given: IO[bytes]) -> None:
+class _UploadOutput(ToolOutput):
+    """Sends progress to the web UI. All else is taken from the results of the load."""
+
+    shows_values = False
+
+    def say(self, text: str) -> None:
+        pass
+
+    note = warn = say
+
+    @contextmanager
+    def rows_bar(self, total: int) -> Iterator[Callable[..., None]]:
+        done = 0
+
+        def step(rows: int = 1) -> None:
+            nonlocal done
+            done += rows
+            _say(progress={"done": done, "total": total})
+
+        yield step
+
+    def bytes_bar(self) -> AbstractContextManager[Callable[[int, int], None]]:
+        return nullcontext(lambda done, total: None)
+
+
+def _serve(given: IO[bytes]) -> None:
     login = msgspec.json.decode(given.readline(), type=_UploadLogin)
     request = msgspec.json.decode(given.readline(), type=_UploadRequest)
     os.mkdir("files")
@@ -77,106 +112,91 @@ def _answer(given: IO[bytes]) -> None:
         with open(file.name, "xb") as stored:
             if stored.write(given.read(file.size)) < file.size:
                 raise FileProblem(f"{file.name} was not uploaded completely. Nothing was imported")
-    options = _options(request.flags)
+    path = Path(request.files[0].name if len(request.files) == 1 else ".")
     place = place_at(ClusterAddress.parse(login.address), login.token)
     with BaseHandle._made(ConnectionPool(place), login.database or None) as db:
-        cluster = JobHandle(db)
-        paths = [Path(request.files[0].name if len(request.files) == 1 else ".")]
-        try:
-            files = find_files(paths, [], [], options.tables, stores_nested(cluster))
-        except UnknownEncoding as error:
-            if request.run:
-                raise
-            _ask(encoding_question(error, is_alone=len(request.files) == 1))
-            return
-        proposal = propose_for(files, options.tables, cluster)
-        if (questions := proposal.questions + proposal.doubts) and not request.run:
-            _ask(questions[0])  # its answer may settle others
-            return
-        plan = ImportPlan.of(files, proposal, options.tables, append=options.append)
-        if not request.run:
-            _say(proposal=_described(plan))
-            return
-        with carried_out(
-            cluster,
-            plan,
-            _progress,
-            skipped_max=options.bad_tolerance,
-            skips_existing=options.skip_existing,
-            is_upload=True,
-        ) as report:
-            pass
-        _say(report={"summary": report.summary(), "problems": report.problems() + cluster.warnings})
+        target = JobHandle(db, "refresh" if request.action == "refresh" else "import")
+        _say(**respond(target, path, request.answers, request.action))
 
 
-def _options(text: str) -> ImportOptions:
-    """Parse the flags that the page sends. They name no file, since this is a server's host."""
+def respond(
+    target: JobHandle, path: Path, answers: Sequence[Option], action: str
+) -> dict[str, Any]:
+    """Preview, import or refresh from a file or folder, and return the last line of the output."""
+    options = _options(answers)
+    try:
+        if action == "preview":
+            return {"preview": _preview(target, path, options)}
+        return {"report": _load(target, path, replace(options, refresh=action == "refresh"))}
+    except OpenQuestions as error:
+        return {"questions": [question_as_json(question) for question in error.questions]}
+
+
+def _options(answers: Sequence[Option]) -> ImportOptions:
+    """Check the answers that the web UI sends, and convert them to options."""
     given: dict[str, Any] = {}
-    words = iter(shlex.split(text))
-    for word in words:
-        flag, has_value, value = word.partition("=")
-        name = keyword_of(flag.removeprefix("--"))
-        if name in _OPTIONS and DEFAULTS[name] is False and not has_value:
-            given[name] = True
-            continue
-        value = value if has_value else next(words, "")
-        if name not in _OPTIONS or DEFAULTS[name] is False or not value:
-            raise FileProblem(f"{flag} is not an import flag for tables, or lacks its value")
-        if name == "bad_tolerance":
-            given[name] = int(value) if value.isdecimal() else -1
-        else:
-            given[name] = (*given.get(name, ()), value) if DEFAULTS[name] == () else value
-    return ImportOptions.of(given)
-
-
-def _ask(question: Question) -> None:
-    _say(proposal={"question": question.text, "choices": list(map(_choice, question.choices))})
-
-
-def _choice(choice: Choice) -> dict[str, str]:
-    return {"meaning": choice.meaning, "flags": str(choice)}
-
-
-def _described(plan: ImportPlan) -> dict[str, Any]:
-    in_tables = {path for mapped in plan.tables for path in mapped.table.paths}
-    others = [
-        f"{path} is a script, and is run" if path in plan.files.scripts else f"{path} is a graph"
-        for path in plan.files.paths
-        if path not in in_tables
-    ]
-    return {
-        "labels": [_label(mapped) for mapped in plan.tables if not mapped.mapping.ends],
-        "relationships": [one for mapped in plan.tables for one in _relationships(mapped)],
-        "tables": ["\n".join(describe(mapped)) for mapped in plan.tables] + others,
-        "notes": plan.notes,
-        "choices": list(map(_choice, plan.proposal.offers)),
-    }
-
-
-def _label(mapped: MappedTable) -> str:
-    return "".join(mapped.mapping.labels[:1]) or mapped.mapping.space or mapped.table.name
-
-
-def _relationships(mapped: MappedTable) -> Iterator[tuple[str, str, str]]:
-    """Yield (start label, type, end label) for each kind of relationship that a table creates."""
-    mapping = mapped.mapping
-    if mapping.ends:
-        start, end = (one.label or one.space or "any node" for one in mapping.ends)
-        yield start, mapping.type or f"<{mapping.type_column}>", end
-    for reference in mapping.references:
-        yield _label(mapped), reference.type, reference.label
+    for flag, value in answers:
+        name = keyword_of(flag)
+        if name not in _OPTIONS:
+            raise FileProblem(f"{flag} is not an option of an import in the web UI")
+        given[name] = (*given.get(name, ()), value) if DEFAULTS[name] == () else value
+    try:
+        return ImportOptions.of(given)
+    except TypeError as error:
+        raise FileProblem(str(error)) from None
 
 
 @contextmanager
-def _progress(total: int) -> Iterator[Callable[..., None]]:
-    done = 0
+def _planned(
+    target: JobHandle, path: Path, options: ImportOptions
+) -> Iterator[tuple[FileImport, ImportPlan]]:
+    with FileImport(target, options, _UploadOutput(), is_upload=True) as job:
+        plan = job.plan([path])
+        if plan is None:
+            raise FileProblem("The files have nothing that can be imported")
+        yield job, plan
 
-    def step(rows: int = 1) -> None:
-        nonlocal done
-        done += rows
-        _say(progress={"done": done, "total": total})
 
-    yield step
+def _preview(target: JobHandle, path: Path, options: ImportOptions) -> dict[str, Any]:
+    """Describe the import. If the graph has such data, also say what a refresh would change."""
+    options = replace(options, dry_run=True)
+    with _planned(target, path, options) as (_, plan):
+        preview = plan_as_json(plan)
+        if not any(_is_in_graph(target, table.mapping) for table in plan.tables):
+            return preview
+    try:
+        with _planned(target, path, replace(options, refresh=True)) as (job, plan):
+            preview["changes"] = changes_as_json(job.refresh(plan))
+    except OpenQuestions as error:
+        preview["unknown_changes"] = " ".join(question.text for question in error.questions)
+    except (FileProblem, ImportStopped, QueryError) as error:
+        preview["unknown_changes"] = str(error)
+    return preview
+
+
+def _is_in_graph(target: JobHandle, mapping: TableMapping) -> bool:
+    """Whether the graph has nodes of a table's label, or relationships of its type."""
+    ends = [end.label for end in mapping.ends]
+    name = mapping.type if ends else "".join(mapping.labels[:1])
+    return bool(name) and has_any(target, name, ends)
+
+
+def _load(target: JobHandle, path: Path, options: ImportOptions) -> dict[str, list[str]]:
+    if options.refresh:
+        options = replace(options, bad_tolerance=None)  # a refresh asks about bad rows itself
+    with _planned(target, path, options) as (job, plan):
+        if options.refresh:
+            summary = job.refresh(plan)
+            counts = (
+                f"{summary.added:,} added, {summary.changed:,} changed, {summary.removed:,} removed"
+            )
+            skipped = [f"{summary.skipped:,} relationships lack a node, and were left out"]
+            return {
+                "summary": [counts],
+                "problems": (skipped if summary.skipped else []) + target.warnings,
+            }
+        report = job.run(plan)
+    return {"summary": report.summary(), "problems": report.problems() + target.warnings}
 
 
 def _say(**line: Any) -> None:
@@ -188,7 +208,7 @@ def _main() -> None:
     logging.getLogger("rayft.notifications").addHandler(logging.NullHandler())
     try:
         with command_spelling():
-            _answer(sys.stdin.buffer)
+            _serve(sys.stdin.buffer)
     except MemoryError:
         _say(error="These files need too much memory here. Import them with: rayft import")
     except msgspec.MsgspecError as error:

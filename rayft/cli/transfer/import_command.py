@@ -9,7 +9,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
@@ -26,9 +26,9 @@ from rayft.transfer.databases.copying import copy_database
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
 from rayft.transfer.import_options import DEFAULTS, ImportOptions, WrongOptions, source_among
-from rayft.transfer.importer import ImportReport
 from rayft.transfer.loads import ImportStopped, failure_text
 from rayft.transfer.mapping.options import ID_TYPES
+from rayft.transfer.questions import OpenQuestions
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
 from rayft.transfer.tables.csv_dialects import DIALECTS
 from rayft.transfer.target_graph import keeps_past
@@ -193,7 +193,8 @@ def _repeated_option(flag: str, metavar: str, text: str, *name: str) -> Callable
 @_repeated_option(
     "--convention",
     "TABLE=VALUE",
-    "One table's decimal, dates, century or encoding, or its header's lines, as header:1-2.",
+    "One table's decimal, dates, century or encoding, its delimiter, as in delimiter:;, or its "
+    "header's lines, as in header:1-2.",
 )
 @click.option(
     "--bad-tolerance",
@@ -293,24 +294,54 @@ def import_files(files: tuple[Any, ...], address: str, database: str | None, **f
         target = connect(operation, writes=not options.only_reads, is_optional=is_optional)
         output = Terminal()
         job = stack.enter_context(FileImport(target, options, output))
-        plan = job.plan(() if source else files)
-        report = ImportReport()
-        is_complete = True
-        writes = True
         if source:
+            job.plan(())
             report, is_complete = copy_database(target, source, options, output)
-        elif plan and options.refresh:
-            summary = job.refresh(plan)
-            output.say(str(summary))
-            is_complete = not summary.problems
-            writes = any((summary.added, summary.changed, summary.removed, summary.kept))
-        elif plan:
-            report = job.run(plan)
-        if writes and target and target.before != (after := target.after) and keeps_past(target):
+            outcome = _Outcome(is_complete and not report.exceeds(job.bad_tolerance))
+        else:
+            outcome = _load_asking(job, files, options, output)
+        if (
+            outcome.may_have_written
+            and target
+            and target.before != (after := target.after)
+            and keeps_past(target)
+        ):
             span = f"BETWEEN '{target.before}' AND '{after}'"
             output.note(f"REVERT DATABASE takes this {operation} back: {span}")
-    if not is_complete or report.exceeds(job.bad_tolerance):
+    if not outcome.is_complete:
         raise click.exceptions.Exit(NOT_DONE_STATUS)
+
+
+class _Outcome(NamedTuple):
+    is_complete: bool
+    may_have_written: bool = True
+
+
+def _load_asking(
+    job: FileImport, files: tuple[Any, ...], options: ImportOptions, output: Terminal
+) -> _Outcome:
+    """Import or refresh. At a terminal, prompt for the questions about rows, and begin again."""
+    while True:
+        try:
+            return _load(job, files, options, output)
+        except OpenQuestions as error:
+            if options.yes or options.dry_run or not job.ask(error.questions):
+                raise
+
+
+def _load(
+    job: FileImport, files: tuple[Any, ...], options: ImportOptions, output: Terminal
+) -> _Outcome:
+    plan = job.plan(files)
+    if plan is None:
+        return _Outcome(is_complete=True)
+    if not options.refresh:
+        report = job.run(plan)
+        return _Outcome(is_complete=not report.exceeds(job.bad_tolerance))
+    summary = job.refresh(plan)
+    output.say(str(summary))
+    has_changes = any((summary.added, summary.changed, summary.removed, summary.kept))
+    return _Outcome(is_complete=not summary.problems, may_have_written=has_changes)
 
 
 @contextmanager

@@ -1,6 +1,6 @@
 """The handle's imports of files. The command's flags are keyword arguments here.
 
-There are no prompts: if the files are ambiguous, the error lists the arguments that resolve that.
+There are no prompts. If the import has questions, the error lists the arguments that answer them.
 """
 
 import os
@@ -23,6 +23,7 @@ from rayft.transfer.files import Location
 from rayft.transfer.import_options import DEFAULTS, TABLE_OPTIONS, ImportOptions
 from rayft.transfer.importer import ImportReport
 from rayft.transfer.loads import ImportStopped
+from rayft.transfer.questions import OpenQuestions
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.sources.address import SourceAddress, has_password, is_address
 
@@ -52,7 +53,7 @@ _INTERRUPTED: Final = (
 
 def import_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> FileImportSummary:
     """Import files and folders, for ``Database.import_files``."""
-    output = _output()
+    output = ProgramOutput()
     with public_errors():
         options = _options("import_files", paths, given, DEFAULTS.keys() - _GUARDS - {"refresh"})
         addresses = [import_options.graph_address(str(one)) for one in paths]
@@ -81,7 +82,7 @@ def import_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> FileIm
 
 def refresh_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> RefreshSummary:
     """Refresh from files and folders, for ``Database.refresh_files``."""
-    output = _output()
+    output = ProgramOutput()
     with public_errors():
         options = _options("refresh_files", paths, given, {*_OF_SOURCES, *_GUARDS, "dry_run"})
         with FileImport(JobHandle(db, "refresh"), replace(options, refresh=True), output) as job:
@@ -89,9 +90,7 @@ def refresh_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> Refre
                 raise FileProblem("there are no tables to refresh from. Nothing was written.")
             summary = job.refresh(plan)
     doubts = (one.as_note() for one in plan.proposal.doubts)
-    return replace(
-        summary, notes=(*map(output.reworded, [*plan.notes, *plan.late_notes()]), *doubts)
-    )
+    return replace(summary, notes=(*plan.notes, *plan.late_notes(), *doubts))
 
 
 def follow_request(method: str, source: str, given: Mapping[str, Any]) -> planning.FollowRequest:
@@ -99,10 +98,6 @@ def follow_request(method: str, source: str, given: Mapping[str, Any]) -> planni
     sources = [source] if source else []
     options = _options(method, sources, given, _OF_SOURCES)
     return planning.FollowRequest(list(map(_location, sources)), options)
-
-
-def _output() -> ProgramOutput:
-    return ProgramOutput(DEFAULTS | {"slot": ""}, to="end", **{"from": "start"})
 
 
 def _options(
@@ -124,7 +119,10 @@ def public_errors() -> Iterator[None]:
     try:
         yield
     except (FileProblem, ImportStopped, OSError) as error:
-        raise FrameError(_output().reworded(str(error))) from None
+        public = FrameError(str(error))
+        if isinstance(error, OpenQuestions):
+            public.questions = error.questions
+        raise public from None
 
 
 def _location(given: str | os.PathLike[str]) -> Location:

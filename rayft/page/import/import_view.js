@@ -1,18 +1,23 @@
-// The view "Import": files, the graph that the importer proposes for them, and its questions.
+// The view "Import": files, the importer's questions, a preview, and the import or refresh itself.
 //
-// Each answer is a flag of the command, and stands in a field where it can be changed. The server
-// keeps nothing, so each request carries the files. An import is an action (`client/actions.js`), and
-// goes on while other views and databases are shown.
+// The server keeps nothing between requests, so each one carries the files and all answers. An
+// import is an action (`client/actions.js`), and goes on while other views and databases are shown.
 
 import { clearOutcomes, perform } from "../client/actions.js";
 import { chosen, upload } from "../client/api.js";
 import { bytes } from "../client/values.js";
 import { button, fill, h } from "../common/dom.js";
-import { schemaPanel } from "../schema/schema_picture.js";
+import { previewParts } from "./preview.js";
+import { questionsCard, sentence } from "./questions.js";
 
 const BYTES_MAX = 64 * 2 ** 20; // UPLOAD_BYTES_MAX of limits.py
-const sentence = (text) => text[0].toUpperCase() + text.slice(1);
 const lines = (list) => h("pre", { class: "sideways" }, list.join("\n"));
+// For each button that writes: the server's action, and the words for its progress and its result.
+const LOADS = {
+  Import: { action: "import", doing: "Importing", done: "Imported" },
+  Update: { action: "import", doing: "Updating", done: "Updated" },
+  Refresh: { action: "refresh", doing: "Refreshing", done: "Refreshed" },
+};
 
 /** The name and the bytes of a file. Browsers refuse to read one that has changed since its choice. */
 async function contentOf(file) {
@@ -30,7 +35,7 @@ export class ImportView {
 
   #database = chosen.database;
   #files = new Map();
-  #answers = []; // the flags that were added by a click on an answer
+  #answers = []; // the choices that the user has made about the files
   #request = new AbortController();
 
   /** `imported()` is called when the graph may have changed. */
@@ -42,13 +47,7 @@ export class ImportView {
       picker.value = "";
     };
     this.list = h("div", { class: "bar" });
-    this.flags = h("input", { spellcheck: "false", onchange: () => this.#propose() });
-    this.more = h(
-      "label",
-      { class: "bar", hidden: true },
-      "Answers, as flags of rayft import",
-      this.flags,
-    );
+    this.answerList = h("div", { class: "bar", hidden: true });
     this.form = h(
       "fieldset",
       { class: "card drop view" },
@@ -61,7 +60,7 @@ export class ImportView {
         picker,
       ),
       this.list,
-      this.more,
+      this.answerList,
     );
     this.outcome = h("div", { class: "view schema", "aria-live": "polite" });
     this.element = h("div", { class: "view import" }, this.form, this.outcome);
@@ -74,34 +73,41 @@ export class ImportView {
   /** Takes further files, in place of those with the same names, and proposes a graph for all. */
   add(files) {
     if (this.form.disabled) throw new Error("Wait until the running import has ended.");
-    this.#forgetAnswers();
+    this.#answers = []; // they were about other files
     for (const file of files) this.#files.set(file.name, file);
     this.#propose();
-  }
-
-  /** An answer was about the files that were there, and may be wrong for others. */
-  #forgetAnswers() {
-    for (const flags of this.#answers.splice(0))
-      this.flags.value = ` ${this.flags.value} `.replace(` ${flags} `, " ").trim();
   }
 
   #listFiles() {
     const chip = ({ name, size }) => {
       const remove = () => {
         this.#files.delete(name);
-        this.#forgetAnswers();
+        this.#answers = [];
         this.#propose();
       };
       const label = `Remove ${name}`;
       return button(`${name} (${bytes(size)}) ×`, remove, { class: "chip", "aria-label": label });
     };
     fill(this.list, [...this.#files.values()].map(chip));
-    this.more.hidden = !this.#files.size;
-    if (!this.#files.size) this.flags.value = "";
+    const answerChip = (choice, index) => {
+      const text = sentence(choice.meaning);
+      const takeBack = () => {
+        this.#answers.splice(index); // later answers may depend on this one
+        this.#propose();
+      };
+      const label = `Take back: ${text}`;
+      return button(`${text} ×`, takeBack, {
+        class: "chip",
+        "aria-label": label,
+        title: choice.question,
+      });
+    };
+    this.answerList.hidden = !this.#answers.length;
+    fill(this.answerList, "Your answers:", this.#answers.map(answerChip));
   }
 
   /** Sends the files in place of an earlier request. Shows a failure, and returns {error}. */
-  async #send(run, onProgress) {
+  async #send(action, answers, onProgress = (_progress) => {}) {
     this.#request.abort();
     const { signal } = (this.#request = new AbortController());
     const files = [...this.#files.values()];
@@ -114,7 +120,7 @@ export class ImportView {
         );
       }
       const contents = await Promise.all(files.map(contentOf));
-      const request = { flags: this.flags.value, run };
+      const request = { action, answers: answers.flatMap((choice) => choice.flags) };
       return await upload(this.#database, contents, request, { signal, onProgress });
     } catch (error) {
       const alert = h("p", { class: "card error", role: "alert" }, error.message);
@@ -134,55 +140,54 @@ export class ImportView {
     clearOutcomes();
     this.#listFiles();
     fill(this.outcome, this.#files.size > 0 && h("p", { class: "faint" }, "Reading the files…"));
-    const { proposal } = await this.#send(false);
-    if (!proposal) return;
-    const choices = proposal.choices.map(({ meaning, flags }) =>
-      button(sentence(meaning), () => {
-        this.#answers.push(flags);
-        this.flags.value = `${this.flags.value} ${flags}`.trim();
-        this.#propose();
-      }),
-    );
-    if (proposal.question) {
-      const question = [h("h2", {}, proposal.question), h("div", { class: "bar" }, choices)];
-      fill(this.outcome, h("section", { class: "card" }, question));
-      return;
-    }
-    const panel = schemaPanel(proposal.labels, proposal.relationships);
-    const start = button("Import", () => this.#run(), { class: "primary" });
-    const notes = proposal.notes.map((note) => h("p", { class: "warning" }, note));
-    fill(
-      this.outcome,
-      h("div", { class: "bar" }, start, choices),
-      panel.size > 0 && panel.element,
-      h("section", { class: "card" }, h("h2", {}, "Files"), notes, lines(proposal.tables)),
-    );
+    const { questions, preview } = await this.#send("preview", this.#answers);
+    const answer = (choices) => {
+      this.#answers.push(...choices);
+      this.#propose();
+    };
+    if (questions) fill(this.outcome, questionsCard(questions, answer));
+    if (preview)
+      fill(
+        this.outcome,
+        previewParts(preview, answer, (name) => this.#run(LOADS[name], [])),
+      );
   }
 
-  #run() {
-    const work = (showProgress) => this.#import(showProgress);
-    return perform({ database: this.#database, doing: "Importing", controls: this.form, work });
+  /** `rowAnswers` answer the questions about rows, and hold only for this import or refresh. */
+  #run(load, rowAnswers) {
+    const work = (showProgress) => this.#load(load, rowAnswers, showProgress);
+    return perform({ database: this.#database, doing: load.doing, controls: this.form, work });
   }
 
-  async #import(showProgress) {
-    fill(this.outcome, h("p", { class: "card" }, "The import is running."));
+  async #load(load, rowAnswers, showProgress) {
+    fill(this.outcome, h("p", { class: "card" }, `The ${load.action} is running.`));
     this.isPending = true;
-    const { report, error } = await this.#send(true, showProgress);
+    const answers = [...this.#answers, ...rowAnswers];
+    const { report, questions, error } = await this.#send(load.action, answers, showProgress);
     this.isPending = !this.element.isConnected;
     this.imported();
     if (error) throw error;
-    const summary = `Imported: ${report.summary.join("; ")}`;
+    if (questions) {
+      const answer = (choices) => this.#run(load, [...rowAnswers, ...choices]);
+      const cancel = h(
+        "div",
+        {},
+        button("Cancel", () => this.#propose()),
+      );
+      fill(this.outcome, questionsCard(questions, answer), cancel);
+      return `Nothing was written yet. The ${load.action} needs an answer in the Import view.`;
+    }
     this.#answers = [];
     this.#files.clear();
     this.#listFiles();
     const parts = [
-      h("h2", {}, summary),
+      h("h2", {}, `${load.done}: ${report.summary.join("; ")}`),
       report.problems.length > 0 && h("div", { class: "warning" }, lines(report.problems)),
       h("a", { href: "#graph" }, "Show the graph"),
     ];
     fill(this.outcome, h("section", { class: "card" }, parts));
     return report.problems.length
-      ? "The import has ended with remarks, which Import shows."
-      : "The import has ended.";
+      ? `The ${load.action} has ended with warnings, which the Import view shows.`
+      : `The ${load.action} has ended.`;
   }
 }

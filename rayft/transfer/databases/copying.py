@@ -11,6 +11,7 @@ from rayft.client.base_handle import BaseHandle
 from rayft.client.cluster_address import ClusterAddress
 from rayft.client.errors import QueryError
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import option
 from rayft.tool_output import ToolOutput
 from rayft.transfer.databases.automation import omitted_automation, other_databases
 from rayft.transfer.databases.bolt_source import opened_source, reading
@@ -48,7 +49,7 @@ def copy_database(
         ):
             raise FileProblem(
                 "nothing was imported, because parts of the source's schema are not supported. "
-                "--yes copies everything that is supported"
+                f"{option('yes', True)} copies everything that is supported"
             )
         return _write(target, graph, schema, str(source), options.bad_tolerance, output)
 
@@ -60,7 +61,7 @@ def _check_target(target: JobHandle, source: str, options: ImportOptions) -> Sou
     if not (cut_off or options.append) and target.run("MATCH (n) RETURN 1 LIMIT 1", {}):
         raise FileProblem(
             "nothing was imported: the graph is not empty, and a copy does not merge with "
-            "existing nodes. --append adds the copy anyway"
+            f"existing nodes. {option('append', True)} adds the copy anyway"
         )
     return read_schema(lambda text: target.db.query(text).data())
 
@@ -76,12 +77,15 @@ def _read(
     """Read a database into temporary files. The schema's problems include those of the graph."""
     database = options.source_database or None
     login = (options.login.user, options.login.password) if options.login.user else None
-    remedy = f"Use --source-username with a password, such as in the variable {PASSWORD_VARIABLE}"
+    remedy = (
+        f"Use {option('source-username')} with a password, such as in the variable "
+        f"{PASSWORD_VARIABLE}"
+    )
     try:
         with opened_source(source, login, remedy) as opened:
             in_system = reading(opened, "system")
             for note in (
-                () if database else other_databases(in_system, "copied", "--source-database")
+                () if database else other_databases(in_system, "copied", option("source-database"))
             ):
                 output.note(f"note: {note}")
             graph = files.enter_context(SourceGraph(opened, database, nested))
@@ -108,7 +112,7 @@ def _write(
     if unfinished(target).keys() - {name}:
         raise FileProblem(
             f"{source} has changed since its copy was interrupted, so the copy cannot resume. Add "
-            "--undo to delete what was imported and begin again"
+            f"{option('undo', True)} to delete what was imported and begin again"
         )
     if not unfinished(target):
         check(KeyedRows([graph]), target).refuse_bad_rows(skipped_max)

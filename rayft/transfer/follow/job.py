@@ -13,6 +13,7 @@ from contextlib import ExitStack, closing
 from typing import Final
 
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import CopyAbandoned, Interrupted, RefreshNeeded
 from rayft.transfer.follow.planning import FollowRequest
@@ -175,8 +176,8 @@ class FollowJob:
                 self.progress.enter("waiting", f"another subscriber has the slot {self._slot}")
             elif time.monotonic() > deadline:
                 raise FileProblem(
-                    f"a subscriber of another graph has the slot {self._slot}. Give each graph its "
-                    "own, with --slot NAME"
+                    f"a subscriber of another graph has the slot {self._slot}. Give each graph "
+                    f"its own, with {option('slot', 'NAME')}"
                 )
 
     def _has_rival(self, graph: FencedGraph) -> bool:
@@ -195,8 +196,8 @@ class FollowJob:
     def _leave_name(self, source: Replication, rival: str) -> None:
         if not self._may_rename:
             raise FileProblem(
-                f"this graph follows {rival} through a slot that is also called {self._slot}. Give "
-                "each source its own name, with --slot NAME"
+                f"this graph follows {rival} through a slot that is also called {self._slot}. "
+                f"Give each source its own name, with {option('slot', 'NAME')}"
             )
         source.drop_slot()
         drop_publication(source.sql, self._slot)

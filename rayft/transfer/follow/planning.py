@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from msgspec.structs import replace as replace_fields
 
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.files import Files, Location, find_files
 from rayft.transfer.follow import precedents
@@ -132,7 +133,7 @@ class Planner:
         self._options = self._outdated.options(request.given.tables)
         self._saved = request.read_mapping()
         if request.given.tables.part or (self._saved and self._saved.options.part):
-            raise FileProblem("a subscriber fills no named part. Leave out --part")
+            raise FileProblem(f"a subscriber fills no named part. Leave out {option('part')}")
         self._shapes: dict[Relation, str] = {}  # of the chosen tables
         self._notes: list[str] = []
         self._omissions: dict[str, str] = {}
@@ -283,7 +284,9 @@ class Planner:
         text = f"{plan.meaning} {columns} {kept} {plan.files.nested} {watch.version.followed}"
         digest = hashlib.sha256(text.encode()).hexdigest()[:24]
         left_out = [problems[0] for problems in snapshot.unfit.values()]
-        left_out += [f"{text} (--leave-out {name})" for name, text in self._omissions.items()]
+        left_out += [
+            f"{text} ({option('leave-out', name)})" for name, text in self._omissions.items()
+        ]
         notes = [*plan.files.notes, *outdated.notes, *self._notes, *migration.notes]
         shown = list(dict.fromkeys(exposures(successions, self._guards)))
         return FollowPlan(plan, tables, applied, migration, digest, watch, left_out, notes, shown)

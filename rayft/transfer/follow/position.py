@@ -16,6 +16,7 @@ from rayft.client.errors import NotReachable, QueryError
 from rayft.client.job_handle import JobHandle, may_pass
 from rayft.graph.cypher.syntax.literals import shown
 from rayft.graph.errors import code_of
+from rayft.option_spelling import either, option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
 
@@ -133,8 +134,9 @@ class FencedGraph(JobHandle):
             if slot != self._slot and (shared := set(owned).intersection(stored.owns)):
                 raise FileProblem(
                     f"{min(shared)} is followed already, through the slot {slot}. Continue that "
-                    f"with --slot {slot}, or end it with --unfollow. If this graph is only a copy, "
-                    f"run: MATCH (p:RayftImport {{import: {shown(slot)}}}) DELETE p"
+                    f"with {option('slot', slot)}, or end it with "
+                    f"{either(command='--unfollow', python='unfollow()')}. If this graph is only "
+                    f"a copy, run: MATCH (p:RayftImport {{import: {shown(slot)}}}) DELETE p"
                 )
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:

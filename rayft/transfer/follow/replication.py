@@ -17,6 +17,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from rayft.actors.base.thread_pool import ThreadPool
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted, RefreshNeeded
 from rayft.transfer.follow.history import History
@@ -222,7 +223,7 @@ class Replication:
         if found and not found[0]:
             raise FileProblem(
                 f"the replication slot {self.slot} belongs to another database or program. Choose "
-                "another name with --slot"
+                f"another name with {option('slot')}"
             )
         return found
 

@@ -296,8 +296,9 @@ class Session:
         if lost := [str(one.scope) for one in plan.applied.steps if one.action == "delete"]:
             raise FileProblem(
                 f"the graph has followed {self._stored.address}, and this database has nothing "
-                f"for {listed(lost)}. If it is another source, give it its own --slot NAME. If it "
-                f"replaces that one, allow their removal with {flag}. Nothing was written"
+                f"for {listed(lost)}. If it is another source, give it its own "
+                f"{option('slot', 'NAME')}. If it replaces that one, allow their removal with "
+                f"{flag}. Nothing was written"
             )
 
     def _migrate(self, plan: FollowPlan, followed: FollowedPlan) -> bool:

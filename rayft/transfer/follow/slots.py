@@ -8,6 +8,7 @@ from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING, Any, Final
 
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
 from rayft.transfer.follow.pgoutput import lsn_number, lsn_text
@@ -37,7 +38,7 @@ _LOCK_SECONDS_MAX: Final = 3.0  # a subscriber that has just ended may still hav
 
 def check_slot_name(given: str) -> None:
     if given and not _SLOT.fullmatch(given):
-        raise FileProblem("--slot takes up to 63 small letters, digits and underscores")
+        raise FileProblem(f"{option('slot')} takes up to 63 small letters, digits and underscores")
 
 
 def slot_name(address: SourceAddress, graph: JobHandle) -> str:
@@ -88,11 +89,14 @@ def unfollow(address: SourceAddress, given: str, graph: JobHandle | None) -> str
                 forget_position(graph, slot)
                 forget_job(graph, slot)
             elif stored:
-                text += f". The graph's position is that of {stored.address}; --slot removes it"
+                text += (
+                    f". The graph's position is that of {stored.address}; {option('slot')} "
+                    "removes it"
+                )
             elif graph:
                 forget_job(graph, slot)
     except Interrupted as error:
-        raise FileProblem(f"{error}. Run the command again") from None
+        raise FileProblem(f"{error}. Try again") from None
     return text
 
 

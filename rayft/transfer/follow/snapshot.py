@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from rayft.client.job_handle import JobHandle
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.follow.errors import Interrupted
 from rayft.transfer.follow.progress import FollowProgress
@@ -249,6 +250,8 @@ def _members_of(relation: Relation, described: Sequence[Member]) -> list[Member]
 
 
 def unfit_tables(problems: Sequence[str]) -> FileProblem:
-    remedy = "To leave a table out, remove it from the mapping, or add --kind TABLE=skip"
+    remedy = (
+        f"To leave a table out, remove it from the mapping, or add {option('kind', 'TABLE=skip')}"
+    )
     lines = [f"  {problem}" for problem in dict.fromkeys(problems)]
     return FileProblem("\n".join(["some tables cannot be followed:", *lines, remedy]))

@@ -8,6 +8,7 @@ user, who can accept them with ``--extract``.
 from collections.abc import Collection
 from typing import Final
 
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.drafts import KEY_NAMES, MappingDraft
@@ -54,9 +55,9 @@ def extract_nodes(
         if name in chosen:
             if label in taken:
                 raise FileProblem(
-                    f"--extract: the rows of a table are imported as nodes :{label} already. Name "
-                    f"another label with --extract {name}=LABEL, or refer to those nodes with "
-                    "--reference"
+                    f"{option('extract')}: the rows of a table are imported as nodes :{label} "
+                    f"already. Name another label with {option('extract', f'{name}=LABEL')}, or "
+                    f"refer to those nodes with {option('reference')}"
                 )
             key, kind = profile.columns[name].name, names.reference_type(name, names.words(label))
             draft.references[name] = Reference(

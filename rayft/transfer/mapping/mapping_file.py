@@ -48,7 +48,7 @@ from rayft.transfer.tables.table import Table
 from rayft.transfer.tables.type_guess import nulls_among_text
 from rayft.transfer.typed_text import JSON, UNKNOWN_DECIMAL, TextConventions
 
-_SAVE_AGAIN: Final = "Saving it again from the source, without --mapping, adds what is new"
+_SAVE_AGAIN: Final = "Saving it again from the source, and not from the mapping, adds what is new"
 _GUESSED_NUMBERS: Final = ("long", "double", "double[]")  # they change a cell only with ``round``
 # The fields of a file that are flags, too.
 _OPTIONS: Final = {f.name for f in fields(MappingOptions)} & {*MappingDocument.__struct_fields__}

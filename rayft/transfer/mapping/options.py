@@ -12,12 +12,13 @@ from rayft.transfer.questions import Choice, Question
 from rayft.transfer.tables.csv_dialects import DIALECTS
 from rayft.transfer.tables.part_names import table_name
 from rayft.transfer.tables.table import Table
-from rayft.transfer.text_files import UnknownEncoding
 from rayft.transfer.typed_text import TextConventions
 
 NODES: Final = "nodes"
 RELATIONSHIPS: Final = "relationships"
 _HEADER: Final = re.compile(r"header:([1-9]\d?)(?:-([1-9]\d?))?")  # its first and its last line
+_DELIMITER: Final = "delimiter:"  # as a convention, it precedes the delimiter of one table
+_OF_FILES: Final = ("encoding", "delimiter", "header")  # the conventions for opening a file
 ID_TYPES: Final = ("string", "integer", "actual")
 
 
@@ -60,7 +61,7 @@ class MappingOptions:
     split: tuple[str, ...] = ()  # COLUMN with the type of each JSON object
     type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
     leave_out: tuple[str, ...] = ()  # the name of an omission, or * for all
-    convention: tuple[str, ...] = ()  # TABLE=VALUE: its header, encoding, decimal, dates or century
+    convention: tuple[str, ...] = ()  # TABLE=VALUE, such as its header, encoding or order of dates
     part: str = ""  # the part of the graph that the rows fill, such as a source or a day
 
     @property
@@ -81,6 +82,7 @@ class MappingOptions:
             _option_of(value): value for name, _, value in pairs if name.lower() in names
         }
         own.pop("header", None)
+        own.pop("delimiter", None)
         return replace(self, **own)
 
     def _convention(self, wanted: str, *tables: str) -> str:
@@ -92,6 +94,10 @@ class MappingOptions:
 
     def encoding_of(self, path: Path) -> str:
         return self._convention("encoding", table_name(path)) or self.encoding
+
+    def delimiter_of(self, path: Path) -> str:
+        own = self._convention("delimiter", table_name(path))
+        return own.removeprefix(_DELIMITER) or self.delimiter
 
     def header_lines(self, *tables: str) -> range:
         """The lines that ``--convention`` names as the header of one of some tables, if any."""
@@ -110,7 +116,7 @@ class MappingOptions:
             unnest=tuple(dict.fromkeys((*other.unnest, *self.unnest))),
             split=tuple(dict.fromkeys((*other.split, *self.split))),
             convention=tuple(
-                c for c in conventions if _option_of(c.rpartition("=")[2]) in ("encoding", "header")
+                c for c in conventions if _option_of(c.rpartition("=")[2]) in _OF_FILES
             ),
             leave_out=tuple(dict.fromkeys((*other.leave_out, *self.leave_out))),
             part=self.part or other.part,
@@ -130,8 +136,8 @@ class MappingOptions:
             if not (name and _option_of(value)):
                 raise ValueError(
                     f"{option('convention')} takes TABLE=VALUE. The value is a decimal separator, "
-                    "dmy, mdy, a century, an encoding, or the lines of a header, as in header:3 or "
-                    "header:1-2"
+                    "dmy, mdy, a century, an encoding, a delimiter as in delimiter:;, or the lines "
+                    "of a header, as in header:3 or header:1-2"
                 )
         if self.century and _option_of(self.century) != "century":
             raise ValueError(f"{option('century')} takes a year, such as 2000")
@@ -173,6 +179,8 @@ def _option_of(convention: str) -> str:
     """The option that a value of ``--convention`` sets; empty if there is none."""
     if lines := _HEADER.fullmatch(convention):
         return "header" if int(lines[1]) <= int(lines[2] or lines[1]) else ""
+    if convention[:-1] == _DELIMITER:
+        return "delimiter"
     for name, form in {"decimal": "[,.]", "dates": "dmy|mdy", "century": r"[12]\d{3}"}.items():
         if re.fullmatch(form, convention):
             return name
@@ -188,12 +196,16 @@ def header_choice(meaning: str, table: Table, lines: range) -> Choice:
     return Choice(meaning, (("convention", f"{table.name}=header:{span}"),))
 
 
-def encoding_question(error: UnknownEncoding, *, is_alone: bool) -> Question:
-    """Ask for a file's encoding. Unless it ``is_alone``, the answers hold only for that file."""
-    flag = "encoding" if is_alone else "convention"
-    table = "" if is_alone else f"{table_name(error.path)}="
-    choices = (Choice(words, ((flag, table + name),)) for name, words in error.readings.items())
-    return Question(f"{error.path} is not UTF-8. Which words are right?", tuple(choices))
+def for_one_table(question: Question, path: Path) -> Question:
+    """Limit the answers about a file's encoding or delimiter to that file's table."""
+    choices = []
+    for choice in question.choices:
+        ((flag, value),) = choice.flags
+        convention = f"{_DELIMITER}{value}" if flag == "delimiter" else value
+        choices.append(
+            Choice(choice.meaning, (("convention", f"{table_name(path)}={convention}"),))
+        )
+    return replace(question, choices=tuple(choices))
 
 
 def column_in(table: Table, text: str) -> str:

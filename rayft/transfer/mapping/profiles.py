@@ -21,6 +21,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import IntArray, Kind
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping.cell_hashes import MISSING, cell_hashes, comparable
 from rayft.transfer.mapping.names import is_amount, measures
@@ -31,6 +32,7 @@ from rayft.transfer.mapping.options import (
     flagged_columns,
     header_choice,
 )
+from rayft.transfer.questions import OpenQuestions, Question
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_columns import (
     NATIVE,
@@ -328,16 +330,17 @@ class TableProfile:
         self.notes += [f"the first row is taken for the header, although {sign}" for sign in signs]
 
     def _no_header(self, sign: str) -> FileProblem:
+        """Return the error for a first row that looks like data, for the reason ``sign``."""
         table = self.table
         text = (
-            f"{table.origin} seems to have no header: {sign}. Add a row of names, or put a file "
-            "with them first: --nodes LABEL=header.csv,data.csv"
+            f"{table.origin} seems to have no header: {sign}. If so, add a row with the names of "
+            "the columns."
         )
-        if table.header_lines:
-            text += (
-                f"\n  that row is the header: add {header_choice('', table, table.header_lines)}"
-            )
-        return FileProblem(text)
+        remedy = f"Or put a file with them first: {option('nodes', 'LABEL=header.csv,data.csv')}"
+        if not table.header_lines:
+            return FileProblem(f"{text} {remedy}")
+        choice = header_choice("that row is the header", table, table.header_lines)
+        return OpenQuestions([Question(text, (choice,), (remedy,))])
 
     def _refuse_second_header(self, block: TableBlock) -> None:
         """Refuse a table whose first row of data looks like a second header."""
@@ -354,12 +357,15 @@ class TableProfile:
             table = self.table
             line = block.lines.item(0)
             both = range(table.header_lines.start, line + 1)
-            raise FileProblem(
+            text = (
                 f"{table.origin}:{line}: this row has {worded[0]!r} above numbers, as a second "
-                "header or a row of units would\n"
-                f"  it belongs to the header: add {header_choice('', table, both)}\n"
-                f"  it is a row of data: add {header_choice('', table, table.header_lines)}"
+                "header or a row of units would. What is it?"
             )
+            choices = (
+                header_choice("it belongs to the header", table, both),
+                header_choice("it is a row of data", table, table.header_lines),
+            )
+            raise OpenQuestions([Question(text, choices)])
 
     def _hash_members(self, name: str, cells: Sequence[Any], nulls: frozenset[str]) -> None:
         """Hash the members of a column's lists as a column of their own, if they may be ids."""

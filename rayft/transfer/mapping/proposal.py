@@ -17,7 +17,7 @@ import numpy as np
 
 from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.distinct import distinct
-from rayft.option_spelling import Option
+from rayft.option_spelling import Option, option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.declarations import Declarations
@@ -46,7 +46,7 @@ from rayft.transfer.mapping.profiles import TableProfile
 from rayft.transfer.mapping.reshaping import flag_value
 from rayft.transfer.mapping.second_ids import with_second_ids
 from rayft.transfer.mapping.targets import ANY_LABEL, GraphKeys, Target
-from rayft.transfer.questions import Choice, Question
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.table import ForeignKey, Table
 from rayft.transfer.tables.workbook_tables import JoinedSheets
@@ -54,10 +54,6 @@ from rayft.transfer.tables.workbook_tables import JoinedSheets
 # The label and key of the nodes that are created for an edge list without a node table.
 _IMPLIED_LABEL: Final = "Node"
 _IMPLIED_KEY: Final = "id"
-_NOT_STORED: Final = (
-    "foreign keys become relationships, and are not stored as properties. To store one as well, "
-    "for example for the condition of a privilege, name it with --keep-column"
-)
 _DECIMAL_TYPES: Final = {"string": "keep all digits, as text", "double": "round them"}
 _WAYS: Final = {
     "decimal": {
@@ -118,12 +114,13 @@ def _check_flags(tables: Sequence[Table], options: MappingOptions) -> None:
         is_unread = any(column_among(table.name, table.unread, name) for table in tables)
         if tables and not (is_free or is_unread or any(column_in(t, name) for t in tables)):
             there = "; ".join(f"{t.origin} has {', '.join(t.header)}" for t in tables[:10])
-            raise FileProblem(f"--{flag}: there is no column {name!r}. {there}")
+            raise FileProblem(f"{option(flag)}: there is no column {name!r}. {there}")
     known = [table.name for table in tables]
     for name, _, kind in (text.rpartition("=") for text in options.kind):
         if name.lower() not in map(str.lower, known) or kind not in (NODES, RELATIONSHIPS, "skip"):
             raise FileProblem(
-                f"--kind takes TABLE=nodes, =relationships or =skip; tables are {', '.join(known)}"
+                f"{option('kind')} takes TABLE=nodes, =relationships or =skip; tables are "
+                f"{', '.join(known)}"
             )
 
 
@@ -165,10 +162,16 @@ class _Proposer:
         shapes = [(frozenset(one.header), one.part if one.is_declared else "") for one in opened]
         subjects = names.distinct_subjects([one.name for one in opened], shapes)
         labels = self._types.labels if self._types else set()
-        self._drafts = [
-            MappingDraft(named, TableProfile(named, options), subject, labels)
-            for named, subject in zip(tables, subjects, strict=True)
-        ]
+        self._has_one_table = len(tables) == 1
+        self._header_questions: list[Question] = []
+        self._drafts: list[MappingDraft] = []
+        for named, subject in zip(tables, subjects, strict=True):
+            try:
+                profile = TableProfile(named, options)
+            except OpenQuestions as error:
+                self._header_questions += error.questions
+            else:
+                self._drafts.append(MappingDraft(named, profile, subject, labels))
         for draft, name in [*padded_numbers(self._drafts, self._graph, self._types)]:
             self._read_as_numbers(draft, name)
         for draft in self._drafts:
@@ -183,6 +186,12 @@ class _Proposer:
             self._set_kind(draft)
             self._adopt_own_types(draft)
             proposal.is_guessed |= not (draft.named.kind or draft.profile.is_neo4j)
+        if self._header_questions:
+            # Keys and references depend on all tables, but the values of a column do not.
+            proposal.questions += self._header_questions
+            for draft in drafts:
+                self._ask_about_columns(draft)
+            return proposal
         for draft in drafts:
             if draft.kind != RELATIONSHIPS:
                 self._set_key(draft)
@@ -235,7 +244,11 @@ class _Proposer:
         for table, mapping in proposal.tables:
             columns = [name for one in mapping.references for name in one.columns]
             if table.source_table and not all(mapping.column(name).name for name in columns):
-                proposal.notes.append(_NOT_STORED)
+                proposal.notes.append(
+                    "foreign keys become relationships, and are not stored as properties. To "
+                    "store one as well, for example for the condition of a privilege, name it "
+                    f"with {option('keep-column')}"
+                )
                 break
         return proposal
 
@@ -246,7 +259,10 @@ class _Proposer:
             self._proposal.offers += extract_nodes(draft, chosen, taken)
         elif chosen and draft.kind:
             name = draft.profile.table.name
-            raise FileProblem(f"--extract needs rows that are nodes: add --kind {name}={NODES}")
+            raise FileProblem(
+                f"{option('extract')} needs rows that are nodes: add "
+                f"{option('kind', f'{name}={NODES}')}"
+            )
 
     def _read_as_numbers(self, draft: MappingDraft, name: str) -> None:
         """Profile a table again, without the leading zeros that a column's format shows."""
@@ -311,7 +327,8 @@ class _Proposer:
         draft.kind = draft.named.kind or options.kind_of(profile.table) or by_header
         if draft.kind == NODES and profile.with_role("START_ID"):
             raise FileProblem(
-                f"{profile.table.origin} has relationships, not nodes: name it with --relationships"
+                f"{profile.table.origin} has relationships, not nodes: name it with "
+                f"{option('relationships')}"
             )
         if draft.kind == NODES and draft.named.names:
             (draft.subject,) = names.subjects(draft.named.names[:1])
@@ -418,7 +435,7 @@ class _Proposer:
         for name, guessed in profile.open.items():
             flag = guessed.open_flag
             # --decimal and --dates would also answer for the other tables.
-            is_alone = len(self._drafts) == 1
+            is_alone = self._has_one_table
             choices = {
                 meaning: [(flag, way) if is_alone else ("convention", f"{table}={way}")]
                 for way, meaning in _WAYS[flag].items()
@@ -734,7 +751,8 @@ class _Proposer:
                 if self._declared.is_complete(draft):
                     draft.profile.notes.append(
                         f"{column!r} is not declared as a foreign key, but is named like one and "
-                        f"becomes a relationship; --reference {column}=none prevents that"
+                        f"becomes a relationship; {option('reference', f'{column}=none')} "
+                        "prevents that"
                     )
             return
         # ``Documents`` looks at the members of lists, and a split comes before all else.
@@ -805,7 +823,7 @@ class _Proposer:
             if not columns:
                 raise FileProblem(
                     f"{profile.table.origin}: no column says where the relationships begin and "
-                    "end. Name two of its columns with --from and --to: "
+                    f"end. Name two of its columns with {option('from')} and {option('to')}: "
                     f"{', '.join(profile.table.header)}"
                 )
             if flagged.get(columns[0]):
@@ -818,7 +836,9 @@ class _Proposer:
                     self._type_as_ids(draft, end)
         draft.ends = [replace(end, many=draft.has_lists(end.columns[0])) for end in draft.ends]
         if len(draft.ends) == 2 and draft.ends[0].columns == draft.ends[1].columns:
-            raise FileProblem(f"{profile.table.origin}: --from and --to must name two columns")
+            raise FileProblem(
+                f"{profile.table.origin}: {option('from')} and {option('to')} must name two columns"
+            )
         if draft.subject[-1] in names.EDGE_TABLES and not (draft.named.names or _is_derived(draft)):
             for name in draft.plain_columns:  # Gephi's Type says whether an edge is directed
                 kinds = {*map(str.lower, profile.samples[name])} - {"directed", "undirected"}
@@ -849,7 +869,8 @@ class _Proposer:
         table = draft.profile.table
         raise FileProblem(
             f"{table.origin} refers to the rows of {end.table} by their own key. Import the "
-            f"referenced table without --id, or skip the referring table: --kind {table.name}=skip"
+            f"referenced table without {option('id')}, or skip the referring table: "
+            f"{option('kind', f'{table.name}=skip')}"
         )
 
     def _join_ids(self) -> None:
@@ -935,8 +956,8 @@ class _Proposer:
             draft.type_column = flagged or draft.type_column or guessed
         elif draft.kind and f"{draft.profile.table.name}.{flagged}" in self._options.type_column:
             raise FileProblem(
-                f"--type-column needs rows that are relationships: name the ends of "
-                f"{draft.profile.table.origin} with --from and --to"
+                f"{option('type-column')} needs rows that are relationships: name the ends of "
+                f"{draft.profile.table.origin} with {option('from')} and {option('to')}"
             )
 
     def _settle_kind(self, draft: MappingDraft) -> None:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.entity_batches import id_text
 from rayft.transfer.mapping import names
@@ -154,8 +155,8 @@ def _members(parent: JsonTable, column: str, key: str) -> _Rows:
 def _linked(member: dict[str, Any], link: str, key: Any, parent: Table) -> dict[str, Any]:
     if member.get(link) not in (None, key, str(key)):
         raise FileProblem(
-            f"--unnest: an object in the row {key!r} of {parent.origin} has another {link!r}, "
-            "which is the name for the id of its row. Rename that member"
+            f"{option('unnest')}: an object in the row {key!r} of {parent.origin} has another "
+            f"{link!r}, which is the name for the id of its row. Rename that member"
         )
     return {**member, link: key}
 
@@ -187,8 +188,8 @@ def _split(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Iterat
     kinds = dict.fromkeys(_kind(row, column) for _, row in whole.rows())
     if len(kinds) > TYPES_MAX:
         raise FileProblem(
-            f"--split: {column!r} of {whole.origin} has over {TYPES_MAX} values. Name the column "
-            "that holds the type of each object"
+            f"{option('split')}: {column!r} of {whole.origin} has over {TYPES_MAX} values. Name "
+            "the column that holds the type of each object"
         )
     # A row that is no object has no columns, and is reported with the first table.
     if all(_kind(row, column) for _, row in whole.rows() if isinstance(row, dict) and row):

@@ -11,6 +11,7 @@ from decimal import Decimal
 from typing import Any, Final, NamedTuple, Protocol
 
 from rayft.backup.remote_directory import listed
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.sources.address import SourceAddress, reading
 from rayft.transfer.sources.catalog import Relation, SelectedColumn, link_tables
@@ -220,7 +221,10 @@ def _chosen(
         else:
             chosen.append(one)
     texts = [
-        (name, f"{shown}: {why} are left out unless --table names them: {listed(names)}")
+        (
+            name,
+            f"{shown}: {why} are left out unless {option('table')} names them: {listed(names)}",
+        )
         for (name, why), names in left_out.items()
     ]
     for name, query in request.queries.items():

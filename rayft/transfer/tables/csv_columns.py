@@ -32,6 +32,7 @@ from rayft.graph.values.spreadsheets import unguarded
 from rayft.graph.values.temporal.vector import TemporalVector, as_cells
 from rayft.graph.values.temporal.vector_parse import parsed_bytes
 from rayft.graph.values.vector import Kind, Vector
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.cell_forms import (
     ID_NAME,
@@ -245,7 +246,8 @@ class ImportColumn:
         if self.refuses_zeros and self.type in _NUMBERS and _PADDED.fullmatch(cell):
             raise ValueError(
                 f"a number would lose the leading zero of {cell!r}. Give the column the type "
-                f"string, or choose {self.type} with --column, or in a mapping with round: true"
+                f"string, or choose {self.type} with {option('column')}, or in a mapping with "
+                "round: true"
             )
         if self.refuses_zeros and self.type == "double":
             self._refuse_changed_id(cell)

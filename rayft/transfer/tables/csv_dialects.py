@@ -35,7 +35,7 @@ _ESCAPE: Final = re.compile(r"\\(.)", re.DOTALL)
 _LETTERS: Final = dict(zip("0bfnrtvZ", "\0\b\f\n\r\t\v\x1a", strict=True))
 _ESCAPABLE: Final = frozenset({*_LETTERS, *"N\\\"'\r\n"})
 _SWAPPED: Final = str.maketrans("'\"", "\"'")
-_OTHERWISE: Final = "; --dialect says otherwise"
+
 _STAND_INS: Final = "\ufdd0\ufdd1\ufdd2\ufdd3"
 _STAND_IN: Final = re.compile("|".join(_STAND_INS).encode())
 
@@ -81,11 +81,11 @@ class CsvDialect:
 
 
 _CSV: Final = CsvDialect("csv", True, False, "")
-_MYSQL: Final = CsvDialect("mysql", True, True, f"a backslash is an escape{_OTHERWISE}")
+_MYSQL: Final = CsvDialect("mysql", True, True, "a backslash is an escape")
 _TEXT: Final = CsvDialect(
-    "text", False, True, f"a backslash is an escape, and quotes are plain text{_OTHERWISE}"
+    "text", False, True, "a backslash is an escape, and quotes are plain text"
 )
-_PLAIN: Final = CsvDialect("plain", False, False, f"quotes are part of the text{_OTHERWISE}")
+_PLAIN: Final = CsvDialect("plain", False, False, "quotes are part of the text")
 _LEGACY: Final = CsvDialect("legacy", True, True, "", escape=re.compile(r'\\(["\\])'))
 _APOSTROPHES: Final = CsvDialect("apostrophes", True, False, "", swaps_quotes=True)
 DIALECTS: Final = {one.name: one for one in (_CSV, _MYSQL, _TEXT, _PLAIN, _LEGACY, _APOSTROPHES)}
@@ -154,7 +154,9 @@ def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: b
         if fewest and (faults := _faults(dialect, file, delimiter, width)) < fewest:
             best, fewest = dialect, faults
     if can_escape and delimiter == "\t" and not best.has_escapes:
-        return replace(best, note=r"\n and the like stay two characters; --dialect text reads them")
+        return replace(
+            best, note=r"\n and the like stay two characters, as the dialect is not text"
+        )
     return best
 
 

@@ -14,7 +14,9 @@ import numpy as np
 
 from rayft.frames.text_cells import Quoted, TextCells, in_utf8
 from rayft.graph.values.spreadsheets import unguarded
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem, Origin
+from rayft.transfer.questions import Choice, Question
 from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import (
     NULL_WORDS,
@@ -34,7 +36,7 @@ from rayft.transfer.tables.headers import Header
 from rayft.transfer.tables.part_names import partition_of, table_name
 from rayft.transfer.tables.table import Table
 from rayft.transfer.tables.type_guess import ZERO_DATES
-from rayft.transfer.text_files import TextFile
+from rayft.transfer.text_files import TextFile, UnclearText
 
 _SAMPLE_LINES: Final = 200
 # The footers of psql, sqlcmd and Markdown.
@@ -71,10 +73,12 @@ class CsvTable(Table):
         if not layout.header:
             raise FileProblem(f"{paths[0]} is empty: it has no header")
         if not delimiter and len(layout.header) == 1 and _has_blank_delimiter(sample):
-            raise FileProblem(
-                f"{paths[0]} seems to have blanks between its cells: add --delimiter ' ', or "
-                "--delimiter , if it has one column"
+            choices = (
+                Choice("yes, blanks separate the cells", (("delimiter", " "),)),
+                Choice("no, it has one column", (("delimiter", ","),)),
             )
+            text = f"{paths[0]} seems to have blanks between its cells. Is that so?"
+            raise UnclearText(paths[0], Question(text, choices))
         later = (self._own_layout(file, delimiter, dialect) for file in self.files[1:])
         self._layouts = dict(zip(self.files, [layout, *later], strict=True))
         types = next(filter(is_types_header, layout.header), None)
@@ -103,7 +107,8 @@ class CsvTable(Table):
             own.found.describe(self)
         self.truncated = [file.path for file in self.files if self._is_short(file.unended_line)]
         if not dialect:
-            self.notes += filter(None, dict.fromkeys(found.note for found in self._dialects))
+            notes = dict.fromkeys(found.note for found in self._dialects if found.note)
+            self.notes += [f"{note}; {option('dialect')} says otherwise" for note in notes]
         if all(found.name == "text" for found in self._dialects):
             self.null_marks = frozenset() if dialect else ZERO_DATES | {NULL_CELL}
         # Spreadsheets write semicolons where the comma is the decimal separator.
@@ -132,8 +137,8 @@ class CsvTable(Table):
         if not is_data:
             raise FileProblem(
                 f"{file.path} seems to have other columns than {self.files[0].path}: "
-                f"{', '.join(filter(None, own.header))}. Give it a --nodes or --relationships of "
-                "its own, or a header with the same names"
+                f"{', '.join(filter(None, own.header))}. Give it a {option('nodes')} or "
+                f"{option('relationships')} of its own, or a header with the same names"
             )
         return replace(self._layout, found=Header(self._layout.header))
 
@@ -147,7 +152,8 @@ class CsvTable(Table):
         names = zip(self.header, self.raw_header, strict=True)
         self.exported_types = {name: types[raw] for name, raw in names if raw in types}
         self.notes += [
-            f"rayft_types does not list {name!r}, so it is text; --column gives it another type"
+            f"rayft_types does not list {name!r}, so it is text; {option('column')} gives it "
+            "another type"
             for name in self.header
             if name not in self.exported_types
         ]

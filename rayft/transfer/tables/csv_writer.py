@@ -15,6 +15,7 @@ from typing import IO, Any, Final
 
 from rayft.frames.extras import compute
 from rayft.graph.values.spreadsheets import FORMULA, guarded
+from rayft.option_spelling import option
 from rayft.transfer.column_texts import (
     Array,
     joined,
@@ -148,8 +149,8 @@ class CsvWriter:
         if any(table.escaped for table in written):
             notes.append(
                 "some text would be a formula in a spreadsheet, or has a delimiter in a list. It "
-                "was marked with ' or \\, which rayft import undoes. Neo4j does not: use --raw "
-                "for it"
+                "was marked with ' or \\, which rayft import undoes. Neo4j does not: use "
+                f"{option('raw', True)} for it"
             )
         return notes
 

@@ -15,6 +15,7 @@ from rayft.bolt.columns import ColumnKind, WireColumn
 from rayft.frames.arrow_values import array_values
 from rayft.frames.extras import arrow, parquet
 from rayft.graph.values.driver_types import Date, DateTime, Time
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.export_cells import OBJECT_KINDS, temporal_type, untyped_cells
 from rayft.transfer.tables.parquet_files import ROWS
@@ -62,8 +63,8 @@ def _spool(
             if mixed := mixed_paths(kind, name, with_times=False):
                 raise FileProblem(
                     f"{mixed[0]} has values of several types, which one column of Parquet cannot "
-                    "hold unchanged. Convert them in the query, as by toString(), or use --format "
-                    "jsonl"
+                    "hold unchanged. Convert them in the query, as by toString(), or use "
+                    f"{option('format', 'jsonl')}"
                 )
         table = columns.take_table().combine_chunks()
         start = spool.tell()

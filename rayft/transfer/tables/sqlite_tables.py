@@ -8,6 +8,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final
 
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.sources.spool_file import SpoolFile
 from rayft.transfer.tables.csv_blocks import TableBlock
@@ -80,7 +81,7 @@ class _SqliteTable(Table):
             return data.decode(self._encoding)
         except (UnicodeError, LookupError) as error:
             raise FileProblem(
-                f"{self.origin}: {error}. Name the right text encoding with --encoding"
+                f"{self.origin}: {error}. Name the right text encoding with {option('encoding')}"
             ) from None
 
     def blocks(self) -> Iterator[TableBlock]:

@@ -23,6 +23,7 @@ from rayft.frames.text_cells import TextCells, null_mask
 from rayft.frames.typed_cells import TypedCells, arrow_bits
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.vector import IntArray, Kind
+from rayft.option_spelling import option
 from rayft.transfer.tables.cell_forms import (
     PATTERNS,
     TEXT_NAMES,
@@ -275,7 +276,7 @@ class TypeGuess:
         if column.name in self._table.padded_columns and kind in ("long", "double"):
             note = (
                 f"{column.name!r} has the type {kind} in the graph, so it loses the leading zeros "
-                "of its format; --column changes the column's type"
+                f"of its format; {option('column')} changes the column's type"
             )
             return Guessed(replace(self._typed(column, kind, ""), keeps_misfits=True), note)
         guessed = self.result(column, settled)
@@ -305,7 +306,8 @@ class TypeGuess:
         return Guessed(
             adopted,
             f"{column.name!r} has the type {kind} in the graph, unlike {cell[:40]!r} in line "
-            f"{line}. Cells that do not fit keep their own type; --column changes the column's",
+            f"{line}. Cells that do not fit keep their own type; {option('column')} changes the "
+            "column's",
         )
 
     def _may_change_text(self, column: ImportColumn) -> bool:
@@ -393,12 +395,15 @@ class TypeGuess:
             return ""
         if kept := self._marks - nulls - {""} if self._table.is_typed_in else None:
             return (
-                f"{name!r} has {_listed(kept)}, which stays text; --null makes it a missing value"
+                f"{name!r} has {_listed(kept)}, which stays text; {option('null')} makes it a "
+                "missing value"
             )
         if nulls - {""}:
             where = " without quotes" * (self._table.is_text and column.type == "string")
             listed = _listed(nulls - {""})
-            return f"in {name!r}, {listed}{where} is a missing value; --null overrides this"
+            return (
+                f"in {name!r}, {listed}{where} is a missing value; {option('null')} overrides this"
+            )
         return ""
 
 

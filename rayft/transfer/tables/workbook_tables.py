@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from rayft._lazy_modules import LazyModule
 from rayft.frames.text_cells import Quoted
+from rayft.option_spelling import option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_columns import NATIVE
@@ -122,7 +123,7 @@ class JoinedSheets(Table):
             self.alternatives |= sheet.alternatives
         self.notes.append(
             f"the sheets of a series are one table, and {self.sheet_column!r} has their names; "
-            "--table names sheets that stay apart"
+            f"{option('table')} names sheets that stay apart"
         )
 
     def blocks(self) -> Iterator[TableBlock]:
@@ -167,7 +168,9 @@ def workbook_tables(
             table.exported_types = exported
         if name in hidden:
             table.is_hidden = True
-            table.notes.append(f"the sheet is hidden; --kind '{table.name}=skip' leaves it out")
+            table.notes.append(
+                f"the sheet is hidden; {option('kind', f'{table.name}=skip')} leaves it out"
+            )
         for kind in unknown[name] | of_empty_sheets:
             table.omissions[f"{path.stem}:{kind.name}"] = kind.value
         tables.append(table)

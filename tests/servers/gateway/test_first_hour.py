@@ -78,9 +78,29 @@ def test_a_list_of_keys_is_a_question(page: Any) -> None:
     page.evaluate(DROP, {"films.json": films, "genres.csv": "id,name\n1,drama\n2,war\n"})
     page.get_by_text("'genre_ids' seems to be a list of keys").wait_for()
     press(page, "Link it to Genre.id")
+    page.get_by_text("links to Genre").wait_for()
     press(page, "Import")
     press(page, "Show the graph", "link")
     page.get_by_role("img", name="Graph of 4 nodes and 3 relationships").wait_for()
+
+
+def test_the_file_of_the_next_day(page: Any, db: rayft.Database) -> None:
+    page.get_by_role("button", name="Import files").wait_for()
+    page.evaluate(DROP, {"people.csv": "id,name\n1,Ada\n2,Bob\n3,Cy\n4,Di\n5,Ed\n"})
+    press(page, "Import")
+    page.get_by_role("heading", name="Imported:").wait_for()
+    page.evaluate(DROP, {"people.csv": "id,name\n1,Ada\n2,Bo\n6,Flo\n"})
+    changes = page.get_by_role("table", name="Changes").locator("td")
+    changes.first.wait_for()
+    assert changes.all_inner_texts() == ["1", "1", "3", "1", "name"]
+    look(page, "next-day")
+    press(page, "Refresh")
+    page.get_by_text("3 of the 5 nodes :Person would be removed").wait_for()
+    look(page, "next-day-question")
+    press(page, "Yes, remove them")
+    page.get_by_role("heading", name="Refreshed: 1 added, 1 changed, 3 removed").wait_for()
+    names = db.query("MATCH (n:Person) WITH n ORDER BY n.id RETURN collect(n.name)")
+    assert names.single()[0] == ["Ada", "Bo", "Flo"]
 
 
 def test_from_three_files_to_a_merge(page: Any, db: rayft.Database) -> None:
@@ -92,7 +112,7 @@ def test_from_three_files_to_a_merge(page: Any, db: rayft.Database) -> None:
     press(page, "The day is first")
     press(page, "Make 2 nodes :Shop of shop_id, shop_name")
     page.get_by_role("img", name="Graph of 4 nodes and 3 relationships").wait_for()
-    assert MARKUP in page.locator("main pre").inner_text()
+    assert MARKUP in page.get_by_role("table", name="customers.csv").inner_text()
     look(page, "proposal")
     press(page, "Import")
     press(page, "Show the graph", "link")

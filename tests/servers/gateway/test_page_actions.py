@@ -226,9 +226,9 @@ def test_an_answer_about_one_file_is_not_taken_for_another(
     page.get_by_role("button", name="Import", exact=True).wait_for()
     give_files(page, tmp_path, weights="id;weight\n2;1.250\n")
     page.get_by_text("prices.csv: what does 2.500").wait_for()
-    press(page, comma)
-    page.get_by_text("weights.csv: what does 1.250").wait_for()
-    press(page, "The point is the decimal separator")
+    page.get_by_role("group", name="prices.csv").get_by_text(comma).click()
+    screenshot(page, "two-questions")
+    page.get_by_role("group", name="weights.csv").get_by_text("The point is").click()
     press(page, "Import")
     page.get_by_role("heading", name="Imported:").wait_for()
     assert db.query("MATCH (n) RETURN max(n.price), max(n.weight)").single().values() == [

@@ -30,8 +30,9 @@ def gateway(tmp_path_factory):
         yield running
 
 
-def upload(gateway, user, name, data=PEOPLE, flags="") -> tuple[int, str]:
-    head = json.dumps({"files": [{"name": name, "size": len(data)}], "flags": flags, "run": True})
+def upload(gateway, user, name, data=PEOPLE, answers=()) -> tuple[int, str]:
+    files = [{"name": name, "size": len(data)}]
+    head = json.dumps({"files": files, "answers": answers, "action": "import"})
     login = {"Authorization": b"Basic " + b64encode(f"{user}:password".encode())}
     connection = http.client.HTTPConnection("127.0.0.1", gateway.port, timeout=120)
     connection.request("POST", "/db/neo4j/import", f"{head}\n".encode() + data, login)
@@ -40,35 +41,40 @@ def upload(gateway, user, name, data=PEOPLE, flags="") -> tuple[int, str]:
 
 
 @pytest.mark.parametrize(
-    ("user", "name", "flags", "status", "part"),
+    ("user", "name", "answers", "status", "part"),
     [
-        ("nobody", "people.csv", "", 401, "Unauthorized"),
-        ("bob", "people.csv", "", 403, "Forbidden"),
-        ("cy", "secrets.csv", "", 200, "not allowed"),
-        ("cy", "people.csv", "--id name --null=-", 200, "2 nodes and 0 relationships"),
-        ("ada", "data_0_0_0.csv", "", 200, "does not say to which table"),
-        ("ada", "../people.csv", "", 200, '"error": "This is not a valid upload'),
+        ("nobody", "people.csv", [], 401, "Unauthorized"),
+        ("bob", "people.csv", [], 403, "Forbidden"),
+        ("cy", "secrets.csv", [], 200, "not allowed"),
+        ("cy", "people.csv", [("id", "name"), ("null", "-")], 200, "2 nodes and 0 relationships"),
+        ("ada", "data_0_0_0.csv", [], 200, "does not say to which table"),
+        ("ada", "../people.csv", [], 200, '"error": "This is not a valid upload'),
         (
             "ada",
             "people.csv",
-            "--mapping other.yaml",
+            [("mapping", "other.yaml")],
             200,
-            "--mapping is not an import flag for tables",
+            "mapping is not an option of an import",
         ),
     ],
 )
-def test_rights_names_and_flags(gateway, user, name, flags, status, part) -> None:
-    answer = upload(gateway, user, name, flags=flags)
+def test_rights_names_and_answers(gateway, user, name, answers, status, part) -> None:
+    answer = upload(gateway, user, name, answers=answers)
     assert answer[0] == status and part in answer[1], answer
 
 
 @pytest.mark.slow
 def test_too_many_bad_rows_name_a_tolerance_that_the_page_takes(gateway) -> None:
     twins = b"id,name\n1,Ada\n1,Bob\n2,Cy\n2,Di\n"
-    flags = "--id id --bad-tolerance"
-    assert "add --bad-tolerance 2" in upload(gateway, "ada", "twins.csv", twins, f"{flags} 1")[1]
-    assert "takes a number" in upload(gateway, "ada", "twins.csv", twins, f"{flags} many")[1]
-    assert "2 nodes and 0" in upload(gateway, "ada", "twins.csv", twins, f"{flags} 2")[1]
+
+    def tolerating(rows: object) -> str:
+        return upload(gateway, "ada", "twins.csv", twins, [("id", "id"), ("bad-tolerance", rows)])[
+            1
+        ]
+
+    assert '"flags": [["bad-tolerance", 2]]' in tolerating(1)
+    assert "must be of type int" in tolerating("many")
+    assert "2 nodes and 0" in tolerating(2)
 
 
 def test_a_vector_of_the_wrong_length_is_warned_of(gateway) -> None:

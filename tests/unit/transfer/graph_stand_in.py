@@ -17,6 +17,7 @@ from rayft.transfer.files import find_files
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.mapping.proposal import propose
+from rayft.transfer.questions import OpenQuestions
 
 ENGINE = Engine()
 
@@ -31,7 +32,8 @@ def sources_in(
     """What an import with these flags would read."""
     files = find_files(paths, nodes, relationships, MappingOptions(**options), nested)
     proposal = propose(files.tables, MappingOptions(**options))
-    assert not proposal.questions
+    if questions := files.questions + proposal.questions:
+        raise OpenQuestions(questions)
     return [*(MappedTable(*pair) for pair in proposal.tables), *files.graphs]
 
 

@@ -1,0 +1,209 @@
+"""Every choice of every question, taken as it is shown, gives the same graph in each interface.
+
+The interfaces are flags, prompts, Python's arguments, and the JSON behind the web UI's buttons.
+"""
+
+import ast
+import json
+import re
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import rayft
+from rayft.cli.terminal import Terminal
+from rayft.handle.bulk import file_import
+from rayft.transfer import upload
+from tests.unit.transfer.graph_stand_in import Graph
+from tests.unit.transfer.import_run import Command, command
+
+__all__ = ["command"]
+
+ROUNDS_MAX = 3
+PEOPLE = "id,name\n1,Ada\n2,Bob\n3,Cy\n"
+GRAPHML = (
+    '<graphml xmlns="http://graphml.graphdrawing.org/xmlns"><graph><node id="a"/></graph></graphml>'
+)
+
+
+@dataclass
+class Case:
+    files: dict[str, str]  # they are written as Latin-1
+    choices: int  # how many choices the first question has
+    earlier: dict[str, str] = field(default_factory=dict)  # the files of an earlier import
+    refreshes: bool = False
+
+
+CASES = {
+    "repeated key": Case({"people.csv": "id,name\n1,Ada\n1,Bob\n,Cy\n2,Di\n3,Ed\n"}, 2),
+    "dates": Case({"a.csv": "id,day\n1,01/02/2024\n"}, 3),
+    "two tables": Case({"a.csv": "id;x\n1;52.000\n", "my b.csv": "id,day\n1,01/02/2024\n"}, 3),
+    "no header": Case({"a.csv": "Ada,36\nBob,7\n"}, 1),
+    "rounded": Case({"a.csv": "id,it's\n1,1.000000000000000001\n"}, 2),
+    "nested": Case({"a.json": '[{"id": 1, "parts": [{"n": 1}]}, {"id": 2}]'}, 2),
+    "footer": Case({"a.csv": "id,mean\n1,4\n2,6\nTotal,5\n"}, 1),
+    "titles": Case({"a.csv": "rate,1.25\nid,p,q,r\n1,2,3,4\n2,3,4,5\n"}, 2),
+    "other file": Case({"a.csv": "id\n1\n", "a.avro": "x"}, 1),
+    "encoding": Case({"a.csv": "id,name\n1,Muñoz\n", "b.csv": "id,x\n1,y\n"}, 5),
+    "blanks": Case({"a.txt": "id name age\n1 Ada 36\n2 Bob 7\n", "b.csv": "id,x\n1,y\n"}, 2),
+    "unknown end": Case({"people.csv": PEOPLE, "edges.csv": "source,target\nx,y\n"}, 2),
+    "bad row": Case({"a.csv": "id:ID,n:int\n1,2\n2,many\n"}, 1),
+    "equal rows": Case({"log.csv": "what\ntea\ncake\n"}, 2, {"log.csv": "what\ntea\npie\n"}),
+    "graph again": Case({"a.graphml": GRAPHML}, 1, {"a.graphml": GRAPHML}),
+    "most removed": Case({"people.csv": "id,name\n1,Ada\n"}, 1, {"people.csv": PEOPLE}, True),
+}
+
+type Pick = Callable[[int], int]  # takes a question's number of choices, and returns one's index
+
+
+def printed_choices(message: str) -> list[list[str]]:
+    """What a message says to add, for each choice of each question."""
+    blocks = re.findall(r"(?m)(?:^  (?!To ).*: add .*\n?)+", message)
+    return [re.findall(r": add (.*)", block) for block in blocks]
+
+
+def by_flags(command: Command, case: Case, pick: Pick, monkeypatch: pytest.MonkeyPatch) -> None:
+    arguments = "d --refresh" if case.refreshes else "d"
+    for _ in range(ROUNDS_MAX):
+        command(arguments, status=None)
+        if "Error" not in command.said:
+            return
+        questions = printed_choices(command.said)
+        assert questions, command.said
+        arguments += "".join(f" {choices[pick(len(choices))]}" for choices in questions)
+    pytest.fail(command.said)
+
+
+def by_prompts(command: Command, case: Case, pick: Pick, monkeypatch: pytest.MonkeyPatch) -> None:
+    def choose(_: Terminal, question: str, answers: list[str]) -> int:
+        return pick(len([one for one in answers if one != "import nothing"]))
+
+    with monkeypatch.context() as patch:
+        patch.setattr("rayft.cli.terminal.has_terminal", lambda: True)
+        patch.setattr(Terminal, "choose", choose)
+        patch.setattr(Terminal, "agrees", lambda *_, **__: True)
+        command("d --refresh" if case.refreshes else "d")
+
+
+def by_arguments(command: Command, case: Case, pick: Pick, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(file_import, "JobHandle", lambda *_: command.graph)
+    load = file_import.refresh_files if case.refreshes else file_import.import_files
+    given: dict[str, Any] = {}
+    for _ in range(ROUNDS_MAX):
+        try:
+            load(None, ["d"], given)
+            return
+        except rayft.FrameError as error:
+            message = str(error)
+            questions = error.questions
+        assert "--" not in message
+        for question, choices in zip(questions, printed_choices(message), strict=True):
+            number = pick(len(choices))
+            call = ast.parse(f"f({choices[number]})", mode="eval").body
+            assert isinstance(call, ast.Call)
+            typed = {one.arg: ast.literal_eval(one.value) for one in call.keywords}
+            assert typed == question.choices[number].arguments
+            for name, value in typed.items():
+                given[name] = [given[name], value] if name in given else value
+    pytest.fail(message)
+
+
+def by_buttons(command: Command, case: Case, pick: Pick, monkeypatch: pytest.MonkeyPatch) -> None:
+    answers: list[Any] = []
+    for action in ("preview", "refresh" if case.refreshes else "import"):
+        for _ in range(ROUNDS_MAX):
+            line = json.loads(json.dumps(upload.respond(command.graph, Path("d"), answers, action)))
+            if "questions" not in line:
+                break
+            for question in line["questions"]:
+                choices = question["choices"]
+                assert "--" not in " ".join([question["text"], *(c["meaning"] for c in choices)])
+                answers += choices[pick(len(choices))]["flags"]
+    assert "report" in line
+
+
+def write(files: dict[str, str]) -> None:
+    Path("d").mkdir(exist_ok=True)
+    for name, text in files.items():
+        Path("d", name).write_text(text, "latin-1")
+
+
+@pytest.mark.sampled(6)
+@pytest.mark.filterwarnings("ignore:.* left out")
+@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
+def test_each_choice_works_in_each_interface(command: Command, case: Case, monkeypatch) -> None:
+    for number in range(case.choices):
+        graphs = []
+        for interface in (by_flags, by_prompts, by_arguments, by_buttons):
+            command.graph = Graph()
+            if case.earlier:
+                write(case.earlier)
+                command("d")
+            write(case.files)
+            counts: list[int] = []
+
+            def pick(count: int, number: int = number, counts: list[int] = counts) -> int:
+                counts.append(count)
+                return number % count
+
+            interface(command, case, pick, monkeypatch)
+            assert counts[0] == case.choices
+            graphs.append((command.nodes(), command.relationships()))
+        assert graphs[0][0] and graphs == [graphs[0]] * 4
+
+
+def test_all_questions_about_the_files_come_at_once(command: Command) -> None:
+    write(
+        {
+            "a.csv": "id,name\n1,Muñoz\n",
+            "b.csv": "id,name,day\n1,Müller,01/02/2024\n",
+            "c.csv": "Ada,36\nBob,7\n",
+            "e.avro": "x",
+        }
+    )
+    command("d", status=1)
+    questions = printed_choices(command.said)
+    assert len(questions) == 5 and "Answer these 5 questions" in command.said
+    command(f"d {' '.join(choices[0] for choices in questions)}")
+    assert {"Muñoz", "Müller"} <= {node.get("name") for node in command.nodes()}
+
+
+def test_bad_rows_and_equal_rows_are_asked_about_together(command: Command) -> None:
+    write({"log.csv": "what\ntea\npie\n"})
+    command("d")
+    write({"log.csv": "what\ntea\ncake\n", "a.csv": "id:ID,n:int\n1,2\n2,many\n"})
+    command("d", status=1)
+    assert printed_choices(command.said) == [["--bad-tolerance 1"], ["--append", "--skip-existing"]]
+
+
+def preview(command: Command) -> dict[str, Any]:
+    return upload.respond(command.graph, Path("d"), [], "preview")["preview"]
+
+
+def test_the_preview_is_a_table_of_stored_values(command: Command) -> None:
+    orders = "id,customer_id,day\n7,A,31/01/2024\n8,B,\n"
+    write({"customers.csv": "id\nA\nB\n", "orders.csv": orders})
+    found = preview(command)
+    table = found["tables"][1]
+    assert [one["use"] for one in table["columns"]] == ["key, long", "links to Customer", "date"]
+    assert table["rows"] == [["7", "A", "2024-01-31"], ["8", "B", ""]]
+    assert "changes" not in found and not command.nodes()
+
+
+@pytest.mark.parametrize(
+    ("action", "names"),
+    [("import", ["Ada", "Bo", "Cy", "Di"]), ("refresh", ["Ada", "Bo", "Di"])],
+)
+def test_the_next_file_shows_its_changes(command: Command, action: str, names: list[str]) -> None:
+    write({"people.csv": PEOPLE})
+    upload.respond(command.graph, Path("d"), [], "import")
+    write({"people.csv": "id,name\n1,Ada\n2,Bo\n4,Di\n"})
+    (row,) = preview(command)["changes"]["rows"]
+    counts = dict.fromkeys(("added", "changed", "removed", "unchanged"), 1)
+    assert row == {"name": "Person nodes", "properties": ["name"], **counts}
+    assert [node["name"] for node in command.nodes()] == ["Ada", "Bob", "Cy"]
+    assert "report" in upload.respond(command.graph, Path("d"), [("id", "id")], action)
+    assert [node["name"] for node in command.nodes()] == names
