@@ -15,10 +15,10 @@ after the round's last change.
 
 from __future__ import annotations
 
-import time
+import threading
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -52,7 +52,7 @@ class ChangeProgress:
 
     position: str
     bookmark: int
-    _as_of: float
+    _as_of: float = field(repr=False)
 
     @property
     def staleness(self) -> float:
@@ -84,6 +84,7 @@ class Changes:
     _batches: Iterator[list[Record]] | None  # the rest of the current round's changes
     # Fetched changes. All iterators share this queue, so that each change is yielded once.
     _unread: deque[Record]
+    _closed: threading.Event
     _changed_at: float  # when the loop began, or the program last finished with a change
 
     @classmethod
@@ -105,6 +106,7 @@ class Changes:
         self._wait = wait
         self._heartbeat_seconds = heartbeat
         self._on_progress = on_progress
+        self._closed = threading.Event()
         self.progress = None
         self._forget_round()
         if since in (None, "earliest"):
@@ -123,9 +125,13 @@ class Changes:
         progress = self.progress
         return inf if progress is None else progress.staleness
 
+    def close(self) -> None:
+        """End the loop from any thread or task. It ends at its next change or heartbeat."""
+        self._closed.set()
+
     def __iter__(self) -> Iterator[Record]:
         self._begin_loop()
-        while True:
+        while not self._closed.is_set():
             yield from self._hand_out(self._fetch_with_retries())
             if self._is_at_end():
                 return
@@ -134,7 +140,7 @@ class Changes:
         self._begin_loop()
         # The loop waits nearly all the time, so it must not take a slot of the handle's queries.
         lane = self._db._aside.separate_lane()
-        while True:
+        while not self._closed.is_set():
             for record in self._hand_out(await lane.aside(self._fetch_with_retries)):
                 yield record
             if self._is_at_end():
@@ -172,7 +178,8 @@ class Changes:
                     raise NotReachable(text) from None
                 if now() > deadline:
                     raise
-            time.sleep(RETRY_PAUSE_SECONDS)
+            if self._closed.wait(RETRY_PAUSE_SECONDS):
+                return []
 
     def _fetch(self) -> list[Record]:
         """Begin a round if none is under way, and return its next batch; none at its end."""
@@ -203,6 +210,8 @@ class Changes:
         """Yield a batch, and end the round if the program has now handled all of its changes."""
         self._unread += batch
         while self._unread:
+            if self._closed.is_set():
+                return
             record = self._unread.popleft()
             self.position = record["id"]
             yield record

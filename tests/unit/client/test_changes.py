@@ -85,6 +85,17 @@ def test_progress_follows_the_changes_that_the_program_has_handled(cluster: Serv
             db.changes(heartbeat=0)
 
 
+def test_a_closed_loop_claims_no_progress_for_unread_changes(cluster: Servers) -> None:
+    with new_handle(cluster) as db:
+        db.query(ENABLE)
+        changes = db.changes()
+        db.query("CREATE (:A), (:A)")
+        loop = iter(changes)
+        first = next(loop)
+        changes.close()
+        assert list(loop) == [] and (changes.position, changes.progress) == (first["id"], None)
+
+
 def test_no_heartbeat_comes_from_a_leader_that_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cdc, "RETRY_SECONDS_MAX", 0.0)
     with BoltCluster() as servers, ThreadPoolExecutor() as threads:
@@ -139,7 +150,7 @@ def test_a_leader_of_the_last_release_is_polled(monkeypatch: pytest.MonkeyPatch)
         db.query("CREATE (:A)")
         db.query("CREATE (:B)")
         assert [change["event"]["labels"] for change in changes] == [["A"], ["B"]]
-        assert changes.progress.bookmark == db.bookmark
+        assert changes.progress is not None and changes.progress.bookmark == db.bookmark
         polled = CommitFeed(db).wait(start, 1, 1000)
         monkeypatch.undo()
         pushed = CommitFeed(db).wait(start, 1, 1000)
