@@ -27,7 +27,7 @@ revert has more conflicts, and so has the merge of a branch that holds one:
 * nor does it come back, or get back a key or label, beside a conflicting duplicate
   (``duplicate_relationships.py``).
 
-If the past wins, rows that leave a merged node take their later values away (``listings.py``).
+If the past wins, rows that leave a merged node take their later values away (``provenance.py``).
 
 Conversely, a relationship that any branch has created conflicts with a duplicate that
 the parent has restored since.
