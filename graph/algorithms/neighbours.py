@@ -157,10 +157,11 @@ class Neighbours:
             nodes, start = whole.alive.scan(start, _PIECE_ROWS)
             nodes = nodes[self.includes(nodes)]
             ids.append(nodes)
-            for _, degrees, edges, ends in self._expanded(nodes) if len(nodes) else ():
-                counts.append(degrees)
-                relationships.append(narrowed(edges))
-                neighbours.append(narrowed(ends))
+            if len(nodes):
+                for _, degrees, edges, ends in self._expanded(nodes):
+                    counts.append(degrees)
+                    relationships.append(narrowed(edges))
+                    neighbours.append(narrowed(ends))
         columns = np.concatenate(relationships), np.concatenate(neighbours)
         numbering = Numbering(np.concatenate(ids))
         lists = FlatAdjacency(

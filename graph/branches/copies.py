@@ -23,9 +23,10 @@ def create_relationships(
     """Create relationships with the types of ``ids``, and without properties."""
     types = root.relationship_types(ids)
     order = np.argsort(types, kind="stable")
-    for rows in np.split(order, np.flatnonzero(np.diff(types[order])) + 1) if len(ids) else ():
-        name = root.type_name(types.item(rows[0]))
-        data.create_relationships(new_ids[rows], name, ends[0][rows], ends[1][rows], {})
+    if len(ids):
+        for rows in np.split(order, np.flatnonzero(np.diff(types[order])) + 1):
+            name = root.type_name(types.item(rows[0]))
+            data.create_relationships(new_ids[rows], name, ends[0][rows], ends[1][rows], {})
 
 
 def copy_properties(

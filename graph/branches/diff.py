@@ -80,9 +80,10 @@ class Diff(Struct, frozen=True):
         """Return the changed relationships, and those of nodes visible in only one view."""
         found = [self.relationships.ids()]
         changed = (*self.nodes.labels.values(), *self.nodes.properties.values())
-        for ids in changed if old is not self.old else ():
-            flipped = ids[old.nodes_alive(ids) != new.nodes_alive(ids)]
-            found += [view.expand(flipped, "both")[1] for view in (old, new)]
+        if old is not self.old:
+            for ids in changed:
+                flipped = ids[old.nodes_alive(ids) != new.nodes_alive(ids)]
+                found += [view.expand(flipped, "both")[1] for view in (old, new)]
         return distinct(np.concatenate(found))
 
 

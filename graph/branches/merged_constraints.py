@@ -91,11 +91,12 @@ def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
         parts = [changed.labels.get(rule.label), *map(changed.properties.get, rule.properties)]
         ids = distinct(np.concatenate([changed.created, *(p for p in parts if p is not None)]))
         ids = ids[merged.members(rule, ids)]
-        for page in pages(ids) if rule.kind != UNIQUE else ():
-            planned.check()
-            for each in page[_invalid_rows(rule, merged.values_of(rule, page))].tolist():
-                if planned.visible.admits([each], rule.properties, of_nodes):
-                    yield Conflict(Reason.CONSTRAINT, of_nodes, each, rule.name, rule=rule)
+        if rule.kind != UNIQUE:
+            for page in pages(ids):
+                planned.check()
+                for each in page[_invalid_rows(rule, merged.values_of(rule, page))].tolist():
+                    if planned.visible.admits([each], rule.properties, of_nodes):
+                        yield Conflict(Reason.CONSTRAINT, of_nodes, each, rule.name, rule=rule)
         if rule.indexed:
             yield from _shared_keys(planned, rule, side, merged, ids)
 

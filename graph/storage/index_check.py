@@ -94,11 +94,12 @@ class IndexCheck:
         keys, ids = without_missing(root.member_keys(index, ids), ids)
         if stored != sorted(set(map(entry_of, keys, ids.tolist()))):
             return False
-        for key, following in pairwise(keys) if index.unique else ():
-            if key == following and complete(key):
-                if entries.ids_with(key, unique=True) != entries.ids_with(key):
-                    return False
-                note_duplicate(entries, key)
+        if index.unique:
+            for key, following in pairwise(keys):
+                if key == following and complete(key):
+                    if entries.ids_with(key, unique=True) != entries.ids_with(key):
+                        return False
+                    note_duplicate(entries, key)
         return True
 
 

@@ -262,8 +262,9 @@ def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
         return
     head, length_bytes = encoded(numbers[:0]), 4 if kind is Kind.STRING else 0
     yield head
-    for some in parts if length_bytes else ():  # the lengths of all strings come first
-        yield encoded(some)[len(head) : len(head) + length_bytes * len(some)]
+    if length_bytes:  # the lengths of all strings come first
+        for some in parts:
+            yield encoded(some)[len(head) : len(head) + length_bytes * len(some)]
     for some in parts:
         yield encoded(some)[len(head) + length_bytes * len(some) :]
 

@@ -31,16 +31,19 @@ def meeting_nodes(
     """
     components = strong_components(subgraph, budget)
     found = _without_bottleneck(subgraph, components, sources, budget)
-    for source in {*sources} if minimum else ():
-        is_arrival = subgraph.targets == source
-        found[source] &= (components[subgraph.sources()[is_arrival]] == components[source]).any()
-        if found[source]:
-            # A non-empty path can end at its own source only through a cycle. To test that case,
-            # redirect the source's incoming edges to a copy of it, and search again.
-            copy, offsets = len(found), np.append(subgraph.offsets, subgraph.offsets[-1:])
-            targets = np.where(is_arrival, copy, subgraph.targets).astype(np.int32)
-            split = Subgraph(np.arange(copy + 1), offsets, targets, subgraph.relationships)
-            found[source] = meeting_nodes(split, sources, 0, budget)[copy]
+    if minimum:
+        for source in {*sources}:
+            is_arrival = subgraph.targets == source
+            found[source] &= (
+                components[subgraph.sources()[is_arrival]] == components[source]
+            ).any()
+            if found[source]:
+                # A non-empty path can end at its own source only through a cycle. To test that
+                # case, redirect the source's incoming edges to a copy of it, and search again.
+                copy, offsets = len(found), np.append(subgraph.offsets, subgraph.offsets[-1:])
+                targets = np.where(is_arrival, copy, subgraph.targets).astype(np.int32)
+                split = Subgraph(np.arange(copy + 1), offsets, targets, subgraph.relationships)
+                found[source] = meeting_nodes(split, sources, 0, budget)[copy]
     return found
 
 

@@ -184,11 +184,12 @@ class Executor:
         changed = users is not before
         self.guard.set_users(users, index, self._directory)
         self.names_version += changed
-        for transaction in self.transactions.all() if changed else ():
-            request, database = transaction.request, transaction.database.record
-            error = self.guard.revocation(request, database, before)
-            if error is not None and not _waits_for_log(transaction):
-                self.transactions.abort(transaction, error)
+        if changed:
+            for transaction in self.transactions.all():
+                request, database = transaction.request, transaction.database.record
+                error = self.guard.revocation(request, database, before)
+                if error is not None and not _waits_for_log(transaction):
+                    self.transactions.abort(transaction, error)
 
     # ----------------------------------------------------------------- databases
 

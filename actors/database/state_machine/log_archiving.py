@@ -114,8 +114,9 @@ class LogArchiving:
         try:
             context.parameters = parameters_of(context)
             with_users = context.parameters.get("users") is True
-            for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE) if with_users else ():
-                self._guard.require(context.request, action)
+            if with_users:
+                for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE):
+                    self._guard.require(context.request, action)
             after = _number(context, "after", -1)
             index, time_ms = (_number(context, name) for name in ("archived", "archived_ms"))
         except (GraphError, BoltError) as error:

@@ -370,8 +370,9 @@ class Replica:
             except DamageError:
                 self.databases.suspend(database)
         self._note_write(database, None)
-        for encoded in write_sets if database.parent is not None else ():
-            database.skip(decode_logged(encoded))
+        if database.parent is not None:
+            for encoded in write_sets:
+                database.skip(decode_logged(encoded))
 
     @contextmanager
     def unless_damaged(self, database: ServerDatabase) -> Iterator[None]:

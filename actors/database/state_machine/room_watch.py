@@ -292,8 +292,9 @@ class RoomWatch:
                     "Delete less at once, drop a database, or free some disk space.",
                 )
             )
-        for _, room in self._voters() if self.disk_refusal else ():
-            room.disk_free -= encoded_bytes  # an estimate until the server's next report
+        if self.disk_refusal:
+            for _, room in self._voters():
+                room.disk_free -= encoded_bytes  # an estimate until the server's next report
 
     def _check_removal(self, size_bytes: int) -> None:
         """Raise ``GraphError`` if a voter lacks the memory to apply a write that only deletes."""

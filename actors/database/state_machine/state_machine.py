@@ -165,11 +165,14 @@ class StateMachine:
     def stuck(self) -> list[str]:
         """Describe this server's findings, and a leader's stuck background work."""
         databases, found, now = self._databases, [], self._clock()
-        for database in list(databases.open) if self.replica.leading_term else ():
-            if database.is_open and database.is_available and database.record.number >= 0:
-                state = database.state(database.recent_root())
-                state = state._replace(has_user=self._trigger_users.has_user, now=now)
-                found += [f"in {database.name}, {text}" for p in PARTS for text in p.stuck(state)]
+        if self.replica.leading_term:
+            for database in list(databases.open):
+                if database.is_open and database.is_available and database.record.number >= 0:
+                    state = database.state(database.recent_root())
+                    state = state._replace(has_user=self._trigger_users.has_user, now=now)
+                    found += [
+                        f"in {database.name}, {text}" for p in PARTS for text in p.stuck(state)
+                    ]
         if (migration := self.replica.upgrade.migration) is not None:
             found += migration.stuck()
         return found + self._findings

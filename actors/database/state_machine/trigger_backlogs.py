@@ -60,19 +60,20 @@ class TriggerBacklogs:
         except CorruptionError:  # another component repairs or suspends the database
             return
         self._databases.note_backlog(database, root)
-        for name, trigger in () if root.changes.following else root.triggers.by_name.items():
-            key = database, name
-            if not trigger.backlog or key in self._running or key in self._resting:
-                continue
-            has_waited = database.stalls.mark(Cause.NO_USER, name) == trigger.dequeued
-            # The user is still missing, so a retry would only add a useless log entry.
-            if has_waited and self._users.obstacle(database, trigger):
-                self._resting[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS
-            else:
-                self._running.add(key)
-                # The text is for SHOW TRANSACTIONS. The pipeline runs the trigger in its place.
-                request = Begin(statement=Statement(f"RETURN {literal(name)} AS trigger"))
-                self._own_writes.start(database, request, {}, partial(self._ended, key), name)
+        if not root.changes.following:
+            for name, trigger in root.triggers.by_name.items():
+                key = database, name
+                if not trigger.backlog or key in self._running or key in self._resting:
+                    continue
+                has_waited = database.stalls.mark(Cause.NO_USER, name) == trigger.dequeued
+                # The user is still missing, so a retry would only add a useless log entry.
+                if has_waited and self._users.obstacle(database, trigger):
+                    self._resting[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS
+                else:
+                    self._running.add(key)
+                    # The text is for SHOW TRANSACTIONS. The pipeline runs the trigger in its place.
+                    request = Begin(statement=Statement(f"RETURN {literal(name)} AS trigger"))
+                    self._own_writes.start(database, request, {}, partial(self._ended, key), name)
 
     def _ended(self, key: tuple[ServerDatabase, str], outcome: Result | GraphError | None) -> None:
         self._running.remove(key)

@@ -124,7 +124,8 @@ def graph_records(
     the branch's with all bits inverted.
     """
     children: dict[int | None, list[DatabaseRecord]] = {}
-    for branch in manifest.branches if manifest else ():
-        base = structs.replace(branch, number=~branch.number)
-        children.setdefault(branch.parent, []).extend((base, branch))
+    if manifest:
+        for branch in manifest.branches:
+            base = structs.replace(branch, number=~branch.number)
+            children.setdefault(branch.parent, []).extend((base, branch))
     return [one for record in databases for one in (record, *children.get(record.number, ()))]

@@ -80,9 +80,10 @@ class BlockDirectory:
         """Mark as damaged the newest checkpoint's blocks that lie in missing or truncated files."""
         base, damage = self.base, self.damage
         for number, file in base.files.items():
-            for name, _, offset, size, *_ in base.table.rows(number).tolist() if file.loss else ():
-                if offset + size > file.present_bytes and name not in damage.copies:
-                    damage.missing[name] = file.loss
+            if file.loss:
+                for name, _, offset, size, *_ in base.table.rows(number).tolist():
+                    if offset + size > file.present_bytes and name not in damage.copies:
+                        damage.missing[name] = file.loss
 
     def named_base(self) -> tuple[str, Checkpoint]:
         with self._lock:

@@ -153,8 +153,9 @@ class CheckedWrites:
             raise self._without_hidden(error) from None
         self._counts.clear()
         self._visible.note_change()
-        for change in changes if self._restrictions.hides else ():
-            self._note_own(change)
+        if self._restrictions.hides:
+            for change in changes:
+                self._note_own(change)
         counters.properties_set -= unseen
         return counters
 
@@ -171,9 +172,10 @@ class CheckedWrites:
         if actions - {GraphAction.CREATE, GraphAction.SET_PROPERTY} or len(actions) > 1:
             self._visible.keep_original_state()
         tested = self._visible.rules.condition_keys
-        for change in changes if tested else ():
-            if change.action is GraphAction.SET_PROPERTY and change.keys[0] in tested:
-                self._visible.keep_original_state()
+        if tested:
+            for change in changes:
+                if change.action is GraphAction.SET_PROPERTY and change.keys[0] in tested:
+                    self._visible.keep_original_state()
         for change in changes:
             if change.of_nodes and change.action is GraphAction.CREATE:
                 self._visible.note_new_nodes(change.ids, change.names)
@@ -306,11 +308,14 @@ class CheckedWrites:
         rule = rule_for(GraphAction.CREATE, of_nodes=of_nodes)
         if not rule.allows(names):
             raise forbidden(f"Creating {_entity(of_nodes, names)}", GraphAction.CREATE.value)
-        for label in names if of_nodes else ():
-            # Without this check, one granted label would let a user assign all others.
-            setting = rule_for(GraphAction.SET_LABEL, of_nodes=True)
-            if label in setting.denied or not (rule.allows((label,)) or setting.allows((label,))):
-                raise forbidden(f"Setting the label `{label}`", GraphAction.SET_LABEL.value)
+        if of_nodes:
+            for label in names:
+                # Without this check, one granted label would let a user assign all others.
+                setting = rule_for(GraphAction.SET_LABEL, of_nodes=True)
+                if label in setting.denied or not (
+                    rule.allows((label,)) or setting.allows((label,))
+                ):
+                    raise forbidden(f"Setting the label `{label}`", GraphAction.SET_LABEL.value)
         for key in change.keys:
             if not rule_for(GraphAction.SET_PROPERTY, of_nodes=of_nodes, key=key).allows(names):
                 what = f"Setting the property `{key}` of {_entity(of_nodes, names)}"
@@ -321,15 +326,21 @@ class CheckedWrites:
         root, may = self._root, self._restrictions
         if not (may.new_labels if change.of_nodes else may.new_types):
             known = root.label_id if change.of_nodes else root.type_id
-            for name in () if change.action is GraphAction.REMOVE_LABEL else change.names:
-                if known(name) is None:
-                    what = "node label" if change.of_nodes else "relationship type"
-                    raise forbidden(f"Using the new {what} `{name}`", f"CREATE NEW {what.upper()}")
+            if change.action is not GraphAction.REMOVE_LABEL:
+                for name in change.names:
+                    if known(name) is None:
+                        what = "node label" if change.of_nodes else "relationship type"
+                        raise forbidden(
+                            f"Using the new {what} `{name}`", f"CREATE NEW {what.upper()}"
+                        )
         # A key enters the catalog even if its value is null.
         keys = change.values if change.action is GraphAction.CREATE else change.keys
-        for key in () if may.new_keys else keys:
-            if root.key_id(key) is None and not (key == LOCK_KEY and _is_null(change.values)):
-                raise forbidden(f"Using the new property name `{key}`", "CREATE NEW PROPERTY NAME")
+        if not may.new_keys:
+            for key in keys:
+                if root.key_id(key) is None and not (key == LOCK_KEY and _is_null(change.values)):
+                    raise forbidden(
+                        f"Using the new property name `{key}`", "CREATE NEW PROPERTY NAME"
+                    )
 
     # ----------------------------------------------------------------- what is hidden
 

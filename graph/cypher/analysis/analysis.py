@@ -423,14 +423,15 @@ class _Analysis(SubqueryAnalysis):
         self.create_patterns((clause.pattern,), self.scope, "MERGE")
         for item in (*clause.on_create, *clause.on_match):
             self._set_item(item)
-            for part in () if isinstance(item, s.SetLabels) else walk(item.value):
-                if isinstance(part, PATTERNS):
-                    self.fail(
-                        "UnexpectedSyntax",
-                        "A pattern or subquery cannot appear in ON CREATE SET or ON MATCH SET: "
-                        "write SET after the MERGE",
-                        part.position,
-                    )
+            if not isinstance(item, s.SetLabels):
+                for part in walk(item.value):
+                    if isinstance(part, PATTERNS):
+                        self.fail(
+                            "UnexpectedSyntax",
+                            "A pattern or subquery cannot appear in ON CREATE SET or ON MATCH SET: "
+                            "write SET after the MERGE",
+                            part.position,
+                        )
 
     def _set(self, clause: s.Set) -> None:
         for item in clause.items:

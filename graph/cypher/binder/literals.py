@@ -36,11 +36,13 @@ _READERS = frozenset({s.Binary, s.Index, s.ListComprehension, s.Quantifier, s.Re
 def literal_reads(statement: object, literals: Mapping[str, Any]) -> LiteralReads:
     """Find the ``literals`` that the planner reads. Only their types are used here."""
     found: dict[str, range | None] = {}
-    for node in descendants(statement) if literals else ():
-        for value, matters in _reads(node) if type(node) in _READERS else ():
-            wanted = str if matters is None else int
-            if isinstance(value, s.Parameter) and type(literals.get(value.name)) is wanted:
-                found[value.name] = matters
+    if literals:
+        for node in descendants(statement):
+            if type(node) in _READERS:
+                for value, matters in _reads(node):
+                    wanted = str if matters is None else int
+                    if isinstance(value, s.Parameter) and type(literals.get(value.name)) is wanted:
+                        found[value.name] = matters
     return tuple(found.items())
 
 

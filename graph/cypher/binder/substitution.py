@@ -18,13 +18,14 @@ def inlined[Tree](tree: Tree, values: Mapping[str, s.Expression]) -> Tree | None
     """
     names = {name: value.name for name, value in values.items() if isinstance(value, s.Variable)}
     others = {s.Variable(name): value for name, value in values.items() if name not in names}
-    for node in descendants(tree) if values else ():
-        if isinstance(node, s.Query):
-            return None
-        if not isinstance(node, (s.NodePattern, s.RelationshipPattern)):
-            continue
-        if node.variable in values and node.variable not in names:
-            return None
+    if values:
+        for node in descendants(tree):
+            if isinstance(node, s.Query):
+                return None
+            if not isinstance(node, (s.NodePattern, s.RelationshipPattern)):
+                continue
+            if node.variable in values and node.variable not in names:
+                return None
     return replaced(rename_variables(tree, names) if names else tree, others)
 
 

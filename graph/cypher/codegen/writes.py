@@ -297,11 +297,12 @@ def _delete_all(run: FunctionRun, values: list[Any], detach: bool) -> None:
         return
     live = sorted(filter(graph.has_node, nodes))
     run.spend(_CHANGE_STEPS * (len(live) + len(relationships)))
-    for node in live if detach else ():
-        attached = graph.expander("both", None)(node)[0]
-        run.expect(range(_CHANGE_STEPS * len(attached)))
-        run.spend(_CHANGE_STEPS * len(attached))
-        relationships.update(attached)
+    if detach:
+        for node in live:
+            attached = graph.expander("both", None)(node)[0]
+            run.expect(range(_CHANGE_STEPS * len(attached)))
+            run.spend(_CHANGE_STEPS * len(attached))
+            relationships.update(attached)
     for relationship in sorted(filter(graph.has_relationship, relationships)):
         graph.delete_relationship(relationship)
     for node in live:

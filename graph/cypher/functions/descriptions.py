@@ -43,7 +43,8 @@ class Description(Struct, frozen=True):
     def arguments(self) -> Iterator[tuple[str, str, str | None]]:
         """(name, type, default) of each argument."""
         inner = self.signature.partition("(")[2].rpartition(") :: ")[0]
-        for argument in _BETWEEN.split(inner) if inner else ():
-            name, _, kind = argument.partition(" :: ")
-            name, given, default = name.partition(" = ")
-            yield name, kind, default if given else None
+        if inner:
+            for argument in _BETWEEN.split(inner):
+                name, _, kind = argument.partition(" :: ")
+                name, given, default = name.partition(" = ")
+                yield name, kind, default if given else None

@@ -243,11 +243,14 @@ class _Gathering:
         Each node must have an integer or a string for each of these properties.
         """
         plan, root = self._operator.plan, self._execution.context.root
-        for ids in pages_of(root, plan.entity, plan.label) if plan.unique_keys else ():
-            self._execution.budget.check()
-            for values in (root.node_property(ids, key) for key in plan.unique_keys if len(ids)):
-                if values.kind not in (Kind.INT, Kind.STRING) or values.null_mask().any():
-                    raise NotDivided
+        if plan.unique_keys:
+            for ids in pages_of(root, plan.entity, plan.label):
+                self._execution.budget.check()
+                for values in (
+                    root.node_property(ids, key) for key in plan.unique_keys if len(ids)
+                ):
+                    if values.kind not in (Kind.INT, Kind.STRING) or values.null_mask().any():
+                        raise NotDivided
 
     def _rows_of(self, outcome: MorselOutcome, worker: str) -> Iterator[Chunk]:
         budget, profile = self._execution.budget, self._execution.profile

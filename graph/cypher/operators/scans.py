@@ -171,9 +171,10 @@ class IdSeekOperator(UnaryOperator):
     def _candidates(self, execution: Execution, chunk: Chunk, asked: list[Any]) -> Iterator[Chunk]:
         """Join each row whose id expression raised an error (``FAILED``) with all entities."""
         failed = np.flatnonzero([value is FAILED for value in asked])
-        for ids in all_ids(execution, self.kind) if len(failed) else ():
-            found = Chunk({self.variable: Vector(self.kind, ids)}, len(ids))
-            yield from cross(chunk.take(failed, len(failed)), found, execution.chunk_rows)
+        if len(failed):
+            for ids in all_ids(execution, self.kind):
+                found = Chunk({self.variable: Vector(self.kind, ids)}, len(ids))
+                yield from cross(chunk.take(failed, len(failed)), found, execution.chunk_rows)
 
 
 class RelationshipScanOperator(UnaryOperator):

@@ -100,11 +100,12 @@ class TopOperator(UnaryOperator):
             sorter.add(chunk)
         window = Window(skips, limits)
         rows = min(wanted, execution.chunk_rows) if partition is None else execution.chunk_rows
-        for chunk in sorter.rows(repeat(rows)) if wanted else ():
-            if (cut := window.apply(chunk, partition)) is not None:
-                yield from lent([cut], execution.budget)
-            if window.finished():
-                break
+        if wanted:
+            for chunk in sorter.rows(repeat(rows)):
+                if (cut := window.apply(chunk, partition)) is not None:
+                    yield from lent([cut], execution.budget)
+                if window.finished():
+                    break
         sorter.close()
 
     def _candidates(self, execution: Execution, wanted: int) -> Iterator[Chunk]:
@@ -132,13 +133,14 @@ class TopOperator(UnaryOperator):
         Rows tie if they are equal in the presorted columns.
         """
         last = None
-        for chunk in self.input.stream(execution.limited(wanted + 1)) if wanted else ():
-            yield chunk
-            if last is None and wanted <= chunk.length:
-                last = self._presorted_key(chunk, wanted - 1)
-            wanted -= chunk.length
-            if last is not None and self._presorted_key(chunk, chunk.length - 1) != last:
-                return
+        if wanted:
+            for chunk in self.input.stream(execution.limited(wanted + 1)):
+                yield chunk
+                if last is None and wanted <= chunk.length:
+                    last = self._presorted_key(chunk, wanted - 1)
+                wanted -= chunk.length
+                if last is not None and self._presorted_key(chunk, chunk.length - 1) != last:
+                    return
 
     def _presorted_key(self, chunk: Chunk, row: int) -> list[Any]:
         columns = [chunk.columns[name] for name, _ in self.items[: self.presorted]]
@@ -147,13 +149,14 @@ class TopOperator(UnaryOperator):
 
 def _first_rows(sorter: Sorter, wanted: int) -> Iterator[Chunk]:
     """Yield a sorter's first ``wanted`` rows, and close it before yielding the last chunk."""
-    for chunk in sorter.rows(repeat(wanted)) if wanted else ():
-        if chunk.length >= wanted:
-            sorter.close()
-            yield chunk if chunk.length == wanted else chunk.take(np.arange(wanted), wanted)
-            return
-        wanted -= chunk.length
-        yield chunk
+    if wanted:
+        for chunk in sorter.rows(repeat(wanted)):
+            if chunk.length >= wanted:
+                sorter.close()
+                yield chunk if chunk.length == wanted else chunk.take(np.arange(wanted), wanted)
+                return
+            wanted -= chunk.length
+            yield chunk
     sorter.close()
 
 

@@ -290,8 +290,9 @@ class Sample:
         return value_counts(read(ids, key))
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
-        for name in types if self._known.counts else ():
-            self._known.types.setdefault(name, stored_root(self._root).type_count(name))
+        if self._known.counts:
+            for name in types:
+                self._known.types.setdefault(name, stored_root(self._root).type_count(name))
         if not len(nodes):
             return nodes
         sides = [self._root.degree(nodes, side, types or None) for side in _SIDES[direction]]

@@ -45,19 +45,20 @@ def length_warnings(
     ``graph`` must already include these writes.
     """
     found: dict[str, Notification] = {}
-    for step in steps if schema.vectors else ():
-        for index in _indexes(graph, schema, step):
-            info = index.info
-            if not isinstance(index, VectorIndex) or not index.dimensions or info.name in found:
-                continue
-            key, wanted = info.properties[0], int(index.dimensions)
-            for owner in _suspects(step, key, wanted):
-                if set(info.labels).isdisjoint(_names(graph, info.entity, owner)):
+    if schema.vectors:
+        for step in steps:
+            for index in _indexes(graph, schema, step):
+                info = index.info
+                if not isinstance(index, VectorIndex) or not index.dimensions or info.name in found:
                     continue
-                reader = graph.node_reader if info.entity == NODE else graph.relationship_reader
-                if _is_wrong(value := reader(key)(owner), wanted):
-                    found[info.name] = wrong_dimensions(info.name, key, wanted, len(value))
-                    break
+                key, wanted = info.properties[0], int(index.dimensions)
+                for owner in _suspects(step, key, wanted):
+                    if set(info.labels).isdisjoint(_names(graph, info.entity, owner)):
+                        continue
+                    reader = graph.node_reader if info.entity == NODE else graph.relationship_reader
+                    if _is_wrong(value := reader(key)(owner), wanted):
+                        found[info.name] = wrong_dimensions(info.name, key, wanted, len(value))
+                        break
     return [*found.values()]
 
 

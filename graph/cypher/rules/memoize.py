@@ -116,11 +116,12 @@ class _ChainPrefix:
     def with_test(self, test: Expression, share: float) -> _ChainPrefix:
         """Add a predicate that runs after the cache. An equality may become its hash key."""
         branch = replace(self, outside=(*self.outside, test), is_guarded=True)
-        for left, right in equal_sides(test) if _is_safe(test) and not self.equal else ():
-            is_apart = not free_variables(left) & self.bound
-            if is_apart and set() < free_variables(right) <= self.bound:
-                work, rows = self.work + self.rows, self.rows * share
-                return replace(branch, equal=(left, right), work=work, rows=rows)
+        if _is_safe(test) and not self.equal:
+            for left, right in equal_sides(test):
+                is_apart = not free_variables(left) & self.bound
+                if is_apart and set() < free_variables(right) <= self.bound:
+                    work, rows = self.work + self.rows, self.rows * share
+                    return replace(branch, equal=(left, right), work=work, rows=rows)
         return branch
 
 

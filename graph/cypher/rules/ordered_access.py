@@ -69,12 +69,13 @@ def ordered_access(
     known = wanted.known | free_variables(own_parts(leaf))
     tests = Conditions(leaf.variable, [*ensured_by(leaf), *steady], known, entity)
     found = []
-    for index in statistics.indexes(entity, label) if not is_random_step(leaf) else ():
-        scan, provided = _scan(leaf, label, index, tests, wanted)
-        if isinstance(leaf, (p.IndexRange, p.IndexSeek)):
-            found += [(scan, provided)] if provided and _asks_as_much(scan, leaf) else []
-        elif provided and _beats_sorting(scan, index, tests, wanted, statistics):
-            found.append((scan, provided))
+    if not is_random_step(leaf):
+        for index in statistics.indexes(entity, label):
+            scan, provided = _scan(leaf, label, index, tests, wanted)
+            if isinstance(leaf, (p.IndexRange, p.IndexSeek)):
+                found += [(scan, provided)] if provided and _asks_as_much(scan, leaf) else []
+            elif provided and _beats_sorting(scan, index, tests, wanted, statistics):
+                found.append((scan, provided))
     if not found:
         return None
     scan, provided = max(found, key=lambda one: (one[1], len(one[0].equal), -len(one[0].keys)))

@@ -25,11 +25,12 @@ from rayft.graph.cypher.syntax import Parameter, Property, Variable
 
 def by_value(plan: Plan) -> Plan:
     """Pass the equality of a ``Filter(n.key = $value)`` as a hint to the scan of ``n`` below."""
-    for sides in equal_sides(plan.predicate) if isinstance(plan, Filter) else ():
-        scan, filters = below_run(plan, Filter)
-        if not isinstance(scan, (AllNodesScan, NodeLabelScan)) or scan.equal:
-            break
-        match sides:
-            case Property(Variable(scan.variable), key), Parameter() as value:
-                return stacked(filters, replace(scan, equal=(key, value)))
+    if isinstance(plan, Filter):
+        for sides in equal_sides(plan.predicate):
+            scan, filters = below_run(plan, Filter)
+            if not isinstance(scan, (AllNodesScan, NodeLabelScan)) or scan.equal:
+                break
+            match sides:
+                case Property(Variable(scan.variable), key), Parameter() as value:
+                    return stacked(filters, replace(scan, equal=(key, value)))
     return plan

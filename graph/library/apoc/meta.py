@@ -204,8 +204,9 @@ def schema(call: Call, config: Config) -> Iterator[Any]:
     }
     others: dict[str, dict[str, None]] = {}
     for group in found.nodes:
-        for label in group.labels if group.count else ():
-            others.setdefault(label, {}).update(dict.fromkeys(group.labels))
+        if group.count:
+            for label in group.labels:
+                others.setdefault(label, {}).update(dict.fromkeys(group.labels))
     joins = _joins(found, held)
     for label in call.root.labels():
         value[label] = {

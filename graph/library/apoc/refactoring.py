@@ -359,10 +359,11 @@ def clone_nodes(call: Call, nodes: Any, whole: bool, skipped: Any) -> Iterator[A
         if copied is None:
             yield node.id, None, error
             continue
-        for link in attached_links(call.changes.root_of(node), [node.id]) if whole else ():
-            source = copied.id if link.source == node.id else link.source
-            target = copied.id if link.target == node.id else link.target
-            _put(call, link, source, target)
+        if whole:
+            for link in attached_links(call.changes.root_of(node), [node.id]):
+                source = copied.id if link.source == node.id else link.source
+                target = copied.id if link.target == node.id else link.target
+                _put(call, link, source, target)
         yield node.id, copied, None
 
 

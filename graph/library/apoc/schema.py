@@ -151,8 +151,9 @@ def assert_schema(call: Call, indexes: Wanted, constraints: Wanted, drop: bool) 
             kind = RANGE if not unique else UNIQUE if len(keys) == 1 else KEY
             target = "constraint" if unique else "index"
             missing.append(SchemaCommand("create", target, kind, None, label, keys))
-    for target in ("index", "constraint") if drop else ():
-        call.budget.add_read_dependency(all_rules(target))
+    if drop:
+        for target in ("index", "constraint"):
+            call.budget.add_read_dependency(all_rules(target))
     call.changes.apply(step)
     for command in missing:
         call.changes.apply(schema_write_set(command, call.changes.root))

@@ -24,13 +24,14 @@ Entries = dict[str, Any]  # maps labels to lists of nodes, or property keys to l
 )
 def nodes_by_label(context: Context, entries: Any, label: str | None) -> list[Any]:
     found: dict[int, Any] = {}
-    for name, listed in entries.items() if isinstance(entries, dict) else ():
-        for each in listed:
-            node = each.get("node") if isinstance(each, dict) else each
-            if isinstance(node, Node | NodeRef):
-                labels = (name,) if node is each else labels_from(context, node)
-                if label is None or label in labels:
-                    found[node.id] = node
+    if isinstance(entries, dict):
+        for name, listed in entries.items():
+            for each in listed:
+                node = each.get("node") if isinstance(each, dict) else each
+                if isinstance(node, Node | NodeRef):
+                    labels = (name,) if node is each else labels_from(context, node)
+                    if label is None or label in labels:
+                        found[node.id] = node
     return list(found.values())
 
 

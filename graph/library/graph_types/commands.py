@@ -191,13 +191,14 @@ def _dropped_names(body: GraphTypeBody, schema: Schema) -> Iterable[str]:
                 "nothing after =>.",
                 code=_DROP_FAILED,
             )
-        for user in schema.enforcing.get(element.label, ()) if element.entity == NODE else ():
-            if user.label not in dropped_types:
-                raise SchemaError(
-                    f"The node element type `{element.label}` is the {user.kind} of the "
-                    f"relationship element type `{user.label}`. Drop or alter that one, too.",
-                    code=_DROP_FAILED,
-                )
+        if element.entity == NODE:
+            for user in schema.enforcing.get(element.label, ()):
+                if user.label not in dropped_types:
+                    raise SchemaError(
+                        f"The node element type `{element.label}` is the {user.kind} of the "
+                        f"relationship element type `{user.label}`. Drop or alter that one, too.",
+                        code=_DROP_FAILED,
+                    )
         names += [rule.name for rule in rules]
     for name in body.dropped:
         check_droppable(name, schema)

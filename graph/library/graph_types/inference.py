@@ -46,8 +46,9 @@ def _infer(call: Call, arguments: tuple[object, ...]) -> Iterator[Chunk]:
 def _node_rules(found: Survey, present: list[ConstraintInfo]) -> Iterator[ConstraintInfo]:
     label_sets: dict[str, list[set[str]]] = defaultdict(list)
     for group in found.nodes:
-        for label in set(group.labels) - TOOL_LABELS if group.count else ():
-            label_sets[label].append(set(group.labels) - TOOL_LABELS)
+        if group.count:
+            for label in set(group.labels) - TOOL_LABELS:
+                label_sets[label].append(set(group.labels) - TOOL_LABELS)
     companions = {label: set.intersection(*sets) - {label} for label, sets in label_sets.items()}
     implied = {rule.type for rule in present if rule.kind == IMPLIED}
     identifying = {rule.label for rule in present if rule.is_dependent and rule.entity == NODE}

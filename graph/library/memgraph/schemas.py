@@ -137,13 +137,15 @@ def assert_schema(
         if info.entity == NODE and info.kind in _ASSERTED_KINDS[target]
     ]
     # Drop before creating, because an existing index may conflict with a new constraint.
-    for rule in there if drop else ():
-        if rule not in wanted:
-            call.changes.apply(schema_write_set(rule.command("drop"), call.changes.root))
-            yield rule.row("Dropped")
-    for target, kinds in _ASSERTED_KINDS.items() if drop else ():
-        for kind in kinds:
-            call.budget.add_read_dependency(all_rules(target, kind))
+    if drop:
+        for rule in there:
+            if rule not in wanted:
+                call.changes.apply(schema_write_set(rule.command("drop"), call.changes.root))
+                yield rule.row("Dropped")
+    if drop:
+        for target, kinds in _ASSERTED_KINDS.items():
+            for kind in kinds:
+                call.budget.add_read_dependency(all_rules(target, kind))
     for rule in wanted:
         command = rule.command("create")
         step = schema_write_set(

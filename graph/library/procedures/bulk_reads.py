@@ -77,8 +77,9 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         ids = ids[: root.rows_that_fit(ids, of_nodes=of_nodes)]
     alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
     read = root.node_property if of_nodes else root.relationship_property
-    for key in {PART, ROWS}.intersection(keys) if root.restrictions else ():
-        _check_visible(call, ids[alive], key, of_nodes)
+    if root.restrictions:
+        for key in {PART, ROWS}.intersection(keys):
+            _check_visible(call, ids[alive], key, of_nodes)
     # Every load asks for these two keys, which most graphs lack. Typed nulls cost next to nothing.
     unused = {key for key in (PART, ROWS) if key not in stored_root(root).key_names.ids}
     nulls = Vector.nulls(Kind.BOOL, len(ids))
@@ -115,13 +116,14 @@ def _unreadable(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     rule_of = partial(read_rules(root.restrictions).key, of_nodes=bool(of_nodes))
     rules = {key: rule for key in keys if (rule := rule_of(key)) is not None}
     scan = root.scan_nodes if of_nodes else root.scan_relationships
-    for ids in pages(partial(scan, name)) if rules else ():
-        names = root.label_sets(ids)[1] if of_nodes else [(name,)]
-        for key in list(rules):
-            call.budget.check()
-            if not all(map(rules[key].allows, names)):
-                del rules[key]
-                yield Chunk({"key": Vector.from_values([key])}, 1)
+    if rules:
+        for ids in pages(partial(scan, name)):
+            names = root.label_sets(ids)[1] if of_nodes else [(name,)]
+            for key in list(rules):
+                call.budget.check()
+                if not all(map(rules[key].allows, names)):
+                    del rules[key]
+                    yield Chunk({"key": Vector.from_values([key])}, 1)
 
 
 BULK_READS: Procedures = {

@@ -64,8 +64,9 @@ class Survey:
         order = sorted(used, key=self._root.label_names.ids.__getitem__)
         found = {label: SchemaGroup((label,)) for label in order}
         for group in self.nodes:
-            for label in group.labels if group.count else ():
-                found[label].add(group)
+            if group.count:
+                for label in group.labels:
+                    found[label].add(group)
         return found
 
     @cached_property
@@ -117,10 +118,11 @@ class Survey:
             ]
             for group, size in zip(groups, chunk.sizes, strict=True):
                 group.count += size
-            for number, place, name, count in chunk.types(columns) if self._properties else ():
-                key, held = keys[number], groups[place].properties
-                types = held.get(key) or held.setdefault(key, Counter())
-                types[name] = types.get(name, 0) + count
+            if self._properties:
+                for number, place, name, count in chunk.types(columns):
+                    key, held = keys[number], groups[place].properties
+                    types = held.get(key) or held.setdefault(key, Counter())
+                    types[name] = types.get(name, 0) + count
         if rules is not None and rules.hides_keys[of_nodes]:
             for name, group in found.items():
                 _remove_hidden_keys(group, name if of_nodes else name[:1], rules, of_nodes)

@@ -74,9 +74,10 @@ def schema_write_set(
         constraints = root.constraints() if command.target == "constraint" else []
         for constraint in sorted(constraints, key=lambda rule: not rule.is_dependent):
             write_set.drop_constraint(constraint.name, True)
-        for index in root.indexes() if command.target == "index" else ():
-            if index.constraint is None:
-                write_set.drop_index(index.name, True)
+        if command.target == "index":
+            for index in root.indexes():
+                if index.constraint is None:
+                    write_set.drop_index(index.name, True)
     elif command.target == "index":
         name = _name(command) or _index_name(command, root)
         if name and not (command.if_exists and name not in root.schema.indexes):

@@ -178,8 +178,9 @@ def _apoc_properties(entity: str, how: str) -> TriggerVariable:
 
     def value(events: Events, root: Root) -> dict[str, list[Any]]:
         found = _properties(events, root, entity, how, entity)
-        for gone in _entities(events, root, entity, DELETE) if how == _REMOVED else ():
-            found += [{entity: gone, "key": key, "old": old} for key, old in gone.items()]
+        if how == _REMOVED:
+            for gone in _entities(events, root, entity, DELETE):
+                found += [{entity: gone, "key": key, "old": old} for key, old in gone.items()]
         return _grouped((each["key"], each) for each in found)
 
     def columns(events: Events, root: Root) -> Any:
@@ -196,9 +197,10 @@ def _apoc_labels(how: str) -> TriggerVariable:
 
     def value(events: Events, root: Root) -> dict[str, list[Any]]:
         groups = _labels(events, root, how)
-        for gone in _entities(events, root, NODE, DELETE) if how == _REMOVED else ():
-            for label in gone.labels:
-                groups.setdefault(label, []).append(gone)
+        if how == _REMOVED:
+            for gone in _entities(events, root, NODE, DELETE):
+                for label in gone.labels:
+                    groups.setdefault(label, []).append(gone)
         return groups
 
     def columns(events: Events, root: Root) -> Any:

@@ -234,10 +234,11 @@ class Adjacency:
         slots = relocation.new_slots(numbers, offsets)
         keys, relationships, neighbours = concatenated(parts)
         entries = (slots & CHUNK_MASK) << TYPE_BITS | keys & TYPE_MASK, relationships, neighbours
-        for number, rows, _, _ in pieces(slots) if len(slots) else ():
-            self.groups[number] = AdjacencyGroup(
-                self.epoch, (AdjacencyRun.of(taken(entries, rows)),)
-            )
+        if len(slots):
+            for number, rows, _, _ in pieces(slots):
+                self.groups[number] = AdjacencyGroup(
+                    self.epoch, (AdjacencyRun.of(taken(entries, rows)),)
+                )
 
     # reads of one node, as sequences of Python integers that the caller must not change
 
@@ -379,9 +380,10 @@ class Adjacency:
             if types is None or low == high or only_type in types:
                 total += high - low
                 continue
-            for number in types if only_type == ANY_TYPE else ():
-                start = bisect_left(keys, first + number, low, high)
-                total += bisect_left(keys, first + number + 1, start, high) - start
+            if only_type == ANY_TYPE:
+                for number in types:
+                    start = bisect_left(keys, first + number, low, high)
+                    total += bisect_left(keys, first + number + 1, start, high) - start
         if group.latest_count:
             for key, _, _ in (group.latest or group.decode()).get(local, ()):
                 total += types is None or key - first in types

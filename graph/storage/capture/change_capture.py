@@ -119,11 +119,8 @@ def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
     is_few = len(write_set.steps) <= _FEW_CHANGES and write_set.entity_changes is not None
     images = (_SingleImages if is_few else _ColumnImages)(root, write_set)
     schema = root.schema
-    rules = [
-        (info.entity, info.label, info.properties)
-        for info in (schema.rules_for(images.names()) if schema.key_constraint_count else ())
-        if info.kind == KEY
-    ]
+    constraints = schema.rules_for(images.names()) if schema.key_constraint_count else ()
+    rules = [(info.entity, info.label, info.properties) for info in constraints if info.kind == KEY]
     return _encoded(metadata, rules, WriteSet() if write_set.has_schema else images.before(rules))
 
 

@@ -49,5 +49,6 @@ def portions(sizes: IntArray) -> list[slice]:
 
 def peeked(heap: Heap, numbers: IntArray) -> Iterator[list[Any]]:
     """Yield the heap values ``numbers`` in batches of limited size, without caching them."""
-    for part in portions(sizes_of(heap, numbers)) if len(numbers) else ():
-        yield heap.peek(numbers[part]).tolist()
+    if len(numbers):
+        for part in portions(sizes_of(heap, numbers)):
+            yield heap.peek(numbers[part]).tolist()

@@ -83,10 +83,11 @@ class Properties(CellTable[Column]):
             tags, cells = column.gather(slots)
             rows = np.flatnonzero(tags >= STRING)
             sizes[rows] += sizes_of(column.heap, cells[rows])
-        for rows, _, tags, cells in self.sparse.rows(slots) if self.sparse.heap.has_large else ():
-            np.add.at(
-                sizes, rows[tags >= STRING], sizes_of(self.sparse.heap, cells[tags >= STRING])
-            )
+        if self.sparse.heap.has_large:
+            for rows, _, tags, cells in self.sparse.rows(slots):
+                np.add.at(
+                    sizes, rows[tags >= STRING], sizes_of(self.sparse.heap, cells[tags >= STRING])
+                )
         count = int(sizes.cumsum().searchsorted(_PAGE_BYTES)) + 1
         return (ids, end) if count >= len(ids) else (ids[:count], ids.item(count))
 

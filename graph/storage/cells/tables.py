@@ -188,19 +188,21 @@ class CellTable[Dense: (Column, Bitmap)]:
         size = 0
         for name, some in self._by_dense_name(parts).items():
             size += len(self.arrays[name].copied_chunks(some)) * self.arrays[name].chunk_bytes
-        for number, _, _, count in parts if self.sparse.chunks else ():
-            if count < CHUNK_IDS and (chunk := self.sparse.chunks.get(number)) is not None:
-                cells = count * (chunk.size // CHUNK_IDS + 1)
-                if count > _FEW_CELLS or not self.sparse.takes_singly(number, cells):
-                    size += CELL_BYTES * chunk.size
+        if self.sparse.chunks:
+            for number, _, _, count in parts:
+                if count < CHUNK_IDS and (chunk := self.sparse.chunks.get(number)) is not None:
+                    cells = count * (chunk.size // CHUNK_IDS + 1)
+                    if count > _FEW_CELLS or not self.sparse.takes_singly(number, cells):
+                        size += CELL_BYTES * chunk.size
         return size
 
     def _by_dense_name(self, parts: list[Piece]) -> dict[int, list[Piece]]:
         """Map each key or label to those of ``parts`` in whose chunks it is dense."""
         of_names: dict[int, list[Piece]] = {}
-        for part in parts if self.arrays else ():
-            for name in self.dense_in(part.chunk):
-                of_names.setdefault(name, []).append(part)
+        if self.arrays:
+            for part in parts:
+                for name in self.dense_in(part.chunk):
+                    of_names.setdefault(name, []).append(part)
         return of_names
 
     def idle_bytes(self, name: int | None, ids: IntArray) -> int:
@@ -377,9 +379,10 @@ class CellTable[Dense: (Column, Bitmap)]:
 
     def erase(self, parts: list[Piece]) -> None:
         """Remove all cells of distinct entities."""
-        for part in parts if self.sparse.chunks else ():
-            if (chunk := self.sparse.chunks.get(part.chunk)) is not None:
-                self._erase_sparse(chunk, part)
+        if self.sparse.chunks:
+            for part in parts:
+                if (chunk := self.sparse.chunks.get(part.chunk)) is not None:
+                    self._erase_sparse(chunk, part)
         for name, some in self._by_dense_name(parts).items():
             self._clear_array(name, some)
 
@@ -501,9 +504,8 @@ class CellTable[Dense: (Column, Bitmap)]:
         """Move a key's or label's cells to sparse storage in each chunk where it is rare."""
         array = self.arrays[name]
         ids = scan_chunks(array, 0, array.count)[0]
-        parts = [
-            part for part in (pieces(ids) if len(ids) else ()) if part.length < DENSE_CELLS_MIN
-        ]
+        by_chunk = pieces(ids) if len(ids) else []
+        parts = [part for part in by_chunk if part.length < DENSE_CELLS_MIN]
         sparse = self.own_sparse()
         for number, rows, _, count in parts:
             values = array.vector(ids[rows])

@@ -148,10 +148,11 @@ def probes_of(keys: LookupKeys) -> Iterator[Probes]:
     """Group lookup keys by width class, and yield sorted ``Probes`` for each. Skips None keys."""
     filled = keys if isinstance(keys, np.ndarray) else list(filter(None, keys))
     rows = None if len(filled) == len(keys) else np.flatnonzero(list(map(bool, keys)))
-    for _, places, array in by_width_class(filled, ID_BYTES) if len(filled) else ():
-        if (order := sorted_order(array)) is not None:
-            places, array = places[order], array[order]
-        yield Probes(places if rows is None else rows[places], array, _ends(array), None)
+    if len(filled):
+        for _, places, array in by_width_class(filled, ID_BYTES):
+            if (order := sorted_order(array)) is not None:
+                places, array = places[order], array[order]
+            yield Probes(places if rows is None else rows[places], array, _ends(array), None)
 
 
 def probes_of_numbers(numbers: npt.NDArray[np.float64]) -> Probes:

@@ -92,12 +92,13 @@ def doubt_steps(root: IndexedGraph, index: Index, entries: SortedEntries) -> Ite
     if (doubt := lineage.doubt) is None:
         return
     count = 0
-    for keys, ids in () if doubt.is_cleared else entry_batches(root, index, _COMPARED_ROWS):
-        if lineage.doubt is None or not entries.has_all(keys, ids):
-            count = -1
-            break
-        count += len(ids)
-        yield
+    if not doubt.is_cleared:
+        for keys, ids in entry_batches(root, index, _COMPARED_ROWS):
+            if lineage.doubt is None or not entries.has_all(keys, ids):
+                count = -1
+                break
+            count += len(ids)
+            yield
     if count == entries.size:
         doubt.is_cleared = True
     elif not doubt.is_cleared:

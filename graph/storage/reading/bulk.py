@@ -396,8 +396,9 @@ class Reads(RootState):
         """A cheap upper bound on each node's degree, which may count deleted relationships."""
         selection, bounds = self._selection(types), np.zeros(len(ids), dtype=np.int64)
         count = self.topology.count(self.table, selection)
-        for side in self.topology.sides(direction) if len(ids) and count else ():
-            bounds += side.entry_counts(self.table, selection, count, ids)
+        if len(ids) and count:
+            for side in self.topology.sides(direction):
+                bounds += side.entry_counts(self.table, selection, count, ids)
         return bounds
 
     def degree_max(self, direction: str, types: tuple[str, ...] | None = None) -> int:

@@ -310,10 +310,11 @@ class IndexReads(Reads):
             label = self.label_names.ids.get(rule.label)
             if label is not None and owner in self.labels_members[label]:
                 return True
-            for name in rule.more_labels if type(rule) is IndexInfo else ():
-                label = self.label_names.ids.get(name)
-                if label is not None and owner in self.labels_members[label]:
-                    return True
+            if type(rule) is IndexInfo:
+                for name in rule.more_labels:
+                    label = self.label_names.ids.get(name)
+                    if label is not None and owner in self.labels_members[label]:
+                        return True
             return False
         row = self.table.get(owner)
         if row is None:

@@ -261,11 +261,12 @@ def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
     if isinstance(run, StoredRun):
         return (yield from run.write(sink))
     stored: StoredRun | None = run.stored
-    for block in stored.blocks if stored is not None else ():
-        if not block.keep(sink):
-            stored = None
-            break
-        yield
+    if stored is not None:
+        for block in stored.blocks:
+            if not block.keep(sink):
+                stored = None
+                break
+            yield
     if stored is not None:
         return stored
     bits = max(_SEGMENT_BITS + _NARROW_BITS - run.width_class, _SEGMENT_BITS_MIN)

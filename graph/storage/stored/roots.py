@@ -94,8 +94,9 @@ def write_root(
     # Stop readers from building flat copies, which would replace the chunks being written.
     for array in arrays_of(root):
         array.is_stored |= bool(array.chunks)
-    for side in root.topology.sides() if defers_merges() else ():
-        reserve_runs(side)
+    if defers_merges():
+        for side in root.topology.sides():
+            reserve_runs(side)
     top, version = DirectoryWriter(), VERSION
     if with_searches and (searches := (yield from write_searches(root, sink))):
         top.directories.append(searches)

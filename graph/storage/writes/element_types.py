@@ -28,14 +28,15 @@ _SCAN_ROWS: Final = 16_384  # randomized: 1..16
 
 def check_compatible(schema: Schema, new: ConstraintInfo) -> None:
     """Raise ``SchemaError`` if a new constraint would make the graph type invalid."""
-    for other in () if new.indexed else schema.rules_on([(new.entity, new.label)]):
-        if not other.indexed and other.is_dependent != new.is_dependent:
-            independent = other if new.is_dependent else new
-            raise _invalid(
-                f"`{new.label}` cannot have both an element type and the constraint "
-                f"{independent.name!r}. Declare `{independent.properties[0]}` in the element type "
-                "instead."
-            )
+    if not new.indexed:
+        for other in schema.rules_on([(new.entity, new.label)]):
+            if not other.indexed and other.is_dependent != new.is_dependent:
+                independent = other if new.is_dependent else new
+                raise _invalid(
+                    f"`{new.label}` cannot have both an element type and the constraint "
+                    f"{independent.name!r}. Declare `{independent.properties[0]}` in the element "
+                    "type instead."
+                )
     if not new.is_dependent or new.entity != NODE:
         return
     if new.kind == IMPLIED and (new.type == new.label or schema.element_type(NODE, new.type)):
@@ -90,10 +91,11 @@ def _affected(
                 found[rule.entity, rule.label].append(rule)
         elif isinstance(step, DropConstraint) and after.is_closed:
             rule = before.constraints.get(step.name)
-            for subject in ((rule.entity, rule.label), (NODE, rule.enforced_label)) if rule else ():
-                old, new = before.declaration(*subject), after.declaration(*subject)
-                if old.keys - new.keys or old.exists > new.exists:
-                    found.setdefault(subject, [])
+            if rule:
+                for subject in ((rule.entity, rule.label), (NODE, rule.enforced_label)):
+                    old, new = before.declaration(*subject), after.declaration(*subject)
+                    if old.keys - new.keys or old.exists > new.exists:
+                        found.setdefault(subject, [])
     return found
 
 

@@ -279,13 +279,14 @@ class _GraphTypeCheck:
     def _suspect_new(self, entity: str, names: _Names, step: Any) -> None:
         if self._name_violation(entity, names):
             self._names[entity] += _ids_of(step)
-        for key in step.properties if self._schema.is_closed else ():
-            if (
-                self._removed
-                or names <= _PROGRESS_LABELS
-                or not self._allows_key(entity, names, key)
-            ):
-                self._keys[entity, key] += _ids_of(step)
+        if self._schema.is_closed:
+            for key in step.properties:
+                if (
+                    self._removed
+                    or names <= _PROGRESS_LABELS
+                    or not self._allows_key(entity, names, key)
+                ):
+                    self._keys[entity, key] += _ids_of(step)
 
     def _suspect_new_ends(self, step: e.NewRelationship | w.CreateRelationships) -> None:
         for rule in self._schema.declaration(RELATIONSHIP, step.type).label_rules:
@@ -352,9 +353,10 @@ class _GraphTypeCheck:
             for ids in _slices(suspects):
                 names = self._final.names(entity, ids)
                 wrong = {n: found for n in set(names) if (found := self._name_violation(entity, n))}
-                for id, own in zip(ids, names, strict=True) if wrong else ():
-                    if own in wrong:
-                        yield wrong[own]._replace(id=id)
+                if wrong:
+                    for id, own in zip(ids, names, strict=True):
+                        if own in wrong:
+                            yield wrong[own]._replace(id=id)
 
     def _wrong_keys(self) -> Iterator[Violation]:
         for (entity, key), suspects in self._keys.items():
@@ -388,9 +390,10 @@ class _GraphTypeCheck:
             is_exempt = entity == NODE and name in TOOL_LABELS
             if schema.is_closed and not declaration.exists and not is_exempt:
                 return Violation(CLOSED_SCHEMA, entity, -1, frozenset([name]))
-            for rule in declaration.label_rules if entity == NODE else ():
-                if rule.type not in names:
-                    return Violation(rule, entity, -1)
+            if entity == NODE:
+                for rule in declaration.label_rules:
+                    if rule.type not in names:
+                        return Violation(rule, entity, -1)
         return Violation(CLOSED_SCHEMA, entity, -1) if schema.is_closed and not names else None
 
     def _allows_key(self, entity: str, names: _Names, key: str) -> bool:

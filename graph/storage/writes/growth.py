@@ -78,9 +78,10 @@ _SAMPLE_ROWS = 256
 def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     """Bytes that ``root`` and the log grow by; 0 if and only if the write set adds nothing."""
     size = sum([_step_bytes(root, step) for step in write_set.steps])
-    for step in write_set.steps if root.searches else ():
-        indexes = _indexes(root, step)
-        size += sum([_maintenance_bytes(root, one, step) for one in indexes if one.segmented])
+    if root.searches:
+        for step in write_set.steps:
+            indexes = _indexes(root, step)
+            size += sum([_maintenance_bytes(root, one, step) for one in indexes if one.segmented])
     if size:
         size += _names_bytes(root, write_set.steps)
     for change in write_set.projections:
@@ -91,11 +92,13 @@ def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
 def memory_growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     """The part of ``growth_bytes`` that must fit in memory at one time."""
     size = growth_bytes(root, write_set)
-    for step in write_set.steps if write_set.has_schema else ():
-        if isinstance(step, CreateIndex) and step.spec.kind in SEARCHED:
-            # An index of few entries is built at once and cannot pause, however long its texts are.
-            held = max(_index_bytes(root, step.spec, FILL_ROWS_MAX), _SEARCH_BUILD_BYTES)
-            size -= max(_index_bytes(root, step.spec) - held, 0)
+    if write_set.has_schema:
+        for step in write_set.steps:
+            if isinstance(step, CreateIndex) and step.spec.kind in SEARCHED:
+                # An index of few entries is built at once and cannot pause, however long its texts
+                # are.
+                held = max(_index_bytes(root, step.spec, FILL_ROWS_MAX), _SEARCH_BUILD_BYTES)
+                size -= max(_index_bytes(root, step.spec) - held, 0)
     return size
 
 

@@ -218,14 +218,15 @@ def _changed(
                 names.add((NODE, step.label))
         else:
             deletions.append((entity, ids))
-    for rule in _rules_on(root.schema, names, only_unique) if names else ():
-        members = labels[rule.entity, rule.label]
-        for entity, ids in deletions:  # a deletion overrides any later write
-            if entity == rule.entity:
-                _say(members, ids, False)
-        written = [values[rule.entity, key] for key in rule.properties]
-        if members or any(written):
-            yield from _rows(root, rule, members, written)
+    if names:
+        for rule in _rules_on(root.schema, names, only_unique):
+            members = labels[rule.entity, rule.label]
+            for entity, ids in deletions:  # a deletion overrides any later write
+                if entity == rule.entity:
+                    _say(members, ids, False)
+            written = [values[rule.entity, key] for key in rule.properties]
+            if members or any(written):
+                yield from _rows(root, rule, members, written)
 
 
 def _say(said: dict[int, Any], ids: int | IntArray, value: Any) -> None:

@@ -264,14 +264,15 @@ class WrittenKeys(Struct):
             elif isinstance(step, CreateNodes):
                 nodes.add(distinct(step.ids))
         keys, self._merged_steps = KeySet(entities), start
-        for step in merged[start:] if nodes else ():
-            if isinstance(step, NewRelationship):
-                ends = (step.source, step.target), (step.target, step.source)
-                keys.add({merged_at(end) for end, other in ends if other in nodes})
-            elif isinstance(step, CreateRelationships):
-                for near, far in (step.sources, step.targets), (step.targets, step.sources):
-                    found = distinct(merged_at(near[nodes.contains_each(far)]))
-                    keys.add(found if len(found) > SET_KEYS_MAX else set(found.tolist()))
+        if nodes:
+            for step in merged[start:]:
+                if isinstance(step, NewRelationship):
+                    ends = (step.source, step.target), (step.target, step.source)
+                    keys.add({merged_at(end) for end, other in ends if other in nodes})
+                elif isinstance(step, CreateRelationships):
+                    for near, far in (step.sources, step.targets), (step.targets, step.sources):
+                        found = distinct(merged_at(near[nodes.contains_each(far)]))
+                        keys.add(found if len(found) > SET_KEYS_MAX else set(found.tolist()))
         return keys.joined()
 
     def joined(self) -> tuple[ConflictKeys, ConflictKeys]:

@@ -169,14 +169,15 @@ class Firer:
         if defers:
             check_connected(root)
         dropped = [change.name for change in write_set.triggers if type(change) is Drop]
-        for trigger in before.triggers.active if write_set.steps else ():
-            present = root.triggers.by_name.get(trigger.name)
-            if present is None or trigger.name in dropped or present.paused:
-                continue  # this transaction has dropped or paused the trigger
-            with self._failing(context, trigger):
-                found = self._events(context, present, before, root, touched, supervision)
-            if found is not None:
-                fired.append(found)
+        if write_set.steps:
+            for trigger in before.triggers.active:
+                present = root.triggers.by_name.get(trigger.name)
+                if present is None or trigger.name in dropped or present.paused:
+                    continue  # this transaction has dropped or paused the trigger
+                with self._failing(context, trigger):
+                    found = self._events(context, present, before, root, touched, supervision)
+                if found is not None:
+                    fired.append(found)
         whole, written = write_set.copy() if fired else write_set, []
         for each in fired:
             if each.trigger.definition.after_commit:

@@ -68,7 +68,8 @@ def _arrive(replica: Replica, record: DatabaseRecord, manifest: MoveManifest, so
             else:
                 past.arrive(source, manifest.index, index)
                 past.retain(index, replica.time_ms, database.view(), with_triggers=True)
-    for branch in family[1:] if replica.logs_branch_assignments else ():
-        if branch.record.number not in replica.pasts.branches:  # else the past has begun anew
-            replica.pasts.branches.load(branch.record.number, roots)
+    if replica.logs_branch_assignments:
+        for branch in family[1:]:
+            if branch.record.number not in replica.pasts.branches:  # else the past has begun anew
+                replica.pasts.branches.load(branch.record.number, roots)
     replica.upgrade.note_arrival(replica, family[0])

@@ -89,8 +89,9 @@ def resume(disk: Disk, snapshots: SnapshotStore) -> DivergenceRecord | None:
     if not case.aside:
         if case.base_index < 0:
             disk.make_directory(case.folder)
-            for name in disk.names(case.folder) if case.folder == _LATEST else ():
-                disk.remove(f"{case.folder}/{name}")
+            if case.folder == _LATEST:
+                for name in disk.names(case.folder):
+                    disk.remove(f"{case.folder}/{name}")
             case = with_base(case, snapshots)
             _write(disk, [*cases[:-1], case])
         snapshots.set_aside(case.folder)

@@ -79,7 +79,8 @@ class FactorNetwork:
         for variable, links in self.links.items():
             for pairs in links.values():
                 self.weigh(variable, Weights(pairs.sources))
-        for one, links in () if self.is_empty else self.links.items():
-            for other in [other for other in links if one < other]:
-                ends = self.weights[one].nodes, self.weights[other].nodes
-                self.set_link(one, other, links[other].within(*ends))
+        if not self.is_empty:
+            for one, links in self.links.items():
+                for other in [other for other in links if one < other]:
+                    ends = self.weights[one].nodes, self.weights[other].nodes
+                    self.set_link(one, other, links[other].within(*ends))

@@ -209,16 +209,17 @@ class _AutomatonSearch:
 
     def walk_to(self, target: int) -> list[int] | None:
         """Return the accepted walk to ``target`` as relationship ids in reverse order, or None."""
-        for reached in self._accepted if self.has_accepted(np.array([target])) else ():
-            place = int(reached.nodes.searchsorted(target))
-            if place == len(reached.nodes) or reached.nodes[place] != target:
-                continue
-            walk = []
-            while reached.before is not None:
-                if reached.relationships is not None:
-                    walk.append(reached.relationships.item(place))
-                reached, place = reached.before, reached.places.item(place)
-            return walk
+        if self.has_accepted(np.array([target])):
+            for reached in self._accepted:
+                place = int(reached.nodes.searchsorted(target))
+                if place == len(reached.nodes) or reached.nodes[place] != target:
+                    continue
+                walk = []
+                while reached.before is not None:
+                    if reached.relationships is not None:
+                        walk.append(reached.relationships.item(place))
+                    reached, place = reached.before, reached.places.item(place)
+                return walk
         return None
 
 

@@ -126,14 +126,17 @@ class SelectPathsOperator(UnaryOperator):
         ``least`` is the length of the shortest walk. Returns None unless this finds enough paths.
         """
         rows = np.array([row])
-        for length in () if self.repeats else range(least, least + _LENGTHS_MAX):
-            within = self.automaton.relationships(execution, chunk, row, length)
-            limit = max([0, *((length - rest) // part for part, rest in self.parts)])
-            found = self._found(execution, self.inner, chunk.take(rows, 1), limit, [], within)
-            if found is not None:
-                _, chosen, enough = self._chosen(found, counts[rows], length + 1)
-                if enough[0]:
-                    return self._joined(execution, chunk, rows.repeat(len(chosen)), found, chosen)
+        if not self.repeats:
+            for length in range(least, least + _LENGTHS_MAX):
+                within = self.automaton.relationships(execution, chunk, row, length)
+                limit = max([0, *((length - rest) // part for part, rest in self.parts)])
+                found = self._found(execution, self.inner, chunk.take(rows, 1), limit, [], within)
+                if found is not None:
+                    _, chosen, enough = self._chosen(found, counts[rows], length + 1)
+                    if enough[0]:
+                        return self._joined(
+                            execution, chunk, rows.repeat(len(chosen)), found, chosen
+                        )
         return None
 
     def _by_walks(

@@ -177,8 +177,9 @@ def matching_relationships(
     for rows, ids in between:
         execution.budget.check()
         same = np.ones(len(ids), np.bool_)
-        for key, vector in columns.items() if len(ids) else ():
-            same &= _are_equal(root.relationship_property(ids, key), vector.take(rows))
+        if len(ids):
+            for key, vector in columns.items():
+                same &= _are_equal(root.relationship_property(ids, key), vector.take(rows))
         found_rows.append(rows[same])
         found_ids.append(ids[same])
     return np.concatenate(found_rows), np.concatenate(found_ids)

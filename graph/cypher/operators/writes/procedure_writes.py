@@ -191,8 +191,9 @@ class ProcedureWrites:
         except GraphError:
             # A refused step has changed nothing, and a deletion can be repeated. So the rows can
             # run in turn, which raises the error of the first one that fails.
-            for changes in rows if len(rows) > 1 else ():
-                self._apply(changes, checks_unique)
+            if len(rows) > 1:
+                for changes in rows:
+                    self._apply(changes, checks_unique)
             raise
 
     def _apply(self, changes: Iterable[_Change], checks_unique: bool) -> None:

@@ -66,9 +66,10 @@ def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
         return _on_elements(reader, change, _PERMISSIONS, reader.expect(*_OLDER_PLACES))
     words = _words(reader)
     if reader.next_is("TO", "FROM") and words and set(words) <= set(_CLAUSES):
-        for word in words if verb == "DENY" and words is not _CLAUSES else ():
-            if word in NEVER_DENIED:
-                unsupported(f"DENY {word}", NEVER_DENIED[word])
+        if verb == "DENY" and words is not _CLAUSES:
+            for word in words:
+                if word in NEVER_DENIED:
+                    unsupported(f"DENY {word}", NEVER_DENIED[word])
         return _to(reader, structs.replace(change, keys=words))
     if reader.accept("ON") and (place := next(filter(reader.accept, _PLACES), "")):
         return _on_elements(reader, change, words, place)

@@ -72,13 +72,14 @@ class Conditions:
         """The range of an index on ``keys`` that the predicates select."""
         equal = tuple(self.equal[key].value for key in takewhile(self.equal.__contains__, keys))
         found = p.KeyRange(equal)
-        for each in self.bounds(keys[len(equal)]) if len(equal) < len(keys) else ():
-            if each.operator == "STARTS_WITH":
-                found = replace(found, prefix=each.value)
-            elif each.operator[0] == ">":
-                found = replace(found, low=each.value, low_inclusive=each.operator == ">=")
-            else:
-                found = replace(found, high=each.value, high_inclusive=each.operator == "<=")
+        if len(equal) < len(keys):
+            for each in self.bounds(keys[len(equal)]):
+                if each.operator == "STARTS_WITH":
+                    found = replace(found, prefix=each.value)
+                elif each.operator[0] == ">":
+                    found = replace(found, low=each.value, low_inclusive=each.operator == ">=")
+                else:
+                    found = replace(found, high=each.value, high_inclusive=each.operator == "<=")
         return found
 
     def bounds(self, key: str) -> list[Compared]:

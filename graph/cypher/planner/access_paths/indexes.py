@@ -247,15 +247,17 @@ class _IndexCandidate(NamedTuple):
     def by_search(self) -> Iterator[AccessPath]:
         """Yield the access paths through a text or point index."""
         wanted, index, key = self.wanted, self.used, self.used.keys[0]
-        for each in wanted.on(key, *_SEARCHES) if index.kind == "text" else ():
-            yield self._path(self._search(each), self._search_rows(each) * _WIDER, each.test)
+        if index.kind == "text":
+            for each in wanted.on(key, *_SEARCHES):
+                yield self._path(self._search(each), self._search_rows(each) * _WIDER, each.test)
         if equal := wanted.equal.get(key):
             # These indexes do not hold values of all types, so the predicate stays as a filter.
             yield self._path(self._search(equal), index.rows_of() * _WIDER, implied=(equal.test,))
-        for test, shape, point, values in _areas(wanted) if index.kind == "point" else ():
-            if property_of(wanted.variable, point) == key and wanted.knows(values):
-                step = p.IndexArea(*self._head, key, shape, values, wanted.entity)
-                yield self._path(step, max(index.size * _AREA_SHARE, 1.0), implied=(test,))
+        if index.kind == "point":
+            for test, shape, point, values in _areas(wanted):
+                if property_of(wanted.variable, point) == key and wanted.knows(values):
+                    step = p.IndexArea(*self._head, key, shape, values, wanted.entity)
+                    yield self._path(step, max(index.size * _AREA_SHARE, 1.0), implied=(test,))
 
     def _search_rows(self, compared: Compared) -> float:
         if compared.operator == "STARTS_WITH":

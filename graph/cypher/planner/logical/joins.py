@@ -117,16 +117,17 @@ def unify_nodes(plan: _Plan, types: Types) -> _Plan:
 
 
 def _unified(join: PatternJoin, types: Types) -> tuple[PatternJoin, Projecting] | None:
-    for test in () if join.optional else join.predicates:
-        ends = equated(test)
-        if len(ends) != 2 or any(types.get(name) != NODE for name in ends):
-            continue
-        kept, new = sorted(ends, key=join.binds.__contains__)
-        if new in join.binds and not match_can_fail(join.patterns, None, types):
-            others = tuple(each for each in join.predicates if each is not test)
-            rest = replace(join, predicates=others, binds=join.binds - {new})
-            if found := inlined(rest, {new: s.Variable(kept)}):
-                return found, Projecting(((new, s.Variable(kept)),))
+    if not join.optional:
+        for test in join.predicates:
+            ends = equated(test)
+            if len(ends) != 2 or any(types.get(name) != NODE for name in ends):
+                continue
+            kept, new = sorted(ends, key=join.binds.__contains__)
+            if new in join.binds and not match_can_fail(join.patterns, None, types):
+                others = tuple(each for each in join.predicates if each is not test)
+                rest = replace(join, predicates=others, binds=join.binds - {new})
+                if found := inlined(rest, {new: s.Variable(kept)}):
+                    return found, Projecting(((new, s.Variable(kept)),))
     return None
 
 

@@ -154,9 +154,10 @@ class PatternSolver:
         """Add the patterns and the predicate of a MATCH to the pattern graph."""
         self.clauses += 1
         patterns, where = with_acyclic_modes(patterns, where)
-        for name in free_variables((patterns, where)) if self.outer else ():
-            if name in self.outer:
-                self.graph.labels.setdefault(name, set(self.context.labels.get(name, ())))
+        if self.outer:
+            for name in free_variables((patterns, where)):
+                if name in self.outer:
+                    self.graph.labels.setdefault(name, set(self.context.labels.get(name, ())))
         for pattern in patterns:
             self._add_path(pattern)
         self.names = self.names.union(self._added, pattern_types(patterns))

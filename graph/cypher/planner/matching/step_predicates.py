@@ -82,14 +82,15 @@ def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expressio
         return [test]
     singles = {edge.variable for edge in graph.edges if not (edge.many or edge.searched)}
     each = test.predicate
-    for path in graph.paths if _may_move(test) else ():
-        whole, steps = s.Variable(path.variable), path.relationships
-        lists = {call("nodes", whole): path.nodes, call("relationships", whole): steps}
-        if test.source in lists and 0 < len(steps) <= _STEPS_MAX and singles.issuperset(steps):
-            found = [rename_variables(each, {test.variable: n}) for n in lists[test.source]]
-            types = dict.fromkeys(path.nodes, NODE) | dict.fromkeys(steps, RELATIONSHIP)
-            if not any(predicate_can_fail(one, types, by_row=True) for one in found):
-                return [part for one in found for part in conjuncts(one)]
+    if _may_move(test):
+        for path in graph.paths:
+            whole, steps = s.Variable(path.variable), path.relationships
+            lists = {call("nodes", whole): path.nodes, call("relationships", whole): steps}
+            if test.source in lists and 0 < len(steps) <= _STEPS_MAX and singles.issuperset(steps):
+                found = [rename_variables(each, {test.variable: n}) for n in lists[test.source]]
+                types = dict.fromkeys(path.nodes, NODE) | dict.fromkeys(steps, RELATIONSHIP)
+                if not any(predicate_can_fail(one, types, by_row=True) for one in found):
+                    return [part for one in found for part in conjuncts(one)]
     return [test]
 
 

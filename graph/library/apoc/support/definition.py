@@ -66,14 +66,15 @@ class _Arguments:
         self.names: list[str] = []
         self.types: list[str] = []
         self.defaults: list[Any] = []
-        for argument in _BETWEEN.split(text) if text else ():
-            given, _, kind = argument.rpartition(" :: ")
-            plain, _, default = given.partition(" = ")
-            self.names.append(plain)
-            self.types.append(kind)
-            if default:
-                self.defaults.append(_default(default))
-            assert default or not self.defaults, f"{name}: {plain} needs a default"
+        if text:
+            for argument in _BETWEEN.split(text):
+                given, _, kind = argument.rpartition(" :: ")
+                plain, _, default = given.partition(" = ")
+                self.names.append(plain)
+                self.types.append(kind)
+                if default:
+                    self.defaults.append(_default(default))
+                assert default or not self.defaults, f"{name}: {plain} needs a default"
         self.most = len(self.names)
         self.least = self.most - len(self.defaults)
         self.maps = [at for at, kind in enumerate(self.types) if kind in ("MAP", "LIST<MAP>")]

@@ -316,7 +316,7 @@ class StorageMachine(RuleBasedStateMachine):
     @invariant()
     def kept_digests_are_fresh(self) -> None:
         for pair in self.live:
-            assert quick_digest(pair.root, turn=15) == digest(pair.root)
+            assert quick_digest(pair.root, scrub_round=15) == digest(pair.root)
 
 
 class AgedStorageMachine(StorageMachine):

@@ -60,13 +60,14 @@ def groups_of(chunk: Chunk, names: Iterable[str]) -> IntArray:
     the groups first appear, so that results keep the order of the input.
     """
     groups = np.zeros(chunk.length, dtype=np.int64)
-    for name in sorted({*names}) if chunk.length > 1 else ():
-        vector = chunk.columns[name]
-        identities, is_null = _identities(vector), vector.null_mask()
-        if not is_null.any() and (identities == identities[0]).all():
-            continue
-        codes = np.where(is_null, 0, 1 + numbered(identities)[1])
-        _, groups = numbered(groups * (chunk.length + 1) + codes)
+    if chunk.length > 1:
+        for name in sorted({*names}):
+            vector = chunk.columns[name]
+            identities, is_null = _identities(vector), vector.null_mask()
+            if not is_null.any() and (identities == identities[0]).all():
+                continue
+            codes = np.where(is_null, 0, 1 + numbered(identities)[1])
+            _, groups = numbered(groups * (chunk.length + 1) + codes)
     if chunk.length == 1 or (groups[1:] >= groups[:-1]).all():
         return groups
     _, firsts = np.unique(groups, return_index=True)

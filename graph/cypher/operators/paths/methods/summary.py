@@ -376,9 +376,10 @@ class PathSummaryOperator(PathMethodOperator):
         if step.relationship is not None and not self.plan.continued:
             found = found.with_columns({step.relationship: Vector.nulls(Kind.OBJECT, found.length)})
         if on is None and group.length == 1:
-            for some in slices(found, size) if found.length else ():
-                execution.budget.check()
-                yield pick(group, np.zeros(some.length, dtype=np.int64), some.columns)
+            if found.length:
+                for some in slices(found, size):
+                    execution.budget.check()
+                    yield pick(group, np.zeros(some.length, dtype=np.int64), some.columns)
             return
         left, right = on or (np.zeros(group.length, np.int64), np.zeros(found.length, np.int64))
         order = right.argsort(kind="stable")

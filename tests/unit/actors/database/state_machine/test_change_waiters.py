@@ -99,7 +99,7 @@ def test_heartbeats_share_one_confirmation(machines: Machines) -> None:
     second = park(machines, database="other")
     machines.now += 0.5
     late = park(machines)
-    assert machines.leader.machine.turn() == 0.25
+    assert machines.leader.machine.run_pending() == 0.25
     machines.leader.leased = False
     assert replies_after(machines, 0.25) == {}, "nothing is promised without the majority"
     (token,) = confirmations(machines)

@@ -232,7 +232,7 @@ def test_equal_chunks_of_different_packs_do_not_share_their_digests():
         root = write(Root.empty(), "create_nodes", np.arange(9) * step, ("A",), {})
         assert Repacker().pack(root)
         roots.append(store.reopened(root))
-        assert quick_digest(roots[-1], turn=15) == digest(root)
+        assert quick_digest(roots[-1], scrub_round=15) == digest(root)
 
 
 def test_a_reopened_root_releases_the_old_place_of_a_pack(packed):
