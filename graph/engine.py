@@ -105,29 +105,39 @@ class Engine:
         self._given = dict(procedures or {}), load
         # The procedure library is imported lazily, because that is slow. The built-in vector search
         # procedures are available without it, unless a given procedure has the same name.
-        self._searches = {n: p for n, p in VECTOR_SEARCHES.items() if n not in (procedures or ())}
-        signatures = {name: signature_of(name, search) for name, search in self._searches.items()}
-        self._procedures = LazyMapping(lambda: self._library[0], self._searches)
+        self._vector_searches = {
+            n: p for n, p in VECTOR_SEARCHES.items() if n not in (procedures or ())
+        }
+        signatures = {
+            name: signature_of(name, search) for name, search in self._vector_searches.items()
+        }
+        self._procedures = LazyMapping(lambda: self._library[0], self._vector_searches)
         self._signatures = LazyMapping(lambda: self._library[1], signatures)
         # A user function keeps working if a later release adds a built-in of the same name. In that
         # case syntax trees spell the user function's name in upper case, so that nothing mistakes
         # it for the built-in.
-        self._own_names = {n: n.upper() if n in arities() else n for n in self.user_functions}
-        self._own = {self._own_names[name]: f for name, f in self.user_functions.items()}
-        own = {n: (f.min_args, f.max_args) for n, f in self._own.items()}
+        self._user_function_names = {
+            n: n.upper() if n in arities() else n for n in self.user_functions
+        }
+        self._user_functions_by_tree_name = {
+            self._user_function_names[name]: f for name, f in self.user_functions.items()
+        }
+        own = {n: (f.min_args, f.max_args) for n, f in self._user_functions_by_tree_name.items()}
         self._functions = LazyMapping(lambda: {**arities(), **own}, arities(libraries=False))
         # The Cypher version of statements that name none; empty accepts both. Set it before use.
         self.default_version = ""
         # Whether statements that name no version have Memgraph's semantics. Set it before use.
         self.memgraph = False
         self._lock = threading.Lock()
-        # Each statement reads this one without the lock, six times as fast as an ``LRUCache``.
+        # Prepared statements by their exact text. Each statement reads this cache without the lock,
+        # which is six times as fast as an ``LRUCache``.
         self._texts: OrderedDict[_Key, Prepared] = OrderedDict()
+        # Prepared statements by their *shape*: the text with its literals replaced by parameters.
         self._shapes: LRUCache[str, Prepared] = LRUCache(_SHAPES_MAX)
 
     @cached_property
     def _library(self) -> tuple[Procedures, Mapping[str, ProcedureSignature]]:
-        return library.procedure_library(*self._given, self.user_functions, self._forget)
+        return library.procedure_library(*self._given, self.user_functions, self._clear_caches)
 
     def prepare(
         self,
@@ -147,7 +157,8 @@ class Engine:
             LimitError: the time of ``limits`` has run out, or the statement was cancelled.
         """
         if read_only and (other := self.read_only_engine) is not None:
-            other.default_version, other.memgraph = self.default_version, self.memgraph
+            other.default_version = self.default_version
+            other.memgraph = self.memgraph
             return other.prepare(text, is_optimized=is_optimized, limits=limits)
         key: _Key = text if is_optimized else (text,)
         try:
@@ -157,9 +168,10 @@ class Engine:
             pass
         try:
             prepare = partial(self._prepare, text, is_optimized)
-            prepared = (
-                prepare() if limits is None else supervised(lambda: Budget(limits).check(), prepare)
-            )
+            if limits is None:
+                prepared = prepare()
+            else:
+                prepared = supervised(lambda: Budget(limits).check(), prepare)
         except CypherError as error:
             if self.read_only_engine is None or error.detail == _TOO_COMPLEX:
                 raise
@@ -183,12 +195,14 @@ class Engine:
         if found is None or found.kind != "read" or found.mode is not Mode.RUN:
             return None
         analysed = found.shape.analysed
-        if analysed.functions or (analysed.calls and analysed.calls.difference(self._searches)):
+        if analysed.functions or (
+            analysed.calls and analysed.calls.difference(self._vector_searches)
+        ):
             return None
         plan = found.shape.planned(root)
         return None if plan is None else (found, plan)
 
-    def _forget(self) -> str:
+    def _clear_caches(self) -> str:
         with self._lock:
             count = len(self._texts)
             self._texts.clear()
@@ -196,18 +210,19 @@ class Engine:
         return f"Query caches successfully cleared of {count} queries."
 
     def _prepare(self, text: str, is_optimized: bool) -> Prepared:
+        """Prepare a text that is not cached, reusing a statement that differs only in literals."""
         if not is_optimized:  # such statements are rare, and share no shapes
-            return self._make(text, {}, is_optimized=False)
+            return self._parse_and_analyse(text, {}, is_optimized=False)
         key, literals = normalise(text)
         if (known := self._cached_shape(key)) is None:
             try:
-                known = self._make(key, literals)
+                known = self._parse_and_analyse(key, literals)
             except CypherError as error:
                 if not literals or error.detail == _TOO_COMPLEX:
                     raise
                 # Retry with the original text instead of the parameterised one. The error must
                 # quote what the client wrote, and may also depend on the literals.
-                return self._make(text, {})
+                return self._parse_and_analyse(text, {})
             self._cache_shape(key, known)
         if known.shape.reads and (values := values_read(known.shape.reads, literals)):
             known = self._specialised(known, f"{key} {values}", values)
@@ -231,8 +246,12 @@ class Engine:
             with self._lock:
                 self._shapes[key] = prepared
 
-    def _make(self, text: str, literals: Mapping[str, Any], is_optimized: bool = True) -> Prepared:
-        statement = parse(text, self._own_names, self.default_version, memgraph=self.memgraph)
+    def _parse_and_analyse(
+        self, text: str, literals: Mapping[str, Any], is_optimized: bool = True
+    ) -> Prepared:
+        statement = parse(
+            text, self._user_function_names, self.default_version, memgraph=self.memgraph
+        )
         if isinstance(statement, Command):
             raise _not_for_engine(statement.name)
         if "`" + HIDDEN in text:
@@ -262,7 +281,7 @@ class Engine:
         return Prepared(shape, kind, analysed.columns, statement.mode, text=text)
 
     def _shape(self, analysed: Analysed, text: str) -> Shape:
-        shape = Shape(analysed, self._procedures, self._own, text)
+        shape = Shape(analysed, self._procedures, self._user_functions_by_tree_name, text)
         if has_periodic_call(analysed.statement):
             shape.unfold = partial(self._unfold, is_optimized=shape.is_optimized)
         if analysed.in_transactions or shape.unfold is not None:
@@ -286,7 +305,7 @@ class Engine:
             context.budget.require(self._procedures[name].right, name)
         for name in analysed.functions:
             context.budget.require(Right.READ, name + FUNCTION_SUFFIX)
-        shape = Shape(analysed, self._procedures, self._own)
+        shape = Shape(analysed, self._procedures, self._user_functions_by_tree_name)
         shape.pieces = pieces_of(shape)
         return shape, unfolded
 
@@ -316,7 +335,7 @@ class Engine:
         outputs = tuple((column, "any") for column in columns)
         procedure = Procedure(name, (), outputs, lambda root, arguments: rows)
         analysed = analyse(show_query(command, columns, shown), functions=self._functions)
-        shape = Shape(analysed, {name: procedure}, self._own)
+        shape = Shape(analysed, {name: procedure}, self._user_functions_by_tree_name)
         return Prepared(shape, "show", analysed.columns, Mode.RUN)
 
 

@@ -79,7 +79,10 @@ _PENDING_STEPS_MAX = 256  # randomized: 0..16
 
 
 class Transaction:
-    """One transaction; used by one thread at a time."""
+    """Runs statements on one state of the graph, and collects their write sets.
+
+    Only one thread at a time may use a transaction.
+    """
 
     __slots__ = (
         "_allocator",
@@ -213,9 +216,10 @@ class Transaction:
         if may_wait and self._declined is prepared:
             return None
         try:
-            return self._generated(prepared, parameters or {}, may_wait)
+            return self._run_generated(prepared, parameters or {}, may_wait)
         except CorruptionError:
-            self._overlay, self.failed = None, True
+            self._overlay = None
+            self.failed = True
             raise
 
     def run(
@@ -259,6 +263,7 @@ class Transaction:
     def _dispatch(
         self, prepared: Prepared, parameters: Mapping[str, Any], partition: tuple[int, int] = (0, 1)
     ) -> Result:
+        """Plan a statement, and run it as a read, a write or a change of the schema."""
         changes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
         if changes and self.read_only:
             raise GraphError(
@@ -274,12 +279,12 @@ class Transaction:
         if prepared.mode is Mode.RUN:
             # All partitions of a read need the same plan, regardless of what their servers ran
             # before. So a partitioned read is not planned for its parameter values.
-            plan_it = partial(
+            make_plan = partial(
                 prepared.shape.fitting, self.root, values if partition[1] == 1 else None
             )
         else:
-            plan_it = partial(prepared.shape.explained, self.root, values)
-        executable = supervised(self._check_limits, plan_it)
+            make_plan = partial(prepared.shape.explained, self.root, values)
+        executable = supervised(self._check_limits, make_plan)
         if prepared.mode is Mode.EXPLAIN:
             division = executable.division if prepared.is_parallel else None
             plan = executable.plan if division is None else division.explained(self.root)
@@ -318,7 +323,8 @@ class Transaction:
         limits = self.limits
         budget = Budget(limits) if profile is None else ProfiledBudget(limits, profile)
         context = Context(self.root, parameters, now, self.random, budget.check, budget)
-        context.begun, context.prepare = self.began, self._engine.prepare
+        context.begun = self.began
+        context.prepare = self._engine.prepare
         context.real_time = limits.real_time
         if not prepared.shape.is_optimized:
             context.prepare = partial(self._engine.prepare, is_optimized=False)
@@ -328,10 +334,12 @@ class Transaction:
 
     # ----------------------------------------------------------------- generated functions
 
-    def _generated(
+    def _run_generated(
         self, prepared: Prepared, parameters: Mapping[str, Any], may_wait: bool
     ) -> Result | None:
-        shape, writes = prepared.shape, prepared.kind == "write"
+        """Run a statement as generated code, or return None if the operators must run it."""
+        shape = prepared.shape
+        writes = prepared.kind == "write"
         if self.failed or prepared.mode is not Mode.RUN or shape.pieces or self.base.dangling:
             return None
         if prepared.kind != "read" and (not writes or self.read_only or self._has_schema):
@@ -361,8 +369,9 @@ class Transaction:
         self._declined = prepared
         if program is None:
             return None
-        graph = self._writable() if writes else self._overlay or self.root
-        new_context, counters = partial(self._context, parameters), None
+        graph = self._writable() if writes else (self._overlay or self.root)
+        new_context = partial(self._context, parameters)
+        counters = None
         columns = generated.run(policy, graph, parameters, self.limits, new_context)
         if columns is None:
             if writes:
@@ -405,12 +414,12 @@ class Transaction:
         if memory is not None and memory.refusing and growth_bytes(self.base, write_set):
             self._overlay = None
             return None  # the statement is rerun by the operators, which report the error
-        may_wait = self._explicit or self._shared
-        if may_wait and isinstance(self.base, CheckedWrites):
-            may_wait = self.base.surely_accepts(write_set, partial=self._explicit)
-        if may_wait and self._pending is not None:
+        may_stay_pending = self._explicit or self._shared
+        if may_stay_pending and isinstance(self.base, CheckedWrites):
+            may_stay_pending = self.base.surely_accepts(write_set, partial=self._explicit)
+        if may_stay_pending and self._pending is not None:
             self._pending.extend(write_set)
-        elif may_wait:
+        elif may_stay_pending:
             self._pending = write_set
         else:
             self._apply_pending()
@@ -443,7 +452,8 @@ class Transaction:
         execution = self._execution(prepared, parameters)
         execution.context.check_deleted = False  # only writes can meet deleted entities
         execution.context.is_read_only = True
-        division, limits = executable.division, self.limits
+        division = executable.division
+        limits = self.limits
         is_constant = self.read_only or (self._shared and self.write_set.empty)
         if partition[1] > 1:
             chunks = one_partition(executable.plan, executable.operator, execution, *partition)
@@ -455,7 +465,7 @@ class Transaction:
         if not self.read_only:
             # Track the cursor, so that a later write forks the root while rows are still unread.
             if len(self._cursors) >= _CURSORS_CHECKED:
-                self._cursors = [ref for ref in self._cursors if _open(ref)]
+                self._cursors = [ref for ref in self._cursors if _is_open(ref)]
             self._cursors.append(weakref.ref(cursor))
         if not executable.fields:
             return _result(prepared, executable, execution, _drained(cursor), None)
@@ -463,8 +473,9 @@ class Transaction:
 
     def _own_root(self) -> None:
         """Fork the root before a write, if it is shared or an open cursor may still read it."""
-        if self._shared or (self._cursors and any(_open(ref) for ref in self._cursors)):
-            self.base, self._shared = self.base.fork(), False
+        if self._shared or (self._cursors and any(_is_open(ref) for ref in self._cursors)):
+            self.base = self.base.fork()
+            self._shared = False
         self._cursors.clear()
 
     # ----------------------------------------------------------------- writes
@@ -523,7 +534,8 @@ class Transaction:
         )
         self._own_root()
         while (step := run.next(lambda: self.root.fork())) is not None:
-            fallback, name = self.root.fork(), f"neo4j-transaction-{run.steps + 1}"
+            fallback = self.root.fork()
+            name = f"neo4j-transaction-{run.steps + 1}"
             try:
                 result = self._dispatch(step.prepared, run.parameters)
             except GraphError as error:
@@ -581,6 +593,10 @@ class Transaction:
         return result
 
     def _add(self, write_set: WriteSet) -> None:
+        """Add a statement's write set to the transaction's.
+
+        Schema and data changes must not mix.
+        """
         if write_set.empty:
             return
         if write_set.has_schema:  # a procedure can change the schema in the middle of a query
@@ -605,7 +621,7 @@ MATERIALISED_ROWS = 256  # randomized: 1..16
 
 
 class _ReadCursor:
-    """The rows of a read, computed as they are pulled."""
+    """Iterates over the rows of a read, which are computed only as they are requested."""
 
     __slots__ = (
         "__weakref__",
@@ -628,7 +644,7 @@ class _ReadCursor:
         # Chunks are split into pieces, so that the first rows can be sent before the whole chunk
         # has been converted to Python values.
         self._rows = [MATERIALISED_ROWS]
-        self._chunks = _pieces(by_bytes(chunks, None, execution), self._rows)
+        self._chunks = _split_chunks(by_bytes(chunks, None, execution), self._rows)
         self.finished = False
 
     def __iter__(self) -> Iterator[Batch]:
@@ -656,7 +672,7 @@ class _ReadCursor:
             raise
 
 
-def _pieces(chunks: Iterator[Chunk], rows: list[int]) -> Iterator[Chunk]:
+def _split_chunks(chunks: Iterator[Chunk], rows: list[int]) -> Iterator[Chunk]:
     """Split chunks into batches of ``rows[0]`` rows. The caller may change that size meanwhile."""
     for chunk in chunks:
         if chunk.length <= rows[0]:
@@ -670,7 +686,7 @@ def _pieces(chunks: Iterator[Chunk], rows: list[int]) -> Iterator[Chunk]:
             start = stop
 
 
-def _open(reference: weakref.ref[_ReadCursor]) -> bool:
+def _is_open(reference: weakref.ref[_ReadCursor]) -> bool:
     cursor = reference()
     return cursor is not None and not cursor.finished
 

@@ -183,8 +183,8 @@ class Executor:
         before = self.guard.users
         changed = users is not before
         self.guard.set_users(users, index, self._directory)
-        self.names_version += changed
         if changed:
+            self.names_version += 1
             for transaction in self.transactions.all():
                 request, database = transaction.request, transaction.database.record
                 error = self.guard.revocation(request, database, before)
@@ -202,7 +202,9 @@ class Executor:
         This is the only place where a name is resolved. A request that waits for the log is bound
         again afterwards (``rebind``). Raises ``GraphError`` or ``NotLeader``.
         """
-        request, version, context.bound_in = context.request, self.names_version, UNBOUND
+        request = context.request
+        version = self.names_version
+        context.bound_in = UNBOUND
         name = request.database
         if SEPARATOR in name:
             name, context.position = split_position(name, self.databases.directory)
@@ -231,7 +233,8 @@ class Executor:
         if self.databases.directory.catalog.moves and _waits_for_move(context, database):
             raise moving()
         database.used_at = context.received
-        context.database, context.bound_in = database, version
+        context.database = database
+        context.bound_in = version
         if (transaction := context.transaction) is None:
             return
         transaction.database = database
@@ -240,7 +243,8 @@ class Executor:
         if bound.record is database.record:
             self.guard.check_rights(request, bound.record, bound.rights)
         else:
-            transaction.bound, transaction.rights = None, set()
+            transaction.bound = None
+            transaction.rights = set()
             self.prepare(context)
 
     def rebind(self, context: RequestContext) -> Reply | None:
@@ -279,7 +283,8 @@ class Executor:
         read_only = own.engine.read_only_engine is not None and _only_reads(transaction)
         prepared = own.engine.prepare(statement.query, read_only, limits=own.limits)
         bound = self.binder.bind(own, prepared)
-        context.prepared, context.bound = prepared, bound
+        context.prepared = prepared
+        context.bound = bound
         transaction.rights |= bound.rights
         transaction.bound = transaction.bound or bound
         if bound.writes:
@@ -319,6 +324,7 @@ class Executor:
         self.scheduler.run(self.set_up, context)
 
     def _leave_short_lane(self, context: RequestContext) -> Reply | None:
+        """Restart a statement in a query thread, because it has turned out not to be small."""
         request = context.request
         if type(request) is Begin and request.only_if_small:
             return context.reply(Status.DECLINED)
@@ -337,7 +343,7 @@ class Executor:
         return self._failure(context, error)
 
     def refusal(self, context: RequestContext, now: float) -> Reply:
-        """The reply to a request whose client has gone, or whose time is up, while it waited."""
+        """Return the reply to a waiting request whose client has gone, or whose time is up."""
         return context.error_reply(refusal(context, now, self.settings.seconds_max))
 
     def renew_views(self, newest: Callable[[ServerDatabase], View | None]) -> None:
@@ -358,7 +364,10 @@ class Executor:
                     transaction.mutex.release()
 
     def set_up(self, context: RequestContext, short: bool) -> Outcome:
-        """A statement's first phase: prepare it, and start its transaction if necessary."""
+        """Prepare a statement, and start its transaction if necessary. This is its first phase.
+
+        Like every phase, it returns the next phase, a reply, or None if the request now waits.
+        """
         transaction, request = context.transaction, context.request
         assert transaction is not None, "the dispatcher has found it"
         if short and request.size > limits.SHORT_REQUEST_BYTES_MAX:
@@ -408,6 +417,7 @@ class Executor:
         return workers.common_view(context.transaction) if workers and is_first else None
 
     def _run_read(self, context: RequestContext, short: bool) -> Outcome:
+        """Run a statement of a read-only transaction, and return the next phase."""
         transaction, prepared = context.transaction, context.prepared
         assert transaction is not None and prepared is not None, "it is set up"
         work = transaction.work or _closed(transaction)
@@ -415,7 +425,9 @@ class Executor:
             context.result = work.run(prepared, context.parameters, _partition(context.request))
         elif type(context.request) is not ReadPart:
             context.result = work.run_small(prepared, context.parameters)
-        return self._leave_short_lane(context) if context.result is None else self._answer
+        if context.result is None:
+            return self._leave_short_lane(context)
+        return self._answer
 
     def _run_recorded(self, context: RequestContext, short: bool) -> Outcome:
         """Run a statement in a transaction that may write. A COMMIT goes straight to locking."""
@@ -504,9 +516,12 @@ class Executor:
             return self._answer
         if step is Next.RUN_AGAIN:
             return self._run_recorded
-        return None if step is Next.WAIT else self._leave_short_lane(context)
+        if step is Next.WAIT:
+            return None
+        return self._leave_short_lane(context)
 
     def _answer(self, context: RequestContext, short: bool) -> Outcome:
+        """Make the reply to a statement. This is its last phase."""
         transaction, result = context.transaction, context.result
         assert transaction is not None and transaction.view is not None, "it is set up"
         if result is None:
@@ -523,7 +538,9 @@ class Executor:
 
         If it cannot move, the COMMIT is answered with the reason.
         """
-        context.unanswered, context.moves, context.on_view = None, 0, lambda *_: then(context)
+        context.unanswered = None
+        context.moves = 0
+        context.on_view = lambda *_: then(context)
         context.has_replayed = False
         self.scheduler.run(self.set_up, context, short=False)
 
@@ -546,7 +563,7 @@ class Executor:
         transaction.work = recording.work
         return view
 
-    def _by_row(self, context: RequestContext) -> Result:
+    def _run_row_by_row(self, context: RequestContext) -> Result:
         transaction, prepared = context.transaction, context.prepared
         assert transaction is not None and transaction.view is not None and prepared is not None
         work = (
@@ -580,6 +597,7 @@ class Executor:
         if found is not None and found.version == self.guard.version and found.database is record:
             return found
         found = self.binder.context(transaction.request, record)
+        keeps_dependencies = transaction.database.keeps_read_dependencies
         own = replace(
             found.limits,
             deadline_s=transaction.deadline,
@@ -587,9 +605,7 @@ class Executor:
             authorize=partial(self._authorize, transaction),
             memory=self.memory,
             owner=transaction,
-            read_dependencies=transaction.read_dependencies
-            if transaction.database.keeps_read_dependencies
-            else None,
+            read_dependencies=transaction.read_dependencies if keeps_dependencies else None,
             caller=self._caller,
             workers=self.runtime.workers,
         )
@@ -678,7 +694,7 @@ class Executor:
         if reply is not None:
             return reply
         is_read = autocommit and context.bound is not None and not context.bound.writes
-        by_row = partial(self._by_row, context) if is_read and transaction.view else None
+        by_row = partial(self._run_row_by_row, context) if is_read and transaction.view else None
         cursor = ResultCursor(context, result, index, by_row, sent)
         reply = cursor.first_reply(bytes_max, clock)
         if not cursor.finished:

@@ -44,7 +44,10 @@ _IN_USE_SECONDS = 10.0
 
 @confined_to(MACHINE)
 class PendingReads:
-    """The requests that wait for a view. Each gets its ``on_view`` called, or is refused."""
+    """Holds the requests that wait for a recent enough snapshot of their database.
+
+    Each request either has its ``on_view`` callback called with that snapshot, or is refused.
+    """
 
     def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
@@ -146,7 +149,7 @@ class PendingReads:
         contexts = [self._arrived.popleft() for _ in range(len(self._arrived))]
         if not contexts:
             return
-        if not (self.is_current() or self._is_alone()):
+        if not (self.is_current() or self._is_without_leader()):
             self._refuse(contexts)
             return
         replica, next_question = self._replica, self.freshness.next_number
@@ -176,7 +179,7 @@ class PendingReads:
         index, term = self.found_in_log
         return self._replica.applied_index >= index or self._replica.applied_term > term
 
-    def _is_alone(self) -> bool:
+    def _is_without_leader(self) -> bool:
         """Whether this server has restarted and has waited for a leader in vain.
 
         The graph then has at least the entries that this server knew to be committed. That
@@ -204,19 +207,27 @@ class PendingReads:
             freshness.leads()
         fresh: list[RequestContext] = []
         to_confirm: list[RequestContext] = []
-        waiting, self._too_old = self._too_old, []
-        since, question = -inf, 0
+        waiting = self._too_old
+        self._too_old = []
+        since = -inf
+        question = 0
         for number, context in waiting:
             allowed = self._executor.context_before_view(context).staleness_seconds
             linearizable = not allowed
             not_before = -inf if linearizable else context.received - allowed
+            if linearizable:
+                is_fresh = freshness.confirmed >= number
+            else:
+                is_fresh = freshness.since >= not_before
             if linearizable and leads:
                 to_confirm.append(context)
-            elif freshness.confirmed >= number if linearizable else freshness.since >= not_before:
+            elif is_fresh:
                 fresh.append(context)
             else:
                 self._too_old.append((number, context))
-                since, question = max(since, not_before), number if linearizable else question
+                since = max(since, not_before)
+                if linearizable:
+                    question = number
         with self._mutex:
             self._unapplied += [(_bookmark(context), context) for context in fresh]
         if to_confirm:
@@ -255,7 +266,7 @@ class PendingReads:
         if unprepared:
             self._host.submit(self.serve)
         for context, view in ready:
-            _hand_out(context, view)
+            _continue_with_view(context, view)
 
     def serve(self) -> None:
         """Publish the applied index, and give a view to each waiting read that can now proceed."""
@@ -282,7 +293,7 @@ class PendingReads:
             except CorruptionError as error:  # a damaged graph must not block other databases
                 self._responder.fail(context, error)
                 continue
-            _hand_out(context, views[database])
+            _continue_with_view(context, views[database])
 
     def sweep(self, now: float) -> None:
         """Refuse the requests that have waited for too long."""
@@ -317,7 +328,7 @@ class PendingReads:
         )
 
 
-def _hand_out(context: RequestContext, view: View) -> None:
+def _continue_with_view(context: RequestContext, view: View) -> None:
     assert context.on_view is not None, "the dispatcher says how a request goes on"
     context.bound_in = None
     context.on_view(context, view)

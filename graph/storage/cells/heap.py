@@ -266,7 +266,11 @@ class Heap:
         return HeapBlocks(runs=self.held_runs or self.adopted.runs).hashed
 
     def _hold(self, parts: list[PageValues], entries: Entries) -> None:
-        """Hold all values after the pages, given also the ``entries`` that no run has yet."""
+        """Append values to the heap as pages that stay in memory until the next checkpoint.
+
+        ``parts`` are all values that follow the existing pages. ``entries`` are the hash table
+        entries of those values that are in no sorted run of hashes yet.
+        """
         pages = self.pages
         if parts and len(pages) > len(self.adopted.pages) and is_small(pages[-1]):
             parts = [PageValues.joined([PageValues.of_page(pages[-1]), parts[0]]), *parts[1:]]

@@ -1,4 +1,4 @@
-"""Applying a write set to a root: the only code that changes graph state.
+"""Applies a write set to a root. This is the only code that changes the state of a graph.
 
 ``apply`` validates first (``validate.py``) and changes after, so a refused write set has changed
 nothing. Everything here is a function of the root's contents and the write set: no clock, no
@@ -74,6 +74,7 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
         if partial and not _CREATIONS.issuperset(map(type, steps)):
             root.dangling = dangling(root, write_set)
     except BaseException:
+        # The root is half changed. Without its data, any later use of it fails.
         del root.alive, root.table, root.topology, root.ranges
         del root.labels_members, root.node_columns, root.relationship_columns
         raise
@@ -142,7 +143,8 @@ def _set_property(
 ) -> None:
     ids, vector, key_id = op.ids, op.values, root.key_names.ids[op.key]
     of_nodes = isinstance(op, SetNodeProperty)
-    if counters.nodes_deleted if of_nodes else counters.relationships_deleted:
+    deleted_count = counters.nodes_deleted if of_nodes else counters.relationships_deleted
+    if deleted_count:
         are_alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
         ids, vector = _alive_only(ids, vector, are_alive)
     if not len(ids):
@@ -163,7 +165,8 @@ def _write_column(
 
     If the entities are being created, ``new`` is ``pieces(ids)``.
     """
-    removed, fresh = 0, new is not None
+    removed = 0
+    fresh = new is not None
     if _may_have_nulls(vector) and np.count_nonzero(null := vector.null_mask()):
         removed = 0 if fresh else columns.clear(key, ids[null])
         ids, vector, new = ids[~null], vector.take(~null), None
@@ -182,7 +185,7 @@ def _last_values(
 ) -> tuple[IntArray, Vector]:
     """Drop all but the last row of each repeated id.
 
-    ``counters`` gets what writing all rows in turn would count beyond writing the remaining ones.
+    The dropped rows are added to ``counters``, as if they had been written one after another.
     """
     if is_ascending(ids) or len(distinct(ids)) == len(ids):
         return ids, vector

@@ -61,7 +61,7 @@ _OF_RELATIONSHIPS = (
 )
 
 # Maps (entity kind, label or key), and then an entity id, to the last value that the steps wrote.
-_Said = defaultdict[tuple[str, str], dict[int, Any]]
+_LastWritten = defaultdict[tuple[str, str], dict[int, Any]]
 
 
 class ConstrainedEntities(Struct):
@@ -166,8 +166,9 @@ def _value_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[Const
 
 def _column_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[ConstrainedEntities]:
     """Yield the final states after one step that sets a property, keeping values as vectors."""
-    entity, touched = _COLUMNS[type(step)], dict[int, bool]()
-    _say(touched, step.ids, True)
+    entity = _COLUMNS[type(step)]
+    touched: dict[int, bool] = {}
+    _record(touched, step.ids, True)
     if len(touched) < len(step.ids):  # only the last value of an entity counts
         yield from _changed(root, [step], only_unique)
         return
@@ -177,7 +178,8 @@ def _column_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[Cons
         for start in range(0, len(step.ids), SLICE_KEYS):
             ids = step.ids[start : start + SLICE_KEYS]
             if len(rows := np.flatnonzero(root.members(rule, ids))):
-                new, stored = step.values.take(rows + start), root.values_of(rule, ids[rows])
+                new = step.values.take(rows + start)
+                stored = root.values_of(rule, ids[rows])
                 pairs = zip(rule.top_keys, stored, strict=True)
                 yield ConstrainedEntities(
                     rule, ids[rows], [new if k == step.key else v for k, v in pairs], touched
@@ -189,7 +191,8 @@ def _changed(
 ) -> Iterator[ConstrainedEntities]:
     """Yield the entities' states after all steps. Unwritten values come from the root."""
     guarded = _guarded(root.schema, only_unique)
-    labels, values = _Said(dict), _Said(dict)
+    labels = _LastWritten(dict)
+    values = _LastWritten(dict)
     names: set[tuple[str, str]] = set()  # the labels and types whose constraints may be violated
     deletions: list[tuple[str, Any]] = []
     for step in steps:
@@ -201,20 +204,20 @@ def _changed(
         if isinstance(step, CREATIONS):
             for name in _names_of_new(step):
                 if name[1] in guarded_names:
-                    _say(labels[name], ids, True)
+                    _record(labels[name], ids, True)
                     names.add(name)
             for key in filter(keys.__contains__, step.properties):
-                _say(values[entity, key], ids, step.properties[key])
+                _record(values[entity, key], ids, step.properties[key])
         elif isinstance(step, PROPERTY_STEPS):
             if step.key in keys:
                 given = (
                     step.value if isinstance(step, NodeValue | RelationshipValue) else step.values
                 )
-                _say(values[entity, step.key], ids, given)
+                _record(values[entity, step.key], ids, given)
                 names.update(zip(repeat(entity), root.names_of(entity, ids)))
         elif isinstance(step, LABEL_STEPS):
             if step.label in guarded_names:
-                _say(labels[NODE, step.label], ids, isinstance(step, LabelAdded | AddLabel))
+                _record(labels[NODE, step.label], ids, isinstance(step, LabelAdded | AddLabel))
                 names.add((NODE, step.label))
         else:
             deletions.append((entity, ids))
@@ -223,29 +226,37 @@ def _changed(
             members = labels[rule.entity, rule.label]
             for entity, ids in deletions:  # a deletion overrides any later write
                 if entity == rule.entity:
-                    _say(members, ids, False)
+                    _record(members, ids, False)
             written = [values[rule.entity, key] for key in rule.properties]
             if members or any(written):
                 yield from _rows(root, rule, members, written)
 
 
-def _say(said: dict[int, Any], ids: int | IntArray, value: Any) -> None:
-    """Set ``said[id]`` for one id or many. ``value`` is one value for all, or a ``Vector``."""
+def _record(latest: dict[int, Any], ids: int | IntArray, value: Any) -> None:
+    """Record in ``latest`` the value written to one id or many.
+
+    ``value`` is one value for all ids, or a ``Vector`` with a value for each.
+    """
     if not isinstance(ids, np.ndarray):
-        said[ids] = value
+        latest[ids] = value
         return
     for start in range(0, len(ids), SLICE_KEYS):
         stop = start + SLICE_KEYS
         some = value.slice(start, stop).to_list() if isinstance(value, Vector) else repeat(value)
-        said.update(zip(ids[start:stop].tolist(), some, strict=False))
+        latest.update(zip(ids[start:stop].tolist(), some, strict=False))
 
 
 def _rows(
     root: IndexReads, rule: ConstraintInfo, members: dict[int, bool], values: list[dict[int, Any]]
 ) -> Iterator[ConstrainedEntities]:
+    """Yield the final property values of the written entities that ``rule`` applies to.
+
+    ``members`` says which entities gained or lost the rule's label or type. ``values`` has the
+    written values of each of the rule's properties, by entity id.
+    """
     touched = members.copy()
-    for said in values:
-        touched.update(said)
+    for latest in values:
+        touched.update(latest)
     all_ids = list(touched)
     for start in range(0, len(all_ids), SLICE_KEYS):
         ids = all_ids[start : start + SLICE_KEYS]
@@ -255,9 +266,15 @@ def _rows(
         else:
             were_members = root.members(rule, np.array(ids)).tolist()
             ids = [*compress(ids, map(members.get, ids, were_members))]
-            stored = map(Vector.to_list, root.values_of(rule, array := np.array(ids, np.int64)))
-        columns = [[*map(said.get, ids, old)] for said, old in zip(values, stored, strict=False)]
+            id_array = np.array(ids, np.int64)
+            stored = map(Vector.to_list, root.values_of(rule, id_array))
+        # An entity's final value is the one last written, or else the stored one.
+        columns = []
+        for written_values, stored_values in zip(values, stored, strict=False):
+            final_values = list(map(written_values.get, ids, stored_values))
+            columns.append(final_values)
         if len(ids) > _FEW_ROWS:
-            yield ConstrainedEntities(rule, array, [*map(Vector.from_values, columns)], touched)
+            vectors = list(map(Vector.from_values, columns))
+            yield ConstrainedEntities(rule, id_array, vectors, touched)
         elif ids:
             yield ConstrainedEntities(rule, ids, columns, touched)

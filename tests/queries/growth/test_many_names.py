@@ -200,11 +200,11 @@ def test_planning_running_and_committing(
     roots: tuple[Root, Root], engine: Engine, text: str, way: str
 ) -> None:
     engine.code_generation = ALWAYS if way == "code" else NEVER
-    engine._forget()
+    engine._clear_caches()
 
     def action(root: Root) -> None:
         if way != "operators":  # whose plan is also made for the generated code
-            engine._forget()
+            engine._clear_caches()
         run(root, engine, text, DENIED if way == "restricted" else None)
 
     compare(roots, action)

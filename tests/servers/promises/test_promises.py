@@ -387,7 +387,7 @@ ENTRANCES = {
     "tables.rows": "in a gateway",
 }
 NO_WAYS = {
-    "executor._by_row": "finds the rows before the error of a read that has failed",
+    "executor._run_row_by_row": "finds the rows before the error of a read that has failed",
     "algorithm_worker._budget_of": "an algorithm's process gets arrays, and runs no statement",
     "executor._parse": "parses within the limits of its transaction, and runs nothing",
     "executor.plan": "plans a long write in its own context, and runs nothing",

@@ -1,6 +1,9 @@
-"""Turns each kind of request into a ``Write``, and the pipeline's result into a reply or a wait.
+"""Executes the write requests of one batch, on the leader.
 
-This module changes no shared graph.
+``writer.py`` takes a batch from its queue, and gives each database's requests to an ``Intake``.
+That turns each request (an autocommit statement, a COMMIT, a queued trigger run) into a ``Write``
+for ``pipeline.py`` to validate. Depending on the result, it prepares the reply, makes the request
+wait for locks, or hands it to ``long_writes.py``. This module changes no shared graph.
 """
 
 from collections.abc import Callable
@@ -78,8 +81,12 @@ class Intake:
         executor: Executor,
         resubmit: Callable[[RequestContext], None],
     ) -> None:
-        self.pipeline, self.entry, self.long_writes = pipeline, pipeline.entry, pipeline.long_writes
-        self.replica, self.executor, self.resubmit = replica, executor, resubmit
+        self.pipeline = pipeline
+        self.entry = pipeline.entry
+        self.long_writes = pipeline.long_writes
+        self.replica = replica
+        self.executor = executor
+        self.resubmit = resubmit
         self._statements: list[RequestContext] = []  # autocommit statements that have not run yet
         self._locked: dict[RequestContext, Locked] = {}
         # After this time, each trigger in this batch executes only one of its queued runs.
@@ -91,8 +98,9 @@ class Intake:
         If one of them has already run as a long write, ``finished`` holds its result.
         """
         for context in contexts:
+            own_result = finished if finished and finished.context is context else None
             try:
-                self._add(context, finished if finished and finished.context is context else None)
+                self._add(context, own_result)
             except GraphError as error:
                 self.entry.at_once.append((context, context.error_reply(error)))
         if self._statements:
@@ -107,7 +115,9 @@ class Intake:
 
     def _add(self, context: RequestContext, finished: LongWrite | None) -> None:
         """Execute or queue one request. Raises ``GraphError`` if it is refused without running."""
-        request, transaction, database = context.request, context.transaction, context.database
+        request = context.request
+        transaction = context.transaction
+        database = context.database
         key = transaction.idempotency_key if transaction is not None else b""
         if self._statements and (
             type(request) is not Begin
@@ -137,7 +147,7 @@ class Intake:
             check_not_following(base)
         long_writes = self.long_writes
         if context.trigger:
-            self._work_off(context, finished)
+            self._run_trigger_backlog(context, finished)
         elif not transaction.autocommit:
             recording = transaction.recording
             if recording is not None and recording.is_deferred:
@@ -157,7 +167,8 @@ class Intake:
 
     def _run_statements(self) -> None:
         """Run the collected statements: several as one write if possible, or else one by one."""
-        contexts, self._statements = self._statements, []
+        contexts = self._statements
+        self._statements = []
         while some := contexts[:CHAINED_MAX]:
             count = self._chain(some) if len(some) > 1 else 0
             if count < 2:
@@ -176,7 +187,7 @@ class Intake:
             write = self.long_writes.runner.chain(contexts, self.pipeline.newest())
             if write is None:
                 return 0
-            self._enter_statements(contexts[: len(write.results)], write, clock() - started)
+            self._commit_statements(contexts[: len(write.results)], write, clock() - started)
         except Exception:  # the statements rerun singly, and the culprit fails again
             return 0
         return len(write.results)
@@ -185,11 +196,15 @@ class Intake:
         clock = self.executor.runtime.clock
         try:
             if finished is None:
-                started, write = clock(), self._try(context)
-                self._enter_statements([context], write, clock() - started)
-            elif self._take_over(finished, None):
+                started = clock()
+                write = self._run_inline(context)
+                self._commit_statements([context], write, clock() - started)
+            elif self._commit_long_write(finished, None):
                 result = finished.finished.write.results[0]
-                (self._write_parts if result.parts else self._succeed)(context, result)
+                if result.parts:
+                    self._split_write(context, result)
+                else:
+                    self._succeed(context, result)
         except Locked as locked:
             self._locked[context] = locked.with_traceback(None)
             context.has_queued = True
@@ -202,7 +217,7 @@ class Intake:
         except Exception as error:
             self._fail(context, error)
 
-    def _try(self, context: RequestContext) -> Write:
+    def _run_inline(self, context: RequestContext) -> Write:
         """Run a statement or a queued trigger run on the newest graph, in this thread.
 
         Raises ``Overran`` if it takes too long.
@@ -214,9 +229,10 @@ class Intake:
             supervision = Supervision(trial.stops, trial.before_rows)
             return self.long_writes.runner.run(context, start, supervision)
 
-    def _enter_statements(
+    def _commit_statements(
         self, contexts: list[RequestContext], write: Write, seconds: float
     ) -> None:
+        """Commit the write of some autocommit statements, which took ``seconds`` to run."""
         write.waits_for_long_writes = write.waits_for_locks = True
         write.may_become_long = len(contexts) == 1
         for context in contexts:
@@ -235,8 +251,8 @@ class Intake:
         self.pipeline.take_read_dependencies(context)
         self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
 
-    def _write_parts(self, context: RequestContext, result: Result) -> None:
-        """Continue a statement that has written nothing, because its write is too large."""
+    def _split_write(self, context: RequestContext, result: Result) -> None:
+        """Commit a statement's write in several transactions, because it is too large for one."""
         assert context.prepared is not None, "it has run"
         split = SplitWrite(context.prepared, context.parameters, result)
         database = context.database
@@ -267,10 +283,12 @@ class Intake:
 
     # ----------------------------------------------------------------- long writes
 
-    def _take_over(self, long_write: LongWrite, snapshot: int | None) -> bool:
+    def _commit_long_write(self, long_write: LongWrite, snapshot: int | None) -> bool:
         """Commit a finished long write, or raise its error. Returns False if it must run again."""
         attempt = long_write.finished
-        write, write_set, context = attempt.write, attempt.part.write_set, long_write.context
+        write = attempt.write
+        write_set = attempt.part.write_set
+        context = long_write.context
         write.snapshot = snapshot
         if attempt.error is not None:
             self.pipeline.check_conflicts(write)  # a conflict may be the cause, so report it first
@@ -309,7 +327,7 @@ class Intake:
                 self.pipeline.commit(self._write_of(context, transaction))
             else:
                 moved = moves_to_head(transaction) and context.database.conflicts.reaches(version)
-                if not self._take_over(finished, None if moved else version):
+                if not self._commit_long_write(finished, None if moved else version):
                     return
         except Locked as locked:
             transaction.has_met_guard = True
@@ -325,7 +343,7 @@ class Intake:
             # meanwhile would have raised a conflict instead.
             self._fail(context, error)
         except (ConflictError, ConstraintError) as error:
-            self._overtaken(context, transaction, error)
+            self._retry_or_fail_commit(context, transaction, error)
         except Exception as error:
             self._fail(context, error)
         else:
@@ -335,7 +353,7 @@ class Intake:
             self.entry.afterwards.append(partial(context.database.locks.release, transaction))
 
     def _writes_same_now(self, transaction: OpenTransaction) -> bool:
-        """Whether a trial in this thread shows that a transaction writes the same on the head."""
+        """Whether the transaction makes the same writes when it is replayed on the newest graph."""
         recording = transaction.recording
         if recording is None or recording.obstacle:
             return False
@@ -343,7 +361,10 @@ class Intake:
         return may_try and survives_crossing(transaction, recording, self.pipeline.newest())
 
     def _await_guards(self, context: RequestContext, locked: Locked) -> None:
-        """Make a COMMIT wait for guards. It goes first if their owners wait for it in turn."""
+        """Make a COMMIT wait for the retrying transactions that guard what it writes.
+
+        If those transactions are waiting for this one, the COMMIT goes first.
+        """
         transaction = context.transaction
         assert transaction is not None, "it commits"
         locks = context.database.locks
@@ -364,7 +385,9 @@ class Intake:
 
         A serializable transaction is first replayed on the newest graph.
         """
-        database, recording, view = context.database, transaction.recording, transaction.view
+        database = context.database
+        recording = transaction.recording
+        view = transaction.view
         if recording is None or view is None:  # another thread has closed it just now
             raise transaction_gone()
         snapshot: int | None = view.version
@@ -397,7 +420,7 @@ class Intake:
     def _refresh(self, context: RequestContext) -> None:
         self.entry.afterwards.append(partial(self.executor.refresh, context, self.resubmit))
 
-    def _overtaken(
+    def _retry_or_fail_commit(
         self, context: RequestContext, transaction: OpenTransaction, error: GraphError
     ) -> None:
         """Handle a COMMIT that conflicts with an earlier write which took no locks.
@@ -426,43 +449,47 @@ class Intake:
 
     # ----------------------------------------------------------------- triggers
 
-    def _work_off(self, context: RequestContext, finished: LongWrite | None) -> None:
+    def _run_trigger_backlog(self, context: RequestContext, finished: LongWrite | None) -> None:
         """Execute the queued runs of an AFTER COMMIT trigger, each as a transaction of its own."""
-        pipeline, firer = self.pipeline, self.long_writes.runner.firer
-        clock, has_begun = self.executor.runtime.clock, False
-        end = self._backlogs_end = self._backlogs_end or clock() + limits.TRIGGER_BATCH_SECONDS
+        pipeline = self.pipeline
+        firer = self.long_writes.runner.firer
+        clock = self.executor.runtime.clock
+        has_begun = False
+        if not self._backlogs_end:
+            self._backlogs_end = clock() + limits.TRIGGER_BATCH_SECONDS
+        end = self._backlogs_end
         while finished is not None or (
             firer.is_due(context, pipeline.base) and not (has_begun and clock() > end)
         ):
             try:
                 if finished is None:
-                    write = self._try(context)
+                    write = self._run_inline(context)
                     write.waits_for_long_writes = True
                     pipeline.commit(write)
                 else:
-                    self._take_over(finished, None)
+                    self._commit_long_write(finished, None)
             except (BlockedByLongWrite, Overran) as wait:
                 if has_begun:
                     # Commit the firings that have already run, and leave this one for later.
                     break
-                (
-                    self.long_writes.hold
-                    if type(wait) is BlockedByLongWrite
-                    else self.long_writes.add
-                )(context)
+                if type(wait) is BlockedByLongWrite:
+                    self.long_writes.hold(context)
+                else:
+                    self.long_writes.add(context)
                 return
             except Exception as error:
                 failed = firer.backlog_failure(context, pipeline.base, error)
-                if not self._note_failure(context, failed):
+                if not self._record_trigger_failure(context, failed):
                     self.entry.fail(context, error)
                     return
-            has_begun, finished = True, None
+            has_begun = True
+            finished = None
         self._succeed(context, Result((), iter(()), "w", None))
 
     def _fail(self, context: RequestContext, error: Exception) -> None:
         if isinstance(error, GraphTypeError) and not self._sees_everything(context):
             error = GraphTypeError(error.redacted)
-        self._note_failure(context, error)
+        self._record_trigger_failure(context, error)
         self.entry.fail(context, error)
 
     def _sees_everything(self, context: RequestContext) -> bool:
@@ -472,7 +499,7 @@ class Intake:
                 return restrictions is None or not restrictions.hides
         return False
 
-    def _note_failure(self, context: RequestContext, error: Exception) -> bool:
+    def _record_trigger_failure(self, context: RequestContext, error: Exception) -> bool:
         """Record a trigger's failure for SHOW TRIGGERS; return whether its run was discarded."""
         if not isinstance(error, TriggerFailed):
             return False

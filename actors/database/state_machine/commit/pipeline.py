@@ -63,7 +63,11 @@ class BlockedByLongWrite(Exception):  # a signal to submit the write again later
 
 
 class Locked(Exception):  # a signal to submit the write again later
-    """A write must wait for the locks on its ``keys``. One that guards stop is ``held_up``."""
+    """A write must wait for the locks on its ``keys``.
+
+    If it waits for the guards of a retrying transaction (``isolation/locks.py``), ``held_up`` has
+    its write sets.
+    """
 
     def __init__(self, keys: KeySet, held_up: Sequence[WriteSet] = ()) -> None:
         self.keys = keys
@@ -111,10 +115,14 @@ class CommitPipeline:
     def newest(self) -> Root:
         """The graph with all accepted writes. It is read-only, and valid until the next write."""
         if self._unapplied:
-            authors, whole = self._unapplied, WriteSet(self._steps, [], is_checked=True)
+            authors = self._unapplied
+            whole = WriteSet(self._steps, [], is_checked=True)
             unlogged = self._unlogged
-            self._unapplied, self._steps, self._claimed = [], [], set()
-            self._unlogged, self._changes_ends = [], False
+            self._unapplied = []
+            self._steps = []
+            self._claimed = set()
+            self._unlogged = []
+            self._changes_ends = False
             if self.base is self.database.head:
                 self.base = self.base.fork()
             try:
@@ -140,12 +148,14 @@ class CommitPipeline:
         self.database.missed = None
         self.database.conflicts.recent.forget(self.database.version + 1)
         try:
-            apply_logged(base := self.database.head.fork(), entered)
+            base = self.database.head.fork()
+            apply_logged(base, entered)
         except Exception as error:
             raise BatchLost(f"a write to '{self.database.name}' has failed half-way") from error
         for author, encoded in zip(authors, last, strict=True):
             try:
-                apply_logged(fork := base.fork(), [encoded])
+                fork = base.fork()
+                apply_logged(fork, [encoded])
             except Exception as error:
                 self.entry.withdraw(author, error)
             else:
@@ -154,10 +164,11 @@ class CommitPipeline:
         self.base = base
 
     def take_read_dependencies(self, context: RequestContext) -> None:
-        """Add to the log entry what a committing transaction has found to be right."""
-        if context.transaction is None or not (
-            taken := context.transaction.read_dependencies.take()
-        ):
+        """Move a committing transaction's read dependencies into the log entry."""
+        if context.transaction is None:
+            return
+        taken = context.transaction.read_dependencies.take()
+        if not taken:
             return
         # Import checkpoints appear nowhere in the past.
         taken = [one for one in taken if not (type(one) is Match and one.labels in CHECKPOINT_KEYS)]
@@ -167,10 +178,10 @@ class CommitPipeline:
                 authors.append(context)
 
     def finish(self, confirmed: assignments.Assignments | None = None) -> None:
-        """Make the graph with all accepted writes the database's head, and enter the read
-        dependencies.
+        """Make the graph with all accepted writes the database's head.
 
-        ``confirmed`` has those of a merge. The past gets a state for it, even if it is empty.
+        The read dependencies of those writes are added to the log entry. ``confirmed`` has the read
+        dependencies of a merge. The history gets a state for that merge, even if it wrote nothing.
         """
         database = self.database
         database.head = self.newest()
@@ -291,7 +302,7 @@ class CommitPipeline:
         # Change capture needs the graph as it was before each part. So with several parts, it
         # cannot use the write's own fork, which already has all of them.
         given = None if author and len(write.parts) > 1 else write.applied
-        may_wait = not needs_root and write.is_transaction
+        may_defer = not needs_root and write.is_transaction
         fork, size = None, 0
         for part in write.parts:
             write_set = part.write_set
@@ -304,14 +315,15 @@ class CommitPipeline:
                 part.encoded = b""
             if not part.encoded:
                 part.encoded = pack(write_set) or encode(write_set, matrices=True)
-            check_size(size := size + len(part.encoded))
+            size += len(part.encoded)
+            check_size(size)
             is_large = size > limits.LONG_WRITE_BYTES_MIN and write.may_become_long
             if is_large and self._would_stage(self.database, size):
                 raise Overran
             self._room.admit(self.database, write_set, len(part.encoded))
             if given is None:
                 is_small = is_packed(part.encoded) or is_small_capture(write_set, part.encoded)
-                if may_wait and is_small and not (write_set.triggers or write_set.sources):
+                if may_defer and is_small and not (write_set.triggers or write_set.sources):
                     return None
                 fork = fork or self.newest().fork()
                 restricted(fork, write.restrictions, writes=True).apply(write_set)
@@ -377,7 +389,10 @@ class CommitPipeline:
             check_names(self.database.record, self.base, root)
 
     def _note_missed(self, write: Write) -> None:
-        """Keep a small write for the batches that lack it, or begin anew after a batch."""
+        """Record a small write for the bulk writes that ran without it (``MissedWrites``).
+
+        A bulk write starts a new record.
+        """
         database, part = self.database, write.parts[0]
         missed, version = database.missed, database.version + 1
         if not write.is_transaction:

@@ -1,4 +1,8 @@
-"""Describes the changes that a request would make, without applying them to any shared state."""
+"""Defines ``Write``: the changes that a request wants to commit, and how to validate them.
+
+``intake.py`` builds a ``Write`` for each request, and ``pipeline.py`` accepts or refuses it.
+Building one changes no shared state.
+"""
 
 from __future__ import annotations
 
@@ -65,9 +69,10 @@ class Write(Struct):
     waits_for_guards: bool = False
     # Whether the request may run again as a long write, if its write set is large enough to stage.
     may_become_long: bool = False
-    # The requests that the past names as authors, if they are not just ``author``.
+    # The requests that the database's history names as authors, if they are not just ``author``.
     authors: Sequence[RequestContext] = ()
-    confirmed: Assignments | None = None  # what a merge need not write, as in ``BranchMerge``
+    # The values that a merge wants and that the parent already has, as in ``BranchMerge``.
+    confirmed: Assignments | None = None
     is_revert: bool = False
 
     @property

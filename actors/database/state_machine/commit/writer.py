@@ -1,4 +1,4 @@
-"""The leader's writes: executed in batches, proposed, and answered when committed.
+"""Batches the leader's writes, proposes them to Raft, and answers them once committed.
 
 COMMITs and autocommit writes wait in one queue. Whenever no batch is under way, all that wait are
 executed in their order and proposed as one log entry. So batches grow with the load: one entry, one
@@ -72,7 +72,8 @@ _Jobs = list[Job[RequestContext]]
 _Authors = Mapping[ServerDatabase, Sequence[RequestContext]]
 _TRIGGER_RUN = naming("trigger")
 # After this time, the next batch waits until the entries that were committed meanwhile are applied.
-_RUN_SECONDS_MAX, _AT_ONCE = 0.005, 1e-9
+_RUN_SECONDS_MAX = 0.005
+_AT_ONCE = 1e-9  # the delay that asks for another call right away, since 0 asks for none
 _NUMBER = attrgetter("number")
 _STEP_SECONDS = 0.00002  # about the time to commit one step of a write set
 
@@ -95,7 +96,7 @@ class Writer:
         self._capture = partial(capture, runtime, executor.guard, host.server_id)
         self._mutex = threading.Lock()
         self._queue: FairQueue[RequestContext] = FairQueue()
-        self._released: set[Job[RequestContext]] = set()  # those that a long write had blocked
+        self._unblocked: set[Job[RequestContext]] = set()  # those that a long write had blocked
         self.waiting = 0  # the length of the queue, for use without the mutex
         self.waiting_bytes = 0
         self._has_quiet_write = False  # a quiet tenant has queued a write since the last batch
@@ -153,17 +154,19 @@ class Writer:
         self._host.submit(lambda: None)
 
     def _has_room_for(self, job: Job[RequestContext]) -> bool:
-        size, most = job.work.request.size, limits.WAITING_WRITES_BYTES_MAX
+        size = job.work.request.size
+        most = limits.WAITING_WRITES_BYTES_MAX
         if not size or not self.waiting_bytes or self.waiting_bytes + size <= most:
             return True
+        # A database with little in the queue may exceed the limit, so that others cannot starve it.
         is_modest = self._bytes_of.get(job.tenant.database, 0) * limits.RESERVE_PARTS < most
         return is_modest and self.waiting_bytes + size <= 2 * most
 
     def _count(self, job: Job[RequestContext], sign: int) -> None:
         """Count a write that enters the queue (1) or leaves it (-1). The caller holds the mutex."""
         self.waiting += sign
-        if sign < 0 and self._released:
-            self._released.discard(job)
+        if sign < 0 and self._unblocked:
+            self._unblocked.discard(job)
         if size := sign * job.work.request.size:
             self.waiting_bytes += size
             if left := self._bytes_of.pop(job.tenant.database, 0) + size:
@@ -184,15 +187,19 @@ class Writer:
         Returns the seconds after which to call it again, or 0 if only an event can bring work.
         """
         while self._after and self._replica.is_settled(self._after[0][0]):
-            self._after.popleft()[1]()
+            _, task = self._after.popleft()
+            task()
         if self.waiting and self._replica.soft_state.role is not Role.LEADER:
             self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
-        long_writes, delay, end = self.long_writes, 0.0, self._clock() + _RUN_SECONDS_MAX
+        long_writes = self.long_writes
+        delay = 0.0
+        end = self._clock() + _RUN_SECONDS_MAX
         while True:
             finished = long_writes.ready() if long_writes.writes else None
-            if not ((finished or self.waiting) and self.has_room()) or self.changes_directory:
+            has_work = finished or self.waiting
+            if not has_work or not self.has_room() or self.changes_directory:
                 break
-            if finished is not None and self._is_to_stage(finished):
+            if finished is not None and self._should_stage(finished):
                 if not self._staging.window.is_full:
                     self._propose_part()
                     continue
@@ -206,17 +213,19 @@ class Writer:
                 if delay := self._group_commit_delay():
                     break
             elif self.waiting and not finished.has_yielded and _is_large(finished):
-                finished.has_yielded, finished = True, None
+                # The small writes that are waiting go first, once.
+                finished.has_yielded = True
+                finished = None
             else:
                 long_writes.writes.remove(finished)
-                self._release()
+                self._requeue_blocked()
             self._execute(self._next_batch(), finished)
             if self.waiting and self._clock() > end:
                 delay = _AT_ONCE
                 break
         # Writes that a finished long write had blocked run before the next long write starts.
         # Otherwise they could starve.
-        if long_writes.writes and not self._released:
+        if long_writes.writes and not self._unblocked:
             long_writes.start_queued()
         return 0.0 if delay == inf else delay
 
@@ -271,14 +280,14 @@ class Writer:
         with self._mutex:
             jobs = self._queue.take(self._clock(), limits.WRITE_BATCH_MAX, self._batch_seconds_max)
             jobs.sort(key=_NUMBER)
-            if self._released:
-                jobs.sort(key=lambda job: job not in self._released)
+            if self._unblocked:
+                jobs.sort(key=lambda job: job not in self._unblocked)
             self._has_quiet_write = False
             for job in jobs:
                 self._count(job, -1)
         return jobs
 
-    def _is_to_stage(self, write: LongWrite) -> bool:
+    def _should_stage(self, write: LongWrite) -> bool:
         """Whether to propose another part of a finished write's write set next.
 
         The first call for an attempt decides whether the write set is staged in parts at all.
@@ -300,7 +309,7 @@ class Writer:
         self._staging.window.sent(self._replica.version, len(part.data), self._clock() * 1000)
 
     def _has_others(self) -> bool:
-        """Whether other clients than those of long writes are writing."""
+        """Whether any client is writing besides those whose writes are long writes."""
         return bool(self.waiting) or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
 
     def _would_stage(self, database: ServerDatabase, size: int) -> bool:
@@ -354,9 +363,11 @@ class Writer:
             return 0.0
         with self._mutex:
             first = next(iter(self._queue), None)
-        if first is None or self._released or self._has_quiet_write or self._fills_batch():
+        if first is None or self._unblocked or self._has_quiet_write or self._fills_batch():
             return 0.0
-        writes, now, locks = self.waiting, self._clock(), first.work.database.locks
+        writes = self.waiting
+        now = self._clock()
+        locks = first.work.database.locks
         wanted = writes + locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
         since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX
         if (
@@ -367,22 +378,23 @@ class Writer:
             return max(first.work.received + limits.GROUP_COMMIT_SECONDS_MAX - now, 0.0)
         return 0.0
 
-    def _release(self) -> None:
+    def _requeue_blocked(self) -> None:
         """Requeue at the front the writes that were blocked by a long write, which has ended."""
-        held, self.long_writes.held = self.long_writes.held, []
+        held = self.long_writes.held
+        self.long_writes.held = []
         with self._mutex:
             for context in held:
                 job = job_of(Job, context, context)
                 job.priority = FINISHING + 1
                 self._queue.put(job, self._clock())
-                self._released.add(job)
+                self._unblocked.add(job)
                 self._count(job, 1)
 
     def sweep(self, now: float) -> None:
         """Refuse the writes that have timed out, or that wait for an unresponsive majority."""
         if overdue := self.long_writes.take_overdue(now):
             self._responder.reply_all([(c, self._executor.refusal(c, now)) for c in overdue])
-            self._release()
+            self._requeue_blocked()
         self._discard_staged()
         if self.is_late():
             self._refuse(self._take(lambda _: True), Status.OVERLOADED)
@@ -406,8 +418,11 @@ class Writer:
     # ----------------------------------------------------------------- executing
 
     def _execute(self, jobs: _Jobs, finished: LongWrite | None = None) -> None:
-        batch, thread_time = DraftEntry(), self._runtime.thread_time
-        contexts, started = [job.work for job in jobs], thread_time()
+        """Execute a batch of writes, with a ``finished`` long write, and propose one log entry."""
+        batch = DraftEntry()
+        thread_time = self._runtime.thread_time
+        contexts = [job.work for job in jobs]
+        started = thread_time()
         before = [context.run_seconds for context in contexts]
         everything = contexts if finished is None else [finished.context, *contexts]
         for database, group in self._by_database(everything, batch).items():
@@ -420,7 +435,7 @@ class Writer:
             Intake(pipeline, self._replica, self._executor, self.resubmit).take(group, finished)
         seconds = thread_time() - started
         if finished is None:
-            self._settle(jobs, before, seconds)
+            self._charge_tenants(jobs, before, seconds)
         if batch.answers:
             written = [database for database in batch.written if not database.dropped]
             self.propose(batch.encode(self._staging), batch.answers, batch, written, batch.authors)
@@ -435,7 +450,7 @@ class Writer:
             task()
         batch.afterwards.clear()  # a task may refer to the batch, and that cycle would keep graphs
 
-    def _settle(self, jobs: _Jobs, before: list[float], seconds: float) -> None:
+    def _charge_tenants(self, jobs: _Jobs, before: list[float], seconds: float) -> None:
         """Divide a batch's processor time among its writes, and charge their tenants.
 
         ``before`` has their earlier ``run_seconds``. A COMMIT counts by the size of its write set.
@@ -589,7 +604,7 @@ class Writer:
         return Author(self._executor.guard.identity(request), metadata, connection)
 
     def committed(self, speculation: Speculation, index: int) -> Replies:
-        """The replies to the requests of a proposal that is committed at ``index``."""
+        """Return the replies to the requests of a proposal that was committed at ``index``."""
         self._committed_at = self._clock()
         seconds = self._committed_at - speculation.proposed_at
         self._commit_seconds += (seconds - self._commit_seconds) / 8
@@ -627,7 +642,7 @@ class Writer:
 
 
 def _weight(context: RequestContext, earlier_seconds: float) -> float:
-    """A rough figure for the seconds that a write has just taken, to compare it with others."""
+    """Estimate the seconds that a write has just taken, to compare it with others in its batch."""
     work = None if context.transaction is None else context.transaction.work
     steps = 0 if work is None else len(work.write_set.steps)
     return context.run_seconds - earlier_seconds + _STEP_SECONDS * (1 + steps)
