@@ -1,4 +1,4 @@
-"""Decides who should lead: health first, then the operator's preference, nearness, and balance.
+"""Decides who should lead: health first, then the operator's preference, proximity, and balance.
 
 ``ranking`` orders the servers that could take over, for a leader that has to hand over anyway.
 ``better_leader`` says whether one of them is so much better that an election is worth its cost.

@@ -8,7 +8,7 @@ from rayft.actors.base.bookmarks import INDEXES_PER_GROUP, place_of
 from rayft.actors.base.errors import OLDER
 from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
-from rayft.actors.database.gateway.cluster.nearness import Whereabouts
+from rayft.actors.database.gateway.cluster.proximity import ClientLocation
 from rayft.actors.database.gateway.cluster.publishing import publish
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
@@ -190,7 +190,7 @@ class Caller:
     async def routing_table(self, database: str, context: object = None) -> dict[str, Any]:
         """Build the routing table for ``database``, given the driver's routing ``context``."""
         delivery = await self.router.run(self.router.locator.locate(self.client, database))
-        client = Whereabouts.of(context, self.client.round_trip_ms)
+        client = ClientLocation.of(context, self.client.round_trip_ms)
         return await self.router.run(delivery.routing_table(database, client))
 
     async def administer(self, request: Administer, *, changes: bool) -> Any:

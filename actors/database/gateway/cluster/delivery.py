@@ -29,7 +29,7 @@ from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.distance_checks import check_distances
 from rayft.actors.database.gateway.cluster.locator import Locator
-from rayft.actors.database.gateway.cluster.nearness import NOWHERE, Whereabouts
+from rayft.actors.database.gateway.cluster.proximity import NOWHERE, ClientLocation
 from rayft.actors.database.gateway.cluster.readers import ReaderPlace, Readers
 from rayft.actors.database.gateway.cluster.routing_table import routing_table
 from rayft.actors.database.gateway.cluster.steps import AnswerLost, Ask, ServerLost, Sleep, Steps
@@ -485,7 +485,9 @@ class Delivery:
 
     # ----------------------------------------------------------------- leaders
 
-    def routing_table(self, database: str, client: Whereabouts = NOWHERE) -> Steps[dict[str, Any]]:
+    def routing_table(
+        self, database: str, client: ClientLocation = NOWHERE
+    ) -> Steps[dict[str, Any]]:
         """Build a routing table. If the leader was lost a moment ago, wait for the next one."""
         view = self.view
         end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS

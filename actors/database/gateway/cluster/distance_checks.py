@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from rayft.actors.base.addresses import is_on_network
 from rayft.actors.base.errors import Overloaded
-from rayft.actors.database.gateway.cluster.nearness import distance_ms
+from rayft.actors.database.gateway.cluster.proximity import distance_ms
 from rayft.actors.database.gateway.cluster.routing_table import TTL_IN_DOUBT_SECONDS
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.gateway.cluster.view import ClusterView

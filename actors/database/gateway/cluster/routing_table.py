@@ -20,9 +20,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from rayft.actors.base.addresses import is_on_network
-from rayft.actors.database.gateway.cluster.nearness import (
+from rayft.actors.database.gateway.cluster.proximity import (
     NOWHERE,
-    Whereabouts,
+    ClientLocation,
     distance_ms,
     near,
     origins,
@@ -42,7 +42,7 @@ def routing_table(
     view: ClusterView,
     database: str,
     groups: Sequence[ClusterView] = (),
-    client: Whereabouts = NOWHERE,
+    client: ClientLocation = NOWHERE,
 ) -> dict[str, Any]:
     """Build the routing table (Bolt's ``rt``) that drivers keep under the name ``database``.
 
@@ -101,7 +101,7 @@ class _Offer(NamedTuple):
 
 
 def _offer(
-    view: ClusterView, groups: Sequence[ClusterView], client: Whereabouts, healthy: list[int]
+    view: ClusterView, groups: Sequence[ClusterView], client: ClientLocation, healthy: list[int]
 ) -> _Offer:
     zones = {one.server_id: one.zone for group in (*groups, view) for one in group.introductions()}
     for zone in client.zones:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from rayft.actors.base import limits
-from rayft.actors.database.gateway.cluster import nearness
+from rayft.actors.database.gateway.cluster import proximity
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.health.decision import Cause
 from rayft.actors.database.rpc.introduction import Introduction
@@ -230,7 +230,7 @@ class ClusterView:
 
     def near(self, server_ids: Iterable[int]) -> list[int]:
         """Those of these servers that are about the nearest to this gateway."""
-        return nearness.near(self.health.round_trips_ms, self.home, server_ids)
+        return proximity.near(self.health.round_trips_ms, self.home, server_ids)
 
     @property
     def late(self) -> set[int]:
@@ -277,7 +277,7 @@ class ClusterView:
                 not self.may_read(server),
                 self.avoids(server),
                 server != self.home,
-                nearness.distance_ms(trips, self.home, server) or 0.0,
+                proximity.distance_ms(trips, self.home, server) or 0.0,
             ),
             default=0,
         )

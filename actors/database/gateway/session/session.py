@@ -26,7 +26,7 @@ from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import NOBODY, READ_ONLY_BIT, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
-from rayft.actors.database.gateway.cluster.nearness import Whereabouts
+from rayft.actors.database.gateway.cluster.proximity import ClientLocation
 from rayft.actors.database.gateway.cluster.routing_table import home_routing_table
 from rayft.actors.database.gateway.cluster.steps import GatewayStep, Steps
 from rayft.actors.database.gateway.security.authentication import LoginRefused
@@ -350,8 +350,8 @@ class Session:
             ) from None
         # Drivers look the table up under the name that they have asked for.
         delivery = yield from self._delivery.locator.locate(self.client, database)
-        whereabouts = Whereabouts.of(request.routing, self.client.round_trip_ms)
-        table = yield from delivery.routing_table(request.db or database, whereabouts)
+        client_location = ClientLocation.of(request.routing, self.client.round_trip_ms)
+        table = yield from delivery.routing_table(request.db or database, client_location)
         if self.client.number & READ_ONLY_BIT:  # the advertised port may accept writes
             for role in table["servers"]:
                 role["addresses"] = [self.client.gateway_address]

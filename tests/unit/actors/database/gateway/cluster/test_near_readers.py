@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from router_fakes import Servers, quick, run, run_command
 
-from rayft.actors.database.gateway.cluster.nearness import Whereabouts
+from rayft.actors.database.gateway.cluster.proximity import ClientLocation
 from rayft.actors.database.gateway.cluster.routing_table import TTL_IN_DOUBT_SECONDS, routing_table
 from rayft.actors.database.gateway.cluster.view import ClusterView
 from rayft.actors.database.health.announcement import GroupHealth
@@ -47,7 +47,7 @@ def addresses(table, role="READ"):
 
 
 def table_of(view, round_trip_ms=0, **context):
-    return routing_table(view, "neo4j", (), Whereabouts.of(context, round_trip_ms))
+    return routing_table(view, "neo4j", (), ClientLocation.of(context, round_trip_ms))
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ SAME_WAY_PART = 0.25
 POLICY_ZONES_MAX = 16
 
 
-class Whereabouts(Struct, frozen=True):
+class ClientLocation(Struct, frozen=True):
     """What is known about the place of a client that asks for a routing table."""
 
     address: str = ""  # the host:port in its URL
@@ -32,7 +32,7 @@ class Whereabouts(Struct, frozen=True):
     round_trip_ms: float = 0.0  # between the client and this gateway; 0 if unknown
 
     @classmethod
-    def of(cls, context: object, round_trip_ms: float = 0.0) -> Whereabouts:
+    def of(cls, context: object, round_trip_ms: float = 0.0) -> ClientLocation:
         """Read a routing context. Whatever is not understood in it is ignored."""
         entries = context if isinstance(context, dict) else {}
         address, policy = entries.get("address"), entries.get("policy")
@@ -41,7 +41,7 @@ class Whereabouts(Struct, frozen=True):
         return cls(address if isinstance(address, str) else "", zones, round_trip_ms)
 
 
-NOWHERE = Whereabouts()
+NOWHERE = ClientLocation()
 
 
 def distance_ms(trips: RoundTrips, one: int, other: int) -> float | None:
@@ -61,7 +61,7 @@ def near(trips: RoundTrips, origin: int, servers: Iterable[int]) -> list[int]:
 
 
 def origins(
-    client: Whereabouts,
+    client: ClientLocation,
     home: int,
     trips: RoundTrips,
     addresses: Mapping[int, str],
