@@ -101,7 +101,7 @@ class Discovery:
         """
         there = {introduction.server_id for introduction in self._ours()}
         # A host without a server notes who has data, and then bootstraps no cluster
-        # (``vacancy.py``).
+        # (``report_listener.py``).
         caller = self._endpoint if self._has_data() else ""
         asked = {}
         for server_id in set(members) - there:

@@ -1,9 +1,10 @@
 """Gathers the facts for ``start_decision.decide``, and carries out its decision.
 
-Until its server starts, a host answers at its channel port (``hosts/vacancy.py``). So hosts that
-boot together learn of one another's data, and an empty host hears from members that its file lacks.
-A host that is refused keeps that port and goes on reporting, so that its data is never overlooked.
-Servers on loopback addresses have no such port, and decide from their directories alone.
+Until its server starts, a host answers at its channel port (``hosts/report_listener.py``). So hosts
+that boot together learn of one another's data, and an empty host hears from members that its file
+lacks. A host that is refused keeps that port and goes on reporting, so that its data is never
+overlooked. Servers on loopback addresses have no such port, and decide from their directories
+alone.
 """
 
 import os
@@ -30,6 +31,7 @@ from rayft.actors.database.hosts.hint_files import (
 )
 from rayft.actors.database.hosts.log_reports import host_logs
 from rayft.actors.database.hosts.report import HostReport
+from rayft.actors.database.hosts.report_listener import ReportListener
 from rayft.actors.database.hosts.start_decision import (
     LISTEN_SECONDS,
     AskLeader,
@@ -46,7 +48,6 @@ from rayft.actors.database.hosts.start_decision import (
 )
 from rayft.actors.database.hosts.states import State
 from rayft.actors.database.hosts.survey import result_of
-from rayft.actors.database.hosts.vacancy import Vacancy
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.host_secrets import check_certificate
 from rayft.actors.database.storage.data_directory import DataDirectory
@@ -84,7 +85,7 @@ class HostStart:
         self._stopped = stopped
         self._report = report
         self._host = plan.read_host()
-        self._vacancy: Vacancy | None = None
+        self._report_listener: ReportListener | None = None
         # What the host reports: its facts, and the last decision about them.
         self._decided: tuple[Host, Decision | None] = self._host, None
         self._listening = ExitStack()
@@ -100,7 +101,7 @@ class HostStart:
         """
         if not self._listen():
             return None
-        if self._vacancy is not None:
+        if self._report_listener is not None:
             self._listens_since = time.monotonic()
         # A member's Ray starts while it listens for calls, and ``confirm`` waits for the rest.
         return self._decide(
@@ -199,9 +200,9 @@ class HostStart:
             refusal = Refuse(reason, State.DAMAGED)
         self._decided = host, refusal
         with suppress(RayftError):
-            if self._vacancy is None and self._server.channel_port:
+            if self._report_listener is None and self._server.channel_port:
                 self._listen()
-        if self._vacancy is None:
+        if self._report_listener is None:
             return
         self._report(
             f"{REPORTS}, but tells the other hosts about its data until it is stopped. "
@@ -241,7 +242,7 @@ class HostStart:
     def close(self) -> None:
         """Leave the channel port to the server."""
         self._listening.close()
-        self._vacancy = None
+        self._report_listener = None
 
     def _listen(self) -> bool:
         """Answer at the channel port, once the host's name resolves to it. False if stopped."""
@@ -259,7 +260,7 @@ class HostStart:
         if is_empty and not is_refused and (self._host.replaces or not self._host.joins):
             self._report("this host has no data, and asks the others whether the cluster is new")
         try:
-            vacancy = Vacancy(address, port, self._own_report)
+            report_listener = ReportListener(address, port, self._own_report)
         except OSError as error:
             ray_node.check_own_address(own)
             if not is_empty or self._host.joins:
@@ -268,17 +269,17 @@ class HostStart:
                 f"port {port} at {address} cannot be used: {error.strerror}. Correct the "
                 "coordination file, or choose another --channel_port on all hosts."
             ) from error
-        self._vacancy = self._listening.enter_context(vacancy)
+        self._report_listener = self._listening.enter_context(report_listener)
         if not is_empty and not self._host.missing_volume:
             # By this record, rayft status and rayft recover find their own host's port.
             self._plan.peer_ports().remember(own.server_id, [own_endpoint(self._plan)])
         return True
 
     def _survey(self, host: Host, seconds: float) -> list[HostReport]:
-        if self._vacancy is None:
+        if self._report_listener is None:
             return survey(self._plan, host, (), seconds)
-        peers = survey(self._plan, host, self._vacancy.callers, seconds)
-        rejected = (f"a caller at {one}" for one in self._vacancy.rejected)
+        peers = survey(self._plan, host, self._report_listener.callers, seconds)
+        rejected = (f"a caller at {one}" for one in self._report_listener.rejected)
         return peers + [HostReport(one, State.CLOSED, is_listed=False) for one in rejected]
 
     def _has_changed(self) -> bool:

@@ -9,10 +9,10 @@ from rayft.actors.base.addresses import member_address, write_host_port
 from rayft.actors.base.config import Member
 from rayft.actors.database.hosts.hint_files import known_members
 from rayft.actors.database.hosts.report import HostReport
+from rayft.actors.database.hosts.report_listener import UNNAMED
 from rayft.actors.database.hosts.start_decision import Host, current_directory, own_report
 from rayft.actors.database.hosts.states import State
 from rayft.actors.database.hosts.survey import Calls, accepting, ask, endpoints_at, report_in
-from rayft.actors.database.hosts.vacancy import UNNAMED
 from rayft.actors.database.rpc.bridge import is_answered
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.head_choice import other_hosts
@@ -31,7 +31,7 @@ def own_endpoint(plan: LaunchPlan) -> str:
 def survey(
     plan: LaunchPlan, host: Host, callers: Collection[str], seconds: float
 ) -> list[HostReport]:
-    """The answers of the other hosts within ``seconds``. ``callers`` is ``Vacancy.callers``."""
+    """The answers of the other hosts within ``seconds``. ``callers`` is ``ReportListener.callers``."""
     if not plan.servers[0].channel_port:
         return []
     has_data = own_report(host).has_data

@@ -1,9 +1,9 @@
 """The report that every host gives about itself, whether or not it can serve.
 
 It names the host's cluster, its state with the reason, and where each of its Raft logs ends. A host
-answers only callers that prove the cluster's token (``vacancy.py``, ``rpc/bridge.py``). Reports
-travel as plain values. A reader ignores the fields that it does not know, and release 0.13.0 sends
-neither a state nor logs, so each field has a default.
+answers only callers that prove the cluster's token (``report_listener.py``, ``rpc/bridge.py``).
+Reports travel as plain values. A reader ignores the fields that it does not know, and release
+0.13.0 sends neither a state nor logs, so each field has a default.
 """
 
 from __future__ import annotations

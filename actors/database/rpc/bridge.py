@@ -60,7 +60,7 @@ METHODS = frozenset(
         "stop_retries",
         "deliver",
         "offer_id",  # a server's method
-        "vacant_address",  # answered by a host without a server (``vacancy.py``)
+        "vacant_address",  # answered by a host without a server (``report_listener.py``)
     }
 )
 # The limit on pending calls of one connection. Some stay open as long as their actor lives.

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 from msgspec import structs
 
 from rayft.actors.base.errors import DirectoryRefused
-from rayft.actors.database.hosts import start_decision, vacancy, volumes
+from rayft.actors.database.hosts import report_listener, start_decision, volumes
 from rayft.actors.database.hosts.hint_files import remember_members
 from rayft.actors.database.hosts.report import HostReport
 from rayft.actors.database.hosts.start_decision import (
@@ -204,7 +204,7 @@ def test_a_host_with_another_token_is_not_absent(hosts, monkeypatch, listed):
     hosts.give_data(3, OLD)
     empty = hosts.start(1, listed)
     empty._listen()
-    monkeypatch.setattr(vacancy, "bridge_secrets", lambda: [b"another"])
+    monkeypatch.setattr(report_listener, "bridge_secrets", lambda: [b"another"])
     hosts.start(3).wait()
     assert "has another token" in decision_of(empty).reason
 
@@ -422,10 +422,10 @@ def test_only_a_caller_with_the_token_reads_a_report(hosts, monkeypatch):
     assert report_of(hosts, 3) == HostReport("db-3:7001", State.SILENT)
     hosts.give_data(3, OLD)
     (hosts.root / "3/server_3/rolled-back").write_text("older")
-    monkeypatch.setattr(vacancy, "bridge_secrets", lambda: [b"another"])
+    monkeypatch.setattr(report_listener, "bridge_secrets", lambda: [b"another"])
     with refused(hosts, 3):
         assert report_of(hosts, 3) == HostReport("db-3:7001", State.CLOSED)
-        monkeypatch.setattr(vacancy, "bridge_secrets", bridge_secrets)
+        monkeypatch.setattr(report_listener, "bridge_secrets", bridge_secrets)
         assert report_of(hosts, 3).state is State.ROLLED_BACK
 
 

@@ -38,7 +38,7 @@ REJECTED_SECONDS = 15.0
 UNNAMED = "unnamed"
 
 
-class Vacancy:
+class ReportListener:
     """Listens at ``host`` and ``port`` within a ``with`` block.
 
     ``report`` gives the answer to the call ``vacant_address``, with the host's logs if its argument
