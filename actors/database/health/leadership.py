@@ -2,7 +2,7 @@
 
 ``ranking`` orders the servers that could take over, for a leader that has to hand over anyway.
 ``better_leader`` says whether one of them is so much better that an election is worth its cost.
-``Patience`` makes sure that the reason lasts, and that the leadership comes to rest.
+``TransferBackoff`` makes sure that the reason lasts, and that the leadership comes to rest.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -139,7 +139,7 @@ def _is_much_less(
     return other_ms - one_ms >= max(gain_ms, part * other_ms)
 
 
-class Patience:
+class TransferBackoff:
     """Decides when a move is made. One object lasts as long as its server's process.
 
     Each move that a server makes doubles its wait before the next one. So the leadership comes to

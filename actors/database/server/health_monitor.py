@@ -26,9 +26,9 @@ from rayft.actors.database.health.figures import Choice, Figures, HealthNote, Pr
 from rayft.actors.database.health.leadership import (
     Candidate,
     Move,
-    Patience,
     Reason,
     Situation,
+    TransferBackoff,
     better_leader,
     majority_distance_ms,
     ranking,
@@ -106,7 +106,7 @@ class HealthMonitor:
         self._heard_by_others: set[int] = set()
         self._has_looked = False  # since the last call of ``bulk_probes``
         self._ailing_ms: dict[int, int] = {}  # when each server was last found ailing
-        self._patience = Patience(thresholds)
+        self._backoff = TransferBackoff(thresholds)
         self._fitness = Fitness()
         self._choice = Choice()
         self._chosen_term = 0  # the last term that this server led by an operator's choice
@@ -169,7 +169,7 @@ class HealthMonitor:
             if is_own or server == choice.server:
                 peer.link.forget()
         if is_own:
-            self._patience.start_afresh()
+            self._backoff.start_afresh()
             self.host.forget()
             self.disk.forget()
 
@@ -181,7 +181,7 @@ class HealthMonitor:
         led_term = core.term if core.role is Role.LEADER else 0
         if led_term != self._led_term:
             self._led_term, self._positions = led_term, {}
-            self._patience.end_term(now_ms)
+            self._backoff.end_term(now_ms)
             self._first_distance_ms, self._leaving_since_ms = self._latest_distance_ms(), inf
         elif now_ms < self.due_ms:
             return
@@ -336,7 +336,7 @@ class HealthMonitor:
                 preference=preference(preferred, server, met.get(server, PeerRecord()).zone),
                 distance_ms=self._distance_ms(server, working),
                 is_usual=server == self.settings.usual_leader,
-                has_failed=server == self._patience.tried,
+                has_failed=server == self._backoff.tried,
             )
 
         def is_current(seen: ProgressStatus) -> bool:
@@ -380,7 +380,7 @@ class HealthMonitor:
             log.error("stepping down, because this server is unhealthy", cause=self._own_cause())
             return
         is_busy = move is not None and self._ports.is_busy()
-        if self._patience.is_due(move, now_ms, is_busy=is_busy) and move:
+        if self._backoff.is_due(move, now_ms, is_busy=is_busy) and move:
             core.step(TransferLeadership(NOBODYS_TOKEN, move.server))
             log.warning("transferring the leadership", server=move.server, reason=str(move.reason))
 
@@ -388,7 +388,7 @@ class HealthMonitor:
         """Whether this leader must step down now, without a successor."""
         own, cause = self._core.server_id, self._own_cause()
         # A transfer cannot succeed if a round trip takes about as long as an election time-out.
-        is_stuck = move is not None and self._patience.tried and cause == Cause.SLOW_NETWORK
+        is_stuck = move is not None and self._backoff.tried and cause == Cause.SLOW_NETWORK
         is_hung = own in self._hung() and self._ailing_ms.get(own) == now_ms
         must_go = could_elect and (is_hung or is_stuck)
         self._leaving_since_ms = min(self._leaving_since_ms, now_ms) if must_go else inf

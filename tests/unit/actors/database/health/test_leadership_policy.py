@@ -7,9 +7,9 @@ from rayft.actors.database.health.figures import Figures, Timing
 from rayft.actors.database.health.leadership import (
     Candidate,
     Move,
-    Patience,
     Reason,
     Situation,
+    TransferBackoff,
     better_leader,
     majority_distance_ms,
     ranking,
@@ -86,12 +86,12 @@ def test_distance(trips_ms, voters, distance_ms):
 
 
 def test_each_move_doubles_the_wait_until_the_leadership_has_rested():
-    patience, move = Patience(), Move(2, Reason.SLOW)
+    backoff, move = TransferBackoff(), Move(2, Reason.SLOW)
 
     def seconds_until_move(start):
-        due = (s for s in range(100) if patience.is_due(move, (start + s) * 1000, is_busy=True))
+        due = (s for s in range(100) if backoff.is_due(move, (start + s) * 1000, is_busy=True))
         seconds = next(due)
-        patience.end_term((start + seconds) * 1000)
+        backoff.end_term((start + seconds) * 1000)
         return seconds
 
     assert [seconds_until_move(start) for start in (0, 100, 200, 300, 4_000)] == [1, 2, 4, 8, 1]
