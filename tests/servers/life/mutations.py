@@ -19,7 +19,7 @@ from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.gateway.commands import tables
 from rayft.actors.database.server.keeper import ServerKeeper
 from rayft.actors.database.server.repair import erasure
-from rayft.actors.database.server.repair.lending import Lending
+from rayft.actors.database.server.repair.block_server import BlockServer
 from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
@@ -68,7 +68,7 @@ def damage_ends_the_server(patch: MonkeyPatch) -> None:
 
 @mutation(_DAMAGE)
 def only_equal_blocks_are_lent(patch: MonkeyPatch) -> None:
-    patch.setattr(Lending, "checkpoint", lambda *_: None)
+    patch.setattr(BlockServer, "checkpoint", lambda *_: None)
 
 
 @mutation("damage_one_database_everywhere")

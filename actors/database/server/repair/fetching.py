@@ -15,8 +15,8 @@ from rayft.actors.database.rpc.repair_messages import (
     CheckpointWanted,
     RepairNote,
 )
+from rayft.actors.database.server.repair.block_server import NAMES_MAX
 from rayft.actors.database.server.repair.jobs import Job, JobRunner
-from rayft.actors.database.server.repair.lending import NAMES_MAX
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import MappedBlock
 from rayft.actors.database.storage.block_table import BlockTable, Row

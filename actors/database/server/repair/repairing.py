@@ -18,9 +18,9 @@ from rayft.actors.database.rpc.repair_messages import (
     DamageReport,
     RepairNote,
 )
+from rayft.actors.database.server.repair.block_server import BlockServer
 from rayft.actors.database.server.repair.fetching import Fetching, NoAnswer, PartialCopy
 from rayft.actors.database.server.repair.jobs import Job, JobRunner
-from rayft.actors.database.server.repair.lending import Lending
 from rayft.actors.database.server.repair.owners import owners_of
 from rayft.actors.database.server.repair.rebuilding import Rebuilder, SideReplica
 from rayft.actors.database.server.threads import MachineThread
@@ -78,7 +78,7 @@ class Repairer:
         self._connected = connected
         self._clock = clock = machine.executor.runtime.clock
         self._fetching = Fetching(self._send, clock)
-        self._lending = Lending(thread, snapshots, clock)
+        self._block_server = BlockServer(thread, snapshots, clock)
         # Sets of databases, by their numbers.
         self._owners: set[int] = set()  # these use a missing block
         self._unsavable: set[int] = set()  # these need a missing block for a checkpoint
@@ -144,9 +144,9 @@ class Repairer:
         elif isinstance(note, DamageReport):
             self._machine.note_health(peer, *note.notes)
         elif isinstance(note, BlocksWanted):
-            self._send(peer, self._lending.blocks(peer, note))
+            self._send(peer, self._block_server.blocks(peer, note))
         elif isinstance(note, CheckpointWanted):
-            if (offered := self._lending.checkpoint(peer, note, self._damaged())) is not None:
+            if (offered := self._block_server.checkpoint(peer, note, self._damaged())) is not None:
                 self._send(peer, offered)
         else:
             self._fetching.on_answer(peer, note)
@@ -176,7 +176,7 @@ class Repairer:
         return bool(self._damaged() and self._members())
 
     def sweep(self) -> None:
-        self._lending.sweep()
+        self._block_server.sweep()
         if not self._machine.has_graph:
             return
         self._begin()

@@ -18,7 +18,7 @@ from rayft.actors.database.databases.changes import (
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.server.repair import lending, repairing
+from rayft.actors.database.server.repair import block_server, repairing
 from rayft.actors.database.server.repair.fetching import PartialCopy
 from rayft.actors.database.state_machine.log_commands import RestoredBranches
 from rayft.actors.database.state_machine.restoring import restore_entries
@@ -105,7 +105,7 @@ def digests(server: Server) -> dict[str, bytes]:
 def test_three_damaged_servers_repair_each_other(
     moments: str, part: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(lending, "ANSWER_BYTES_MAX", 300)
+    monkeypatch.setattr(block_server, "ANSWER_BYTES_MAX", 300)
     copies, run = [], PartialCopy.run
     monkeypatch.setattr(PartialCopy, "run", lambda *given: copies.append(1) or run(*given))
     cluster = Cluster()

@@ -22,7 +22,7 @@ NAMES_MAX = 256
 
 
 @confined_to(MACHINE)
-class Lending:
+class BlockServer:
     """Serves verified blocks, even if others are damaged."""
 
     def __init__(
