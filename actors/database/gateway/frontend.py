@@ -14,7 +14,7 @@ from cachetools import LRUCache
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.cluster.client import READ_ONLY_BIT
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.actors.database.gateway.connections.admission import ConnectionSlot
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
 from rayft.actors.database.gateway.connections.cohort import Cohort
 from rayft.actors.database.gateway.connections.listener import Listener, is_http
@@ -69,20 +69,20 @@ class Frontend:
         now = self._router.view.clock()
         for session in list(self.sessions):
             if reason := session.overdue(now, self._bolt.idle_seconds_max):
-                listener.ended(reason, session.visitor)
+                listener.ended(reason, session.slot)
                 session.abort()
             session.keep_alive(now)
 
-    def greet(self, visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
+    def greet(self, slot: ConnectionSlot, first: bytes, encrypted: bool) -> asyncio.Protocol:
         """Choose the protocol for a new connection, Bolt or HTTP, by its first bytes."""
 
         def new_session() -> BoltProtocol:
-            return self._new_session(visitor, self._authenticator_of(visitor))
+            return self._new_session(slot, self._authenticator_of(slot))
 
-        if not (self.authenticator.requires_login or visitor.password or self._bolt.admits_others):
-            assert visitor.transport is not None, "the first bytes came through it"
-            peer = visitor.transport.get_extra_info("peername")
-            visitor.account = account_of(peer, visitor.transport.get_extra_info("sockname"))
+        if not (self.authenticator.requires_login or slot.password or self._bolt.admits_others):
+            assert slot.transport is not None, "the first bytes came through it"
+            peer = slot.transport.get_extra_info("peername")
+            slot.account = account_of(peer, slot.transport.get_extra_info("sockname"))
         if not is_http(first):
             return new_session()
         # The HTTP modules are imported lazily, because ``rayft.open`` rarely needs them.
@@ -92,25 +92,25 @@ class Frontend:
         answer = partial(
             routes.answer,
             queries=lambda exchange: self._query_api.answer(exchange),
-            pages=partial(self._pages_of, visitor),
+            pages=partial(self._pages_of, slot),
             new_session=new_session,
             # With authentication on, any origin is allowed, since a web page can do nothing without
             # credentials.
             origins=("*",) if self._bolt.authentication.enabled else self._bolt.origins,
         )
-        return HttpExchange(visitor, encrypted, answer)
+        return HttpExchange(slot, encrypted, answer)
 
-    def _authenticator_of(self, visitor: Visitor) -> HandleAuthenticator:
-        if not visitor.password:
+    def _authenticator_of(self, slot: ConnectionSlot) -> HandleAuthenticator:
+        if not slot.password:
             return self.authenticator
-        if visitor.password not in self._of_ports:
-            self._of_ports[visitor.password] = HandleAuthenticator(
-                self._router, self._bolt.authentication, self.secret, password=visitor.password
+        if slot.password not in self._of_ports:
+            self._of_ports[slot.password] = HandleAuthenticator(
+                self._router, self._bolt.authentication, self.secret, password=slot.password
             )
-        return self._of_ports[visitor.password]
+        return self._of_ports[slot.password]
 
-    def _pages_of(self, visitor: Visitor) -> Pages:
-        return self._new_pages(self._authenticator_of(visitor)) if visitor.password else self._pages
+    def _pages_of(self, slot: ConnectionSlot) -> Pages:
+        return self._new_pages(self._authenticator_of(slot)) if slot.password else self._pages
 
     @cached_property
     def _pages(self) -> Pages:
@@ -130,35 +130,35 @@ class Frontend:
         from rayft.actors.database.gateway.http.origins import OriginPolicy
         from rayft.actors.database.gateway.http.query_api import QueryApi
 
-        def new_session(visitor: Visitor) -> BoltProtocol:
-            return self._new_session(visitor, self._authenticator_of(visitor), has_socket=False)
+        def new_session(slot: ConnectionSlot) -> BoltProtocol:
+            return self._new_session(slot, self._authenticator_of(slot), has_socket=False)
 
         address, _, _ = self._router.access
         login = self._bolt.authentication.enabled
         origins = OriginPolicy(login=login, advertised=address, allowed=self._bolt.origins)
         return QueryApi(new_session, origins)
 
-    def greet_handle(self, visitor: Visitor, local: bool) -> asyncio.Protocol:
+    def greet_handle(self, slot: ConnectionSlot, local: bool) -> asyncio.Protocol:
         """Make the Bolt protocol for a connection to one of the sockets for Python handles."""
         return self._new_session(
-            visitor, self._authenticators[SocketKind.LOCAL if local else SocketKind.RAY]
+            slot, self._authenticators[SocketKind.LOCAL if local else SocketKind.RAY]
         )
 
     def _new_session(
-        self, visitor: Visitor, authenticator: HandleAuthenticator, *, has_socket: bool = True
+        self, slot: ConnectionSlot, authenticator: HandleAuthenticator, *, has_socket: bool = True
     ) -> BoltProtocol:
         """Create a Bolt session. With ``has_socket``, closing it also frees the admission slot."""
 
         def closed(session: BoltProtocol) -> None:
             self.sessions.discard(session)
             if has_socket:
-                visitor.leave()
+                slot.leave()
 
         services = Services(
             self._router, authenticator, self.times.answered, self.audit, self._cohort
         )
-        number = next(self.numbers) | (READ_ONLY_BIT if visitor.read_only else 0)
-        session = BoltProtocol(number, services, closed, visitor)
-        session.session.client.timeout_ms_max = visitor.timeout_ms_max
+        number = next(self.numbers) | (READ_ONLY_BIT if slot.read_only else 0)
+        session = BoltProtocol(number, services, closed, slot)
+        session.session.client.timeout_ms_max = slot.timeout_ms_max
         self.sessions.add(session)
         return session

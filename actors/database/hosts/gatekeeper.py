@@ -20,7 +20,7 @@ SILENT_SWEEPS_MAX = 10
 
 
 @dataclass(slots=True)
-class _Visitor:
+class _Candidate:
     """One incarnation of a server or gateway."""
 
     introduction: Introduction  # with the newest known name
@@ -53,43 +53,43 @@ class Gatekeeper:
         self._expel = expel
         self._run = run
         self._cluster_name = cluster_name
-        self._visitors: dict[Life, _Visitor] = {}
+        self._candidates: dict[Life, _Candidate] = {}
 
     def introduce(self, newcomer: Introduction) -> None:
         """Admit a process, unless it is foreign or must first say where it belongs by now."""
-        visitor = self._visitors.get(newcomer.life)
-        if visitor is None:
+        candidate = self._candidates.get(newcomer.life)
+        if candidate is None:
             self._forget_earlier(newcomer)
-            visitor = self._visitors[newcomer.life] = _Visitor(newcomer)
-        is_outdated = _is_named(visitor.introduction) and not newcomer.cluster_id
-        name = visitor.introduction.cluster if is_outdated else newcomer.cluster
-        visitor.introduction = newcomer.with_cluster(name)
-        if visitor.is_admitted and self.accepts(newcomer):
-            self._admit(visitor.introduction)  # it may have been lost since
-        self._judge(visitor)
-        if not visitor.is_admitted:
-            self._ask(visitor)
+            candidate = self._candidates[newcomer.life] = _Candidate(newcomer)
+        is_outdated = _is_named(candidate.introduction) and not newcomer.cluster_id
+        name = candidate.introduction.cluster if is_outdated else newcomer.cluster
+        candidate.introduction = newcomer.with_cluster(name)
+        if candidate.is_admitted and self.accepts(newcomer):
+            self._admit(candidate.introduction)  # it may have been lost since
+        self._judge(candidate)
+        if not candidate.is_admitted:
+            self._ask(candidate)
 
     def sweep(self) -> None:
         """Judge all processes again, and ask those that are foreign or have no cluster."""
         self.review()
-        for visitor in list(self._visitors.values()):
-            if visitor.silent_sweeps is not None:
-                visitor.silent_sweeps += 1
-            if not (visitor.is_admitted and _is_named(visitor.introduction)):
-                self._ask(visitor)
+        for candidate in list(self._candidates.values()):
+            if candidate.silent_sweeps is not None:
+                candidate.silent_sweeps += 1
+            if not (candidate.is_admitted and _is_named(candidate.introduction)):
+                self._ask(candidate)
 
     def review(self) -> None:
         """Judge all processes again. Foreign ones go first, since they may have the same ids."""
-        visitors = list(self._visitors.values())
-        for visitor in visitors:
-            self._expel_if_foreign(visitor)
-        for visitor in visitors:
-            self._admit_if_ours(visitor)
+        candidates = list(self._candidates.values())
+        for candidate in candidates:
+            self._expel_if_foreign(candidate)
+        for candidate in candidates:
+            self._admit_if_ours(candidate)
 
     def accepts(self, other: Introduction) -> bool:
         """Whether nothing says that a process is of another cluster. Any thread may ask."""
-        known = self._visitors.get(other.life)
+        known = self._candidates.get(other.life)
         if known is not None:
             other = known.introduction
         ours = self._ours(other.group)
@@ -103,7 +103,7 @@ class Gatekeeper:
         """The servers of other clusters that have answered lately. Any thread may ask."""
         answering = {
             life
-            for life, one in self._visitors.copy().items()
+            for life, one in self._candidates.copy().items()
             if one.silent_sweeps is not None and one.silent_sweeps <= SILENT_SWEEPS_MAX
         }
         servers = (one for one in self._servers(group) if one.life in answering)
@@ -116,52 +116,52 @@ class Gatekeeper:
         return max([ours.recovered_from, *(one.recovered_from for one in peers)], key=len)
 
     def _servers(self, group: int) -> list[Introduction]:
-        known = (one.introduction for one in self._visitors.copy().values())
+        known = (one.introduction for one in self._candidates.copy().values())
         return [one for one in known if (one.kind, one.group) == ("server", group)]
 
     def _forget_earlier(self, newcomer: Introduction) -> None:
-        for life in list(self._visitors):
+        for life in list(self._candidates):
             if life[:5] == newcomer.life[:5] and life[5] < newcomer.incarnation:
-                del self._visitors[life]
+                del self._candidates[life]
 
-    def _judge(self, visitor: _Visitor) -> None:
-        self._expel_if_foreign(visitor)
-        self._admit_if_ours(visitor)
+    def _judge(self, candidate: _Candidate) -> None:
+        self._expel_if_foreign(candidate)
+        self._admit_if_ours(candidate)
 
-    def _expel_if_foreign(self, visitor: _Visitor) -> None:
-        other = visitor.introduction
-        if visitor.is_admitted and not self.accepts(other):
+    def _expel_if_foreign(self, candidate: _Candidate) -> None:
+        other = candidate.introduction
+        if candidate.is_admitted and not self.accepts(other):
             log.warning("of another cluster", name=other.name, cluster_id=other.cluster_id)
-            visitor.is_admitted = False
+            candidate.is_admitted = False
             self._expel(other)
 
-    def _admit_if_ours(self, visitor: _Visitor) -> None:
-        other = visitor.introduction
-        if visitor.is_admitted or not self.accepts(other):
+    def _admit_if_ours(self, candidate: _Candidate) -> None:
+        other = candidate.introduction
+        if candidate.is_admitted or not self.accepts(other):
             return
-        has_answered = visitor.silent_sweeps is not None
+        has_answered = candidate.silent_sweeps is not None
         if _is_named(other) or has_answered or self._ours(other.group) == NO_NAME:
-            visitor.is_admitted = True
+            candidate.is_admitted = True
             self._admit(other)
 
-    def _ask(self, visitor: _Visitor) -> None:
-        if visitor.is_asked:
+    def _ask(self, candidate: _Candidate) -> None:
+        if candidate.is_asked:
             return
-        visitor.is_asked = True
-        look = look_up(visitor.introduction)
-        look.add_done_callback(lambda _: self._run(partial(self._answered, visitor, look)))
+        candidate.is_asked = True
+        look = look_up(candidate.introduction)
+        look.add_done_callback(lambda _: self._run(partial(self._answered, candidate, look)))
 
-    def _answered(self, visitor: _Visitor, look: Future[Introduction | None]) -> None:
-        other = visitor.introduction
-        visitor.is_asked = False
+    def _answered(self, candidate: _Candidate, look: Future[Introduction | None]) -> None:
+        other = candidate.introduction
+        candidate.is_asked = False
         if look.exception():
             return
         if (present := look.result()) is None:
-            self._visitors.pop(other.life, None)
-        elif other.life in self._visitors:
-            visitor.introduction = other.with_cluster(present.cluster)
-            visitor.silent_sweeps = 0
-            self._judge(visitor)
+            self._candidates.pop(other.life, None)
+        elif other.life in self._candidates:
+            candidate.introduction = other.with_cluster(present.cluster)
+            candidate.silent_sweeps = 0
+            self._judge(candidate)
 
 
 def _is_named(other: Introduction) -> bool:

@@ -34,7 +34,7 @@ from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.connections.admission import (
     Admission,
-    Visitor,
+    ConnectionSlot,
     descriptors_needed,
 )
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol
@@ -258,12 +258,12 @@ class InProcessGateway:
         self, accepted: socket.socket, options: ConnectionOptions, read_only: bool
     ) -> None:
         accepted.setblocking(False)
-        visitor = self._admission.arrive("local", self._loop.time(), accepted.close)
-        _apply(visitor, options, read_only)
+        slot = self._admission.arrive("local", self._loop.time(), accepted.close)
+        _apply(slot, options, read_only)
         transport, session = await self._loop.connect_accepted_socket(
-            lambda: self._frontend.greet_handle(visitor, True), accepted
+            lambda: self._frontend.greet_handle(slot, True), accepted
         )
-        visitor.transport = transport
+        slot.transport = transport
         if accepted in self._guest_sockets and isinstance(session, BoltProtocol):
             self._guests.add(session)
 
@@ -335,14 +335,14 @@ class InProcessGateway:
         read_only: bool,
     ) -> None:
         """Accept clients on a guest's socket until the guest hangs up, and then disconnect them."""
-        visitors: WeakSet[Visitor] = WeakSet()
+        slots: WeakSet[ConnectionSlot] = WeakSet()
 
-        def greet(visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
-            _apply(visitor, options, read_only)
-            visitors.add(visitor)
+        def greet(slot: ConnectionSlot, first: bytes, encrypted: bool) -> asyncio.Protocol:
+            _apply(slot, options, read_only)
+            slots.add(slot)
             if not listener.sockets:  # the client has been silent until the port was closed
-                visitor.abort()
-            return self._frontend.greet(visitor, first, encrypted)
+                slot.abort()
+            return self._frontend.greet(slot, first, encrypted)
 
         address = f"{HOST}:{listening.getsockname()[1]}"
         listening.set_inheritable(False)
@@ -356,8 +356,8 @@ class InProcessGateway:
             await self._readable(guest)
         finally:
             listener.close()
-            for visitor in list(visitors):
-                visitor.abort()
+            for slot in list(slots):
+                slot.abort()
             del self._guest_ports[address]
             self._advertise_port()
 
@@ -388,9 +388,11 @@ class InProcessGateway:
                     guest.close()
             await asyncio.sleep(DRAIN_POLL_SECONDS)
 
-    def _greet_at_port(self, visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
-        _apply(visitor, self.port_options, read_only=False)
-        return self._frontend.greet(visitor, first, encrypted)
+    def _greet_at_port(
+        self, slot: ConnectionSlot, first: bytes, encrypted: bool
+    ) -> asyncio.Protocol:
+        _apply(slot, self.port_options, read_only=False)
+        return self._frontend.greet(slot, first, encrypted)
 
     async def _listen(self, port: int, options: ConnectionOptions) -> None:
         async with self._opening_port:
@@ -425,8 +427,8 @@ class InProcessGateway:
     async def _end_clients(self) -> None:
         try:
             self._listener.close()
-            for visitor in self._admission.late(inf):
-                visitor.abort()
+            for slot in self._admission.late(inf):
+                slot.abort()
             for session in list(self._frontend.sessions):
                 session.abort()
             await asyncio.sleep(0)
@@ -438,10 +440,10 @@ class InProcessGateway:
             self._loop.call_soon(self._loop.stop)
 
 
-def _apply(visitor: Visitor, options: ConnectionOptions, read_only: bool) -> None:
-    visitor.read_only = read_only
-    visitor.timeout_ms_max = options.timeout_ms_max
-    visitor.password = options.password
+def _apply(slot: ConnectionSlot, options: ConnectionOptions, read_only: bool) -> None:
+    slot.read_only = read_only
+    slot.timeout_ms_max = options.timeout_ms_max
+    slot.password = options.password
 
 
 def _log_failure(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:

@@ -33,7 +33,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.formats import NEWEST
 from rayft.actors.database.auth.authentication_settings import NO_AUTHENTICATION
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.admission import Admission, ConnectionSlot
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
 from rayft.actors.database.gateway.connections.listener import is_http
 from rayft.actors.database.gateway.connections.metrics import Metrics
@@ -130,7 +130,7 @@ class Fuzzer:
 
     def __init__(self) -> None:
         self.outcomes: Counter[str] = Counter()
-        self._visitors: dict[int, Visitor] = {}
+        self._slots: dict[int, ConnectionSlot] = {}
         self._early: list[str] = []
         self._errors: list[dict[str, Any]] = []
         self._admission = Admission(unauthenticated_max=9, clients_max=9, clients_per_address_max=9)
@@ -145,7 +145,7 @@ class Fuzzer:
 
     def _send(self, server: Introduction, data: bytes) -> None:
         for request in decode_requests(data):
-            visitor = self._visitors.get(request.connection)
+            slot = self._slots.get(request.connection)
             if isinstance(request, Cancel):
                 continue
             self.outcomes["requests served"] += 1
@@ -154,7 +154,7 @@ class Fuzzer:
                     decode_parameters(statement.parameters, DIALECTS[statement.dialect])
                 except ParameterError, RemoteProtocolError:
                     self.outcomes["bad parameters"] += 1
-            if visitor and not visitor.authenticated:
+            if slot and not slot.authenticated:
                 self._early.append(f"{type(request).__name__} before the login")
         server.handle.submit.remote(0, data)
 
@@ -181,10 +181,10 @@ class Fuzzer:
 
     async def _talk(self, seed: int, pieces: list[bytes]) -> str:
         socket, random = Socket(), Random(~seed)
-        visitor = self._admission.arrive("10.0.0.1", 0.0, socket.abort)
-        self._visitors = {seed + 1: visitor}
+        slot = self._admission.arrive("10.0.0.1", 0.0, socket.abort)
+        self._slots = {seed + 1: slot}
         services = Services(self.router, self._authenticator)
-        session = BoltProtocol(seed + 1, services, lambda _: visitor.leave(), visitor)
+        session = BoltProtocol(seed + 1, services, lambda _: slot.leave(), slot)
         socket.protocol = session
         http = is_http(pieces[0]) if pieces else False
         if http:
@@ -195,7 +195,7 @@ class Fuzzer:
                 new_session=lambda: session,
                 origins=(),
             )
-            socket.protocol = HttpExchange(visitor, False, answer)
+            socket.protocol = HttpExchange(slot, False, answer)
         socket.protocol.connection_made(socket)
         for piece in pieces:
             if not await self._until_it_reads(socket, random):
@@ -210,7 +210,7 @@ class Fuzzer:
         socket.protocol.connection_lost(None)
         for _ in range(3):
             await asyncio.sleep(0)
-        self.outcomes["logged in"] += visitor.authenticated
+        self.outcomes["logged in"] += slot.authenticated
         if stuck:
             return "the session neither waits for its client nor ends"
         if socket.unsent_max > UNSENT_BYTES_MAX:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:  # the command line imports this module, and asyncio is slow t
     from asyncio import WriteTransport
 
 
-class Visitor:
+class ConnectionSlot:
     """The admission record of one client connection, until its socket is closed."""
 
     def __init__(
@@ -79,9 +79,9 @@ class Admission:
         self._clients_max = clients_max
         self._clients_per_address_max = clients_per_address_max
         # The connections that have not logged in, by address and in order of arrival.
-        self._unauthenticated: dict[str, dict[Visitor, None]] = {}
+        self._unauthenticated: dict[str, dict[ConnectionSlot, None]] = {}
         self._unauthenticated_count = 0
-        self._clients: set[Visitor] = set()
+        self._clients: set[ConnectionSlot] = set()
         self._clients_of: Counter[str] = Counter()
         self.evicted = 0  # unauthenticated connections that were closed to make room
 
@@ -91,7 +91,7 @@ class Admission:
         since: float,
         abort: Callable[[], None],
         left: Callable[[], None] | None = None,
-    ) -> Visitor:
+    ) -> ConnectionSlot:
         """Register a new connection from ``host``.
 
         If too many connections have not logged in yet, an older one of them is closed to make room.
@@ -102,10 +102,10 @@ class Admission:
             self.evicted += 1
             self.leave(oldest)
             oldest.abort()
-        visitor = Visitor(self, address_key(host), since, abort, left)
-        self._unauthenticated.setdefault(visitor.address, {})[visitor] = None
+        slot = ConnectionSlot(self, address_key(host), since, abort, left)
+        self._unauthenticated.setdefault(slot.address, {})[slot] = None
         self._unauthenticated_count += 1
-        return visitor
+        return slot
 
     def refusal(self, address: str) -> str:
         """The reason why no further client may log in from ``address``; empty if one may."""
@@ -120,27 +120,27 @@ class Admission:
         is_many = 2 * len(self._clients) >= self._clients_max
         return is_many or 2 * self._clients_of[address] >= self._clients_per_address_max
 
-    def mark_logged_in(self, visitor: Visitor) -> None:
+    def mark_logged_in(self, slot: ConnectionSlot) -> None:
         """Move a connection from the unauthenticated set to the set of logged-in clients."""
-        if self._forget_unauthenticated(visitor):
-            visitor.authenticated = True
-            self._clients.add(visitor)
-            self._clients_of[visitor.address] += 1
+        if self._forget_unauthenticated(slot):
+            slot.authenticated = True
+            self._clients.add(slot)
+            self._clients_of[slot.address] += 1
 
-    def leave(self, visitor: Visitor) -> None:
+    def leave(self, slot: ConnectionSlot) -> None:
         """Forget a connection that has closed."""
-        left, visitor.left = visitor.left, None
+        left, slot.left = slot.left, None
         if left is not None:
             left()
-        if visitor in self._clients:
-            self._clients.remove(visitor)
-            self._clients_of[visitor.address] -= 1
-            if not self._clients_of[visitor.address]:
-                del self._clients_of[visitor.address]
+        if slot in self._clients:
+            self._clients.remove(slot)
+            self._clients_of[slot.address] -= 1
+            if not self._clients_of[slot.address]:
+                del self._clients_of[slot.address]
         else:
-            self._forget_unauthenticated(visitor)
+            self._forget_unauthenticated(slot)
 
-    def late(self, before: float) -> list[Visitor]:
+    def late(self, before: float) -> list[ConnectionSlot]:
         """The connections that arrived before the time ``before`` and have not logged in."""
         queues = self._unauthenticated.values()
         return [one for queue in queues for one in takewhile(lambda v: v.since < before, queue)]
@@ -149,14 +149,14 @@ class Admission:
         """The number of connections that have not logged in, and of those that have."""
         return self._unauthenticated_count, len(self._clients)
 
-    def _forget_unauthenticated(self, visitor: Visitor) -> bool:
-        from_address = self._unauthenticated.get(visitor.address, {})
-        if visitor not in from_address:
+    def _forget_unauthenticated(self, slot: ConnectionSlot) -> bool:
+        from_address = self._unauthenticated.get(slot.address, {})
+        if slot not in from_address:
             return False
-        del from_address[visitor]
+        del from_address[slot]
         self._unauthenticated_count -= 1
         if not from_address:
-            del self._unauthenticated[visitor.address]
+            del self._unauthenticated[slot.address]
         return True
 
 

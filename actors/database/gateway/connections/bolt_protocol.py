@@ -23,7 +23,7 @@ from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import NOBODY, Client, Login
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import Ask, GatewayStep, Sleep
-from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.actors.database.gateway.connections.admission import ConnectionSlot
 from rayft.actors.database.gateway.connections.cohort import Cohort, Member
 from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail
 from rayft.actors.database.gateway.security.authentication import Authenticator
@@ -61,7 +61,7 @@ class Services(Struct, frozen=True):
 class BoltProtocol(asyncio.Protocol):
     """The asyncio protocol of one Bolt connection. ``number`` identifies it to the servers.
 
-    ``closed`` is called when the transport is gone. ``visitor`` is the connection's slot in
+    ``closed`` is called when the transport is gone. ``slot`` is the connection's slot in
     admission control (``admission.py``), or None if connections are not limited.
     """
 
@@ -70,9 +70,9 @@ class BoltProtocol(asyncio.Protocol):
         number: int,
         services: Services,
         closed: Callable[[BoltProtocol], None] = lambda _: None,
-        visitor: Visitor | None = None,
+        slot: ConnectionSlot | None = None,
     ) -> None:
-        self.visitor = visitor
+        self.slot = slot
         self.session = Session(
             Client(number),
             services.router.delivery,
@@ -227,16 +227,16 @@ class BoltProtocol(asyncio.Protocol):
         self._step = self._task = None
 
     async def _log_on(self, token: dict[str, Any]) -> Login:
-        if reason := self.visitor.refusal() if self.visitor is not None else "":
+        if reason := self.slot.refusal() if self.slot is not None else "":
             raise Overloaded(
                 f"{reason}. Close connections that are not needed, or ask the operator to raise "
                 "--bolt_connections_max or --bolt_connections_per_address_max."
             )
         host = self.session.client.address.rpartition(":")[0].strip("[]")
-        account = Account.OWNER if self.visitor is None else self.visitor.account
+        account = Account.OWNER if self.slot is None else self.slot.account
         login = await self._services.authenticator.log_on(token, host, account)
-        if self.visitor is not None:
-            self.visitor.mark_logged_in()
+        if self.slot is not None:
+            self.slot.mark_logged_in()
         return login
 
     # ----------------------------------------------------------------- housekeeping

@@ -22,7 +22,7 @@ from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
-from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.admission import Admission, ConnectionSlot
 from rayft.actors.database.gateway.connections.load_balancing import LoadBalancer
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ BOLT_MAGIC = 0x60
 
 # Creates the protocol for a new connection. The arguments are its admission record, its first
 # bytes, and whether it uses TLS.
-Greeter = Callable[[Visitor, bytes, bool], asyncio.Protocol]
+Greeter = Callable[[ConnectionSlot, bytes, bool], asyncio.Protocol]
 
 
 class Listener:
@@ -136,9 +136,9 @@ class Listener:
         Call this about once a second.
         """
         now = asyncio.get_running_loop().time()
-        for visitor in self.admission.late(now - limits.AUTHENTICATION_SECONDS_MAX):
-            self.ended("did not log in in time", visitor)
-            visitor.abort()
+        for slot in self.admission.late(now - limits.AUTHENTICATION_SECONDS_MAX):
+            self.ended("did not log in in time", slot)
+            slot.abort()
         if self.certificates is not None:
             self.certificates.refresh()
         if self.admission.evicted:
@@ -148,10 +148,10 @@ class Listener:
             log.info("connections ended", reason=reason, count=count)
         self._ended.clear()
 
-    def ended(self, reason: str, visitor: Visitor | None) -> None:
+    def ended(self, reason: str, slot: ConnectionSlot | None) -> None:
         """Count a connection that the gateway has closed. The counts are logged once a second."""
         if len(self._ended) < limits.ENDS_LOGGED_MAX:
-            self._ended[f"{visitor.address if visitor else ''} {reason}"] += 1
+            self._ended[f"{slot.address if slot else ''} {reason}"] += 1
 
     def set_up_soon(self, set_up: Callable[[], None]) -> None:
         """Call ``set_up`` when it is a new connection's turn. It must not raise."""
@@ -210,7 +210,7 @@ class _Arrival:
         self._socket = accepted
         self._loop = asyncio.get_running_loop()
         self._task: asyncio.Task[None] | None = None
-        self._visitor = listener.admission.arrive(host, self._loop.time(), self._abort, ended)
+        self._slot = listener.admission.arrive(host, self._loop.time(), self._abort, ended)
         self._loop.add_reader(accepted, self._readable)
 
     def _readable(self) -> None:
@@ -249,22 +249,22 @@ class _Arrival:
                 "ssl_shutdown_timeout": TLS_CLOSE_SECONDS,
             }
         try:
-            if balancer and await balancer.hand_over(self._socket, self._visitor):
+            if balancer and await balancer.hand_over(self._socket, self._slot):
                 return
             await self._loop.connect_accepted_socket(
-                lambda: _FirstByte(self._listener.greet, self._visitor, encrypted),
+                lambda: _FirstByte(self._listener.greet, self._slot, encrypted),
                 self._socket,
                 **options,
             )
         except (OSError, ssl.SSLError) as error:
             reason = getattr(error, "reason", None) or type(error).__name__
-            self._listener.ended(f"failed in the handshake of TLS: {reason}", self._visitor)
+            self._listener.ended(f"failed in the handshake of TLS: {reason}", self._slot)
             self._end()
         except asyncio.CancelledError:  # evicted, or timed out
             self._end()
 
     def _refuse(self, reason: str, answer: bytes = b"") -> None:
-        self._listener.ended(reason, self._visitor)
+        self._listener.ended(reason, self._slot)
         if answer:
             try:
                 # Read the request first, because closing a socket with unread data would drop the
@@ -283,30 +283,30 @@ class _Arrival:
         self._end()
 
     def _end(self) -> None:
-        self._visitor.leave()
+        self._slot.leave()
         self._socket.close()
 
 
 class _FirstByte(asyncio.Protocol):
     """Reads a connection's first bytes, and then hands it to the matching protocol."""
 
-    def __init__(self, greet: Greeter, visitor: Visitor, encrypted: bool) -> None:
+    def __init__(self, greet: Greeter, slot: ConnectionSlot, encrypted: bool) -> None:
         self._greet = greet
-        self._visitor = visitor
+        self._slot = slot
         self._encrypted = encrypted
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         # uvloop's transports do not derive from asyncio.Transport.
-        self._transport = self._visitor.transport = cast(asyncio.Transport, transport)
+        self._transport = self._slot.transport = cast(asyncio.Transport, transport)
 
     def data_received(self, data: bytes) -> None:
-        protocol = self._greet(self._visitor, data, self._encrypted)
+        protocol = self._greet(self._slot, data, self._encrypted)
         self._transport.set_protocol(protocol)
         protocol.connection_made(self._transport)
         protocol.data_received(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._visitor.leave()
+        self._slot.leave()
 
 
 def is_http(data: bytes) -> bool:

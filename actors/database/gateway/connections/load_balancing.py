@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
-from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.admission import Admission, ConnectionSlot
 
 if TYPE_CHECKING:
     from rayft.actors.database.rpc import connection as connections
@@ -103,7 +103,7 @@ class LoadBalancer:
         self._loop = asyncio.get_running_loop()
         self._numbers = itertools.count()
         # The connections of each sibling process.
-        self._siblings: dict[socket.socket, dict[int, Visitor]] = {}
+        self._siblings: dict[socket.socket, dict[int, ConnectionSlot]] = {}
         self._offers: dict[int, asyncio.Event] = {}  # the offers that are not answered yet
         self._silent: set[socket.socket] = set()
         self._listening = _new_socket()
@@ -111,7 +111,7 @@ class LoadBalancer:
         self._listening.listen()
         self._loop.add_reader(self._listening, self._accept)
 
-    async def hand_over(self, accepted: socket.socket, visitor: Visitor) -> bool:
+    async def hand_over(self, accepted: socket.socket, slot: ConnectionSlot) -> bool:
         """Try to pass a connection to the least loaded sibling process; return True if passed.
 
         On success, this process closes its own copy of the socket.
@@ -124,14 +124,14 @@ class LoadBalancer:
         if own < KEPT_MIN or own <= len(passed):
             return False
         number = next(self._numbers)
-        passed[number], self._offers[number] = visitor, asyncio.Event()
+        passed[number], self._offers[number] = slot, asyncio.Event()
         try:
             link.send(number.to_bytes(_NUMBER_BYTES))
             async with asyncio.timeout(OFFER_SECONDS):
                 await self._offers[number].wait()
             # A passed connection counts as a logged-in client. Stop passing at half the client
             # limit, so that connections that never log on cannot keep real clients out.
-            if self._admission.is_half_full(visitor.address):
+            if self._admission.is_half_full(slot.address):
                 return False
             socket.send_fds(link, [number.to_bytes(_NUMBER_BYTES)], [accepted.fileno()])
         except OSError:  # the process is stalled, or has ended just now
@@ -140,8 +140,8 @@ class LoadBalancer:
             return False
         finally:
             del passed[number], self._offers[number]
-        passed[number] = visitor
-        visitor.mark_logged_in()
+        passed[number] = slot
+        slot.mark_logged_in()
         accepted.close()
         return True
 
@@ -167,8 +167,8 @@ class LoadBalancer:
                 self._silent.discard(link)
                 if offer := self._offers.get(number := int.from_bytes(data)):
                     offer.set()
-                elif visitor := self._siblings[link].pop(number, None):
-                    visitor.leave()
+                elif slot := self._siblings[link].pop(number, None):
+                    slot.leave()
         except BlockingIOError:
             return
         except OSError:
@@ -177,9 +177,9 @@ class LoadBalancer:
 
     def _lose(self, link: socket.socket) -> None:
         self._silent.discard(link)
-        for number, visitor in self._siblings.pop(link).items():
+        for number, slot in self._siblings.pop(link).items():
             if number not in self._offers:
-                visitor.leave()
+                slot.leave()
         self._loop.remove_reader(link)
         link.close()
 

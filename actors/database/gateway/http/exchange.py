@@ -16,7 +16,7 @@ import h11
 
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
-from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.actors.database.gateway.connections.admission import ConnectionSlot
 from rayft.bolt import status as codes
 
 
@@ -42,15 +42,18 @@ class HttpExchange(asyncio.Protocol):
     """The asyncio protocol of one HTTP request, and the handler's access to it.
 
     Args:
-        visitor: the connection's slot in the gateway's admission control.
+        slot: the connection's slot in the gateway's admission control.
         encrypted: whether this is within TLS.
         handler: answers the request, and may raise ``HttpRefusal``.
     """
 
     def __init__(
-        self, visitor: Visitor, encrypted: bool, handler: Callable[[HttpExchange], Awaitable[None]]
+        self,
+        slot: ConnectionSlot,
+        encrypted: bool,
+        handler: Callable[[HttpExchange], Awaitable[None]],
     ) -> None:
-        self.visitor = visitor
+        self.slot = slot
         self.encrypted = encrypted
         self._handler = handler
         self._http = h11.Connection(
@@ -172,7 +175,7 @@ class HttpExchange(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         if self._task is not None:
             self._task.cancel()
-        self.visitor.leave()
+        self.slot.leave()
 
     def pause_writing(self) -> None:
         self._writable.clear()

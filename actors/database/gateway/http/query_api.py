@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any
 from urllib.parse import quote, unquote
 
-from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.actors.database.gateway.connections.admission import ConnectionSlot
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol
 from rayft.actors.database.gateway.http.answers import (
     PLAIN_JSON,
@@ -60,7 +60,7 @@ class QueryApi:
     """
 
     def __init__(
-        self, new_session: Callable[[Visitor], BoltProtocol], origins: OriginPolicy
+        self, new_session: Callable[[ConnectionSlot], BoltProtocol], origins: OriginPolicy
     ) -> None:
         self._new_session = new_session
         self._origins = origins
@@ -152,7 +152,7 @@ class QueryApi:
 
         Raises ``HttpRefusal`` if that fails.
         """
-        client = BoltClient(self._new_session(exchange.visitor), exchange.ends)
+        client = BoltClient(self._new_session(exchange.slot), exchange.ends)
         agent = exchange.header("User-Agent")[:_AGENT_CHARS_MAX]
         try:
             await client.log_on(_token(exchange.header("Authorization")), f"HTTP {agent}".strip())

@@ -17,7 +17,7 @@ async def answer(
     origins: Sequence[str],
 ) -> None:
     """Answer one request. Web pages of ``origins`` may open a WebSocket to a ``new_session``."""
-    visitor = exchange.visitor
+    slot = exchange.slot
     if exchange.method in ("POST", "PUT", "PATCH", "DELETE"):
         await queries(exchange)
         return
@@ -29,10 +29,10 @@ async def answer(
         peer = exchange.ends["peername"]
         client = str(peer[0]) if isinstance(peer, tuple) else ""
         page = await pages().answer(
-            exchange.target, exchange.headers, client, exchange.encrypted, visitor.account
+            exchange.target, exchange.headers, client, exchange.encrypted, slot.account
         )
     if page.status == 101:
-        socket = WebSocket(new_session, trusted=lambda: visitor.authenticated, lost=visitor.leave)
+        socket = WebSocket(new_session, trusted=lambda: slot.authenticated, lost=slot.leave)
         exchange.switch(socket, page.headers)
     else:
         headers = {"Content-Type": "text/plain; charset=utf-8", **page.headers}

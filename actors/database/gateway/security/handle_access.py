@@ -26,7 +26,7 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.gateway.cluster.client import CLUSTER, TRUSTED, Login
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.admission import Admission, ConnectionSlot
 from rayft.actors.database.gateway.security.authentication import Authenticator, LoginRefused
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.rpc.local_sockets import is_ours, socket_path
@@ -50,7 +50,7 @@ _OTHER_ACCOUNT = (
 )
 
 # Makes the protocol for a new connection. The flag says whether the connection is trusted.
-Greeter = Callable[[Visitor, bool], asyncio.Protocol]
+Greeter = Callable[[ConnectionSlot, bool], asyncio.Protocol]
 
 
 class SocketKind(Enum):
@@ -192,21 +192,21 @@ class HandleListener:
             accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         loop = asyncio.get_running_loop()
         host = "local" if local else str(peer[0])
-        visitor = self._admission.arrive(host, loop.time(), accepted.close)
-        task = loop.create_task(self._connect(accepted, visitor, local))
+        slot = self._admission.arrive(host, loop.time(), accepted.close)
+        task = loop.create_task(self._connect(accepted, slot, local))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _connect(self, accepted: socket.socket, visitor: Visitor, local: bool) -> None:
+    async def _connect(self, accepted: socket.socket, slot: ConnectionSlot, local: bool) -> None:
         try:
             transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
-                lambda: self._greet(visitor, local), accepted
+                lambda: self._greet(slot, local), accepted
             )
         except OSError:
-            visitor.leave()
+            slot.leave()
             accepted.close()
             return
-        visitor.transport = transport
+        slot.transport = transport
 
 
 def _remove_dead(directory: Path, port: int) -> None:

@@ -2,7 +2,11 @@
 
 import pytest
 
-from rayft.actors.database.gateway.connections.admission import Admission, Visitor, address_key
+from rayft.actors.database.gateway.connections.admission import (
+    Admission,
+    ConnectionSlot,
+    address_key,
+)
 
 
 class House:
@@ -13,15 +17,15 @@ class House:
         self.aborted: list[str] = []
         self._now = 0.0
 
-    def arrive(self, name: str, host: str) -> Visitor:
+    def arrive(self, name: str, host: str) -> ConnectionSlot:
         self._now += 1
         return self.admission.arrive(host, self._now, lambda: self.aborted.append(name))
 
-    def log_in(self, host: str) -> Visitor:
-        visitor = self.arrive("", host)
-        assert not visitor.refusal()
-        visitor.mark_logged_in()
-        return visitor
+    def log_in(self, host: str) -> ConnectionSlot:
+        slot = self.arrive("", host)
+        assert not slot.refusal()
+        slot.mark_logged_in()
+        return slot
 
 
 def test_the_oldest_of_the_largest_crowd_is_turned_out() -> None:

@@ -12,7 +12,7 @@ from rayft.actors.database.gateway.connections.listener import Listener, is_http
 
 def listener() -> Listener:
     admission = Admission(unauthenticated_max=9, clients_max=9, clients_per_address_max=9)
-    return Listener(DEFAULT_BOLT, admission, lambda visitor, first, encrypted: asyncio.Protocol())
+    return Listener(DEFAULT_BOLT, admission, lambda slot, first, encrypted: asyncio.Protocol())
 
 
 @pytest.mark.parametrize("theirs_is_shared", [True, False])

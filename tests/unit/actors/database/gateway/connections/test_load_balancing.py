@@ -10,7 +10,7 @@ import pytest
 
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
 from rayft.actors.database.gateway.connections import load_balancing
-from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.admission import Admission, ConnectionSlot
 from rayft.actors.database.gateway.connections.listener import Listener
 from rayft.actors.database.gateway.connections.load_balancing import (
     KEPT_MIN,
@@ -30,18 +30,18 @@ def patient(monkeypatch: pytest.MonkeyPatch) -> None:
 class Naming(asyncio.Protocol):
     """Answers with the name of its process, and with what it has received."""
 
-    def __init__(self, name: bytes, visitor: Visitor, *_: object) -> None:
-        self._name, self._visitor = name, visitor
+    def __init__(self, name: bytes, slot: ConnectionSlot, *_: object) -> None:
+        self._name, self._slot = name, slot
 
     def connection_made(self, transport: asyncio.Transport) -> None:
         self._transport = transport
-        self._visitor.mark_logged_in()
+        self._slot.mark_logged_in()
 
     def data_received(self, data: bytes) -> None:
         self._transport.write(self._name + data)
 
     def connection_lost(self, error: Exception | None) -> None:
-        self._visitor.leave()
+        self._slot.leave()
 
 
 class Processes:
