@@ -19,7 +19,7 @@ from ray.exceptions import RayError
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_afar
-from rayft.actors.database.rpc.introduction import Introduction, Life
+from rayft.actors.database.rpc.introduction import Introduction, ProcessKey
 from rayft.actors.launch.channel_ports import PeerPorts
 
 ANSWER_SECONDS_MAX = 5.0
@@ -50,8 +50,8 @@ class Discovery:
         self._has_data = has_data
         self._ports = ports or PeerPorts()
         self._known: dict[str, Introduction] = {}  # by actor name
-        # The actors of hosts that run a separate Ray: server id -> life -> actor.
-        self._apart: dict[int, dict[Life, Introduction]] = {}
+        # The actors of hosts that run a separate Ray: server id -> process key -> actor.
+        self._apart: dict[int, dict[ProcessKey, Introduction]] = {}
         self._lock = threading.Lock()
 
     def known(self) -> list[Introduction]:
@@ -92,7 +92,7 @@ class Discovery:
     def _is_named(self, server: Introduction) -> bool:
         """Whether this incarnation of a server was found in our Ray cluster."""
         with self._lock:
-            return any(one.life == server.life for one in self._known.values())
+            return any(one.process_key == server.process_key for one in self._known.values())
 
     def _find_apart(self, members: Mapping[int, str], *, ask_ray: bool, checks_ports: bool) -> None:
         """Find the servers outside our Ray cluster, by probing all channel ports in parallel.
@@ -123,7 +123,7 @@ class Discovery:
     def _found_apart(self, endpoint: str, found: list[Introduction], *, ask_ray: bool) -> None:
         server_id = found[0].server_id
         self._forget_predecessors(found[0])
-        is_new = found[0].life not in self._apart.get(server_id, {})
+        is_new = found[0].process_key not in self._apart.get(server_id, {})
         if ask_ray and is_new and not self._is_named(found[0]):
             # The server may have started in our Ray cluster since the search by name. Others keep
             # the first handle that they get, and would never call it through Ray.
@@ -132,7 +132,7 @@ class Discovery:
             with self._lock:
                 self._apart.pop(server_id, None)
             return
-        now = {one.life: one for one in as_seen_from_afar(found, endpoint)}
+        now = {one.process_key: one for one in as_seen_from_afar(found, endpoint)}
         with self._lock:
             before = self._apart.get(server_id, {})
             self._apart[server_id] = now

@@ -68,7 +68,7 @@ from rayft.actors.database.hosts.roster import Roster
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.cluster_name import labelled
 from rayft.actors.database.rpc.codec import decode_replies
-from rayft.actors.database.rpc.introduction import Introduction, Life
+from rayft.actors.database.rpc.introduction import Introduction, ProcessKey
 from rayft.actors.database.rpc.peer_decisions import IncarnationName
 from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.database.rpc.shared_heartbeat import HeartbeatReader
@@ -124,7 +124,7 @@ class Gateway:
         self._cluster_binding = cluster_binding = ClusterBinding(Path(directory), home, self._leave)
         self._command = command
         self._roster = Roster(home, command, cluster_binding, self._is_own_server_answering)
-        self._chosen: dict[Life, Introduction] = {}  # the roster's last choice
+        self._chosen: dict[ProcessKey, Introduction] = {}  # the roster's last choice
         self.announcements = Announcements(
             self._router.in_group, cluster_binding, self._roster, self._review
         )
@@ -268,7 +268,7 @@ class Gateway:
         """Record the servers and gateways that are introduced, and meet the accepted ones."""
         for newcomer in newcomers:
             self._roster.introduce(newcomer)
-            if newcomer.life in self._chosen:
+            if newcomer.process_key in self._chosen:
                 self._admit(newcomer)  # it may have been lost since
         self._review()
 
@@ -335,10 +335,10 @@ class Gateway:
         """Use the processes that the roster chooses now, and no others."""
         before = self._chosen
         self._chosen = self._roster.choose()
-        for life in before.keys() - self._chosen.keys():
-            self._expel(before[life])
-        for life, one in self._chosen.items():
-            if life not in before:
+        for process_key in before.keys() - self._chosen.keys():
+            self._expel(before[process_key])
+        for process_key, one in self._chosen.items():
+            if process_key not in before:
                 self._admit(one)
         self.announcements.review()
 
@@ -355,7 +355,7 @@ class Gateway:
         """Send neither requests nor clients to a process that has left the roster."""
         view = self._router.in_group(foreigner.group).view
         for known in (*view.introductions(), *view.gateway_processes.values()):
-            if known.life == foreigner.life:
+            if known.process_key == foreigner.process_key:
                 self._lose(known)
         is_listed = view.addresses.get(foreigner.server_id) == foreigner.address
         if foreigner.kind == "gateway" and is_listed:
@@ -370,7 +370,7 @@ class Gateway:
             self._close_channel(gone)
 
     def _meet(self, newcomer: Introduction) -> bool:
-        if newcomer.life not in self._chosen or not self._router.meet(newcomer):
+        if newcomer.process_key not in self._chosen or not self._router.meet(newcomer):
             return False
         if newcomer.kind == "gateway" and self._audit is None:
             self._learn_login_requirement(newcomer)
@@ -488,7 +488,7 @@ class Gateway:
             self._lose(other)
             if not unavailable or not await self._is_found_again(other):
                 self._roster.forget(other)
-                self._chosen.pop(other.life, None)
+                self._chosen.pop(other.process_key, None)
                 self._review()
                 return
             if not self._meet(other):
@@ -502,7 +502,10 @@ class Gateway:
             try:
                 described = await other.handle.describe.remote()
                 # A call to another Ray cluster reaches whichever server has that port now.
-                return bool(described) and Introduction.of(None, described).life == other.life
+                return (
+                    bool(described)
+                    and Introduction.of(None, described).process_key == other.process_key
+                )
             except ActorUnavailableError:
                 continue
             except Exception as error:

@@ -12,7 +12,7 @@ from functools import partial
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, is_foreign
-from rayft.actors.database.rpc.introduction import Introduction, Life
+from rayft.actors.database.rpc.introduction import Introduction, ProcessKey
 from rayft.actors.database.rpc.transport import look_up
 
 # A foreign server is reported until it has left this many sweeps without an answer.
@@ -53,14 +53,14 @@ class Gatekeeper:
         self._expel = expel
         self._run = run
         self._cluster_name = cluster_name
-        self._candidates: dict[Life, _Candidate] = {}
+        self._candidates: dict[ProcessKey, _Candidate] = {}
 
     def introduce(self, newcomer: Introduction) -> None:
         """Admit a process, unless it is foreign or must first say where it belongs by now."""
-        candidate = self._candidates.get(newcomer.life)
+        candidate = self._candidates.get(newcomer.process_key)
         if candidate is None:
             self._forget_earlier(newcomer)
-            candidate = self._candidates[newcomer.life] = _Candidate(newcomer)
+            candidate = self._candidates[newcomer.process_key] = _Candidate(newcomer)
         is_outdated = _is_named(candidate.introduction) and not newcomer.cluster_id
         name = candidate.introduction.cluster if is_outdated else newcomer.cluster
         candidate.introduction = newcomer.with_cluster(name)
@@ -89,7 +89,7 @@ class Gatekeeper:
 
     def accepts(self, other: Introduction) -> bool:
         """Whether nothing says that a process is of another cluster. Any thread may ask."""
-        known = self._candidates.get(other.life)
+        known = self._candidates.get(other.process_key)
         if known is not None:
             other = known.introduction
         ours = self._ours(other.group)
@@ -102,11 +102,11 @@ class Gatekeeper:
     def foreign_servers(self, group: int) -> list[Introduction]:
         """The servers of other clusters that have answered lately. Any thread may ask."""
         answering = {
-            life
-            for life, one in self._candidates.copy().items()
+            process_key
+            for process_key, one in self._candidates.copy().items()
             if one.silent_sweeps is not None and one.silent_sweeps <= SILENT_SWEEPS_MAX
         }
-        servers = (one for one in self._servers(group) if one.life in answering)
+        servers = (one for one in self._servers(group) if one.process_key in answering)
         return [one for one in servers if not self.accepts(one)]
 
     def recovered_from(self, group: int) -> tuple[str, ...]:
@@ -120,9 +120,12 @@ class Gatekeeper:
         return [one for one in known if (one.kind, one.group) == ("server", group)]
 
     def _forget_earlier(self, newcomer: Introduction) -> None:
-        for life in list(self._candidates):
-            if life[:5] == newcomer.life[:5] and life[5] < newcomer.incarnation:
-                del self._candidates[life]
+        for process_key in list(self._candidates):
+            if (
+                process_key[:5] == newcomer.process_key[:5]
+                and process_key[5] < newcomer.incarnation
+            ):
+                del self._candidates[process_key]
 
     def _judge(self, candidate: _Candidate) -> None:
         self._expel_if_foreign(candidate)
@@ -157,8 +160,8 @@ class Gatekeeper:
         if look.exception():
             return
         if (present := look.result()) is None:
-            self._candidates.pop(other.life, None)
-        elif other.life in self._candidates:
+            self._candidates.pop(other.process_key, None)
+        elif other.process_key in self._candidates:
             candidate.introduction = other.with_cluster(present.cluster)
             candidate.silent_sweeps = 0
             self._judge(candidate)

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from rayft.actors.base import formats
 from rayft.actors.database.hosts.cluster_binding import ClusterBinding
 from rayft.actors.database.rpc.cluster_name import ClusterName, is_foreign
-from rayft.actors.database.rpc.introduction import Introduction, Life
+from rayft.actors.database.rpc.introduction import Introduction, ProcessKey
 from rayft.actors.database.rpc.peer_decisions import IncarnationName, PeerDecisions
 
 # The introductions that are kept for one server id or gateway process. Nobody watches those that
@@ -56,7 +56,7 @@ class Roster:
         self._command = command
         self._cluster_binding = cluster_binding
         self._is_answering = is_answering
-        self._candidates: dict[Life, Introduction] = {}
+        self._candidates: dict[ProcessKey, Introduction] = {}
         self._groups: defaultdict[int, _Group] = defaultdict(_Group)
         self._own_groups: Collection[int] = (0,)
 
@@ -77,15 +77,23 @@ class Roster:
     def introduce(self, newcomer: Introduction) -> None:
         if newcomer.format < formats.OLDEST_PEER:
             return
-        self._candidates[newcomer.life] = newcomer
-        rivals = [life for life in self._candidates if life[:4] == newcomer.life[:4]]
-        idle = [life for life in rivals if not self._is_in_use(self._candidates[life])]
-        for life in idle[:-CANDIDATES_MAX]:
-            del self._candidates[life]
+        self._candidates[newcomer.process_key] = newcomer
+        same_process = [
+            process_key
+            for process_key in self._candidates
+            if process_key[:4] == newcomer.process_key[:4]
+        ]
+        idle = [
+            process_key
+            for process_key in same_process
+            if not self._is_in_use(self._candidates[process_key])
+        ]
+        for process_key in idle[:-CANDIDATES_MAX]:
+            del self._candidates[process_key]
 
     def forget(self, ended: Introduction) -> None:
         """Record that a process has ended."""
-        self._candidates.pop(ended.life, None)
+        self._candidates.pop(ended.process_key, None)
         if ended.kind == "server":
             others = self._groups[ended.group].others
             if (word := others.get(ended.incarnation_name[:2])) and word[
@@ -114,7 +122,7 @@ class Roster:
 
     # --- decisions
 
-    def choose(self) -> dict[Life, Introduction]:
+    def choose(self) -> dict[ProcessKey, Introduction]:
         """Decide which processes to use: one server for each group and id, and their gateways."""
         servers = [one for one in self._candidates.values() if one.kind == "server"]
         accepted = list(filter(self._is_accepted, servers))
@@ -137,7 +145,7 @@ class Roster:
         gateways = (one for one in self._candidates.values() if one.kind == "gateway")
         in_use = sorted(filter(self._is_in_use, gateways), key=lambda one: one.incarnation)
         newest = {(one.server_id, one.process): one for one in in_use}
-        return {one.life: one for one in (*best.values(), *newest.values())}
+        return {one.process_key: one for one in (*best.values(), *newest.values())}
 
     def believes(self, group: int, decisions: PeerDecisions) -> bool:
         """Whether to take an announcement that has come with these decisions."""

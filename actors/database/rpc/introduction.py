@@ -13,7 +13,7 @@ from rayft.actors.database.rpc.peer_decisions import IncarnationName
 
 # The kind, group, server id and process number, the directory or address, the incarnation, and
 # its random id, without which a restored snapshot could pass for its original.
-Life = tuple[str, int, int, int, str, int, str]
+ProcessKey = tuple[str, int, int, int, str, int, str]
 
 
 @formats.appendable
@@ -71,7 +71,7 @@ class Introduction:
         return self if name == self.cluster else replace(self, **name._asdict())
 
     @property
-    def life(self) -> Life:
+    def process_key(self) -> ProcessKey:
         """What tells this incarnation from all others, of any cluster."""
         place = self.directory or self.address
         who = self.kind, self.group, self.server_id, self.process

@@ -113,7 +113,9 @@ def look_up(other: Introduction) -> Future[Introduction | None]:
         else:
             present = Introduction.of(other.handle, description) if description else None
             # A call to another Ray cluster reaches whichever server has that port now.
-            found.set_result(present if present and present.life == other.life else None)
+            found.set_result(
+                present if present and present.process_key == other.process_key else None
+            )
 
     try:
         other.handle.describe.remote().future().add_done_callback(ended)
@@ -195,7 +197,7 @@ class Transport:
                 self._gateways[newcomer.key] = newcomer
                 kept = self._kept.take(newcomer.key)
             self._looks[self._future(newcomer.handle.describe.remote())] = newcomer
-        log.info("met", kind=newcomer.kind, id=newcomer.server_id, life=newcomer.incarnation)
+        log.info("met", kind=newcomer.kind, id=newcomer.server_id, incarnation=newcomer.incarnation)
         # Calls to another Ray cluster would go to the same port, but all on one connection.
         dials = self._dials or isinstance(newcomer.handle, RemoteActor)
         if dials and self._channels is not None and newcomer.kind == "server":
@@ -275,7 +277,9 @@ class Transport:
 
     def refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
         """Tell a server why it must not take part; see ``ServerActor.refused``."""
-        log.warning("refused", id=newcomer.server_id, life=newcomer.incarnation, reason=reason)
+        log.warning(
+            "refused", id=newcomer.server_id, incarnation=newcomer.incarnation, reason=reason
+        )
         with suppress(RayError):
             newcomer.handle.refused.remote(self._named(self._server_id), kind, reason)
 
@@ -290,7 +294,7 @@ class Transport:
         with self._lock:
             known = [*self._peers.values(), *self._gateways.values()]
         for one in known:
-            if one.life == other.life:
+            if one.process_key == other.process_key:
                 self._gone(one)
 
     def forget_replaced(self, is_replaced: Callable[[Introduction], bool]) -> None:
@@ -344,7 +348,7 @@ class Transport:
             with self._lock:
                 self._unseen.add(peer.key)
         if news:
-            log.info("unreachable", kind=peer.kind, id=peer.server_id, life=peer.incarnation)
+            log.info("unreachable", kind=peer.kind, id=peer.server_id, incarnation=peer.incarnation)
             if peer.kind == "server":
                 self._on_unreachable(peer.server_id)
 
@@ -366,7 +370,7 @@ class Transport:
 
     def _seen(self, peer: Introduction) -> None:
         """Start watching a peer that has answered, for the first time or again."""
-        log.info("reachable", kind=peer.kind, id=peer.server_id, life=peer.incarnation)
+        log.info("reachable", kind=peer.kind, id=peer.server_id, incarnation=peer.incarnation)
         with self._lock:
             self._watches[self._future(peer.handle.watch.remote())] = peer
             back = peer.key in self._unseen
@@ -386,7 +390,7 @@ class Transport:
                 del self._gateways[gone.key]
             elif known:
                 del self._peers[gone.server_id]
-        log.info("process ended", kind=gone.kind, id=gone.server_id, life=gone.incarnation)
+        log.info("process ended", kind=gone.kind, id=gone.server_id, incarnation=gone.incarnation)
         if gone.kind == "gateway":
             self._on_gateway_down(gone.key)
         elif known:  # otherwise its next incarnation is already known

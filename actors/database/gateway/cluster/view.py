@@ -103,7 +103,7 @@ class ClusterView:
             return before is None or before.key != newcomer.key
         known = self.servers.get(newcomer.server_id)
         if known is not None:
-            if known.introduction.life == newcomer.life:
+            if known.introduction.process_key == newcomer.process_key:
                 return False
             self.lose(known.introduction)
         self.servers[newcomer.server_id] = Server(newcomer)

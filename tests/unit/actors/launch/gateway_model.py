@@ -53,10 +53,10 @@ class Gateway:
         lives = chosen.keys() & self.reachable
         for view in self.views:
             for known in view.introductions():
-                if known.life not in lives:
+                if known.process_key not in lives:
                     view.lose(known)
-        for life in lives:
-            self.views[chosen[life].group].meet(chosen[life])
+        for process_key in lives:
+            self.views[chosen[process_key].group].meet(chosen[process_key])
         self.announcements.review()
 
     def observe(self, world):
@@ -69,7 +69,7 @@ class Gateway:
             for host in hosts
             for group in host.plans().keys() & host.folder.logs.keys()
         ]
-        self.reachable = {server.life: host for host, server in servers}
+        self.reachable = {server.process_key: host for host, server in servers}
         for _, server in servers:
             self.roster.introduce(server)
         self.review()
@@ -86,7 +86,7 @@ class Gateway:
         """The host to which this gateway sends a group's writes, or None."""
         view = self.views[group]
         server = view.servers.get(view.serving_leader)
-        return server and self.reachable[server.introduction.life]
+        return server and self.reachable[server.introduction.process_key]
 
 
 def decisions_of(world, host):
