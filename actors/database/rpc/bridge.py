@@ -3,7 +3,7 @@
 A Ray handle works only inside one Ray cluster. A host that cannot reach Ray's head runs its own Ray
 cluster, but its server and gateways must still talk to those of the other hosts. So a
 ``RemoteActor`` replaces the handle: ``actor.method.remote(...)`` is sent to the TCP port of the
-server on the actor's host, whose ``Switchboard`` forwards the call through Ray.
+server on the actor's host, whose ``BridgeServer`` forwards the call through Ray.
 
 The bridge carries only the calls that introduce and watch actors; requests and Raft's messages have
 their own channels. A caller proves that it knows the cluster's Ray token, which would let it run
@@ -119,7 +119,7 @@ class BridgedCall:
 
 
 class _Line:
-    """A connection to one remote server's ``Switchboard``, opened on demand."""
+    """A connection to one remote server's ``BridgeServer``, opened on demand."""
 
     def __init__(self, endpoint: str) -> None:
         self._endpoint = endpoint
@@ -240,7 +240,7 @@ def _calls(connection: Connection) -> Iterator[tuple[int, bytes]]:
                 yield frame.number, frame.message
 
 
-class Switchboard:
+class BridgeServer:
     """Forwards calls from other Ray clusters to the local server and its gateways.
 
     Args:

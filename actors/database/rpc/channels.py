@@ -159,7 +159,7 @@ class Channels:
         self._poller = poller
         self._resend = resend
         self.secret = secret or secrets.token_bytes(SECRET_BYTES)
-        self._switchboard: Bridge | None = None
+        self._bridge_server: Bridge | None = None
         self._serve_reader = serve_reader
         self._gateway_closed = gateway_closed
         self.endpoints: tuple[str, ...] = ()
@@ -245,9 +245,9 @@ class Channels:
 
     # ----------------------------------------------------------------- listening
 
-    def listen(self, host: str, port: int, switchboard: Bridge | None = None) -> None:
+    def listen(self, host: str, port: int, bridge_server: Bridge | None = None) -> None:
         """Listen for processes on this host, and on ``port`` for other hosts unless it is 0."""
-        self._switchboard = switchboard
+        self._bridge_server = bridge_server
         if HAS_UNIX_SOCKETS:
             name = f"rayft-{self._server_id}-{secrets.token_hex(8)}"
             listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -346,9 +346,9 @@ class Channels:
             self._poller.add(connection, frame_cutter(self._take_from_server), connection.release)
         elif greeting.caller is CallerKind.READER:
             self._serve_reader(greeting.sender, connection)
-        elif self._switchboard is not None and greeting.caller is CallerKind.BRIDGE:
+        elif self._bridge_server is not None and greeting.caller is CallerKind.BRIDGE:
             try:
-                self._switchboard[0](connection)
+                self._bridge_server[0](connection)
             except ValueError as error:
                 log.error(_UNREADABLE, error=str(error))
             finally:
@@ -366,9 +366,9 @@ class Channels:
         greeting = Greeting.decode(connection.receive_exactly(GREETING_BYTES))
         secret = self.secret
         if greeting.caller is CallerKind.BRIDGE:
-            if self._switchboard is None:
+            if self._bridge_server is None:
                 raise HandshakeError("calls from other Ray clusters are not accepted yet")
-            secret = greeting.choose(self._switchboard[1]())
+            secret = greeting.choose(self._bridge_server[1]())
         answer = greeting.answer(secret)
         connection.send(answer)
         greeting.check(secret, answer, connection.receive_exactly(CONFIRMATION_BYTES))

@@ -67,7 +67,7 @@ from rayft.actors.database.hosts.report import LogReport
 from rayft.actors.database.morsels.threads import MorselThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
-from rayft.actors.database.rpc.bridge import Switchboard, bridge_secrets
+from rayft.actors.database.rpc.bridge import BridgeServer, bridge_secrets
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.cluster_name import NO_NAME, ClusterName, speaks_for
 from rayft.actors.database.rpc.envelope import lost_directory_text
@@ -292,10 +292,10 @@ class ServerProcess:
         pace = partial(keep_pace, self._assembly.health.host, self._stopping)
         threading.Thread(target=pace, name="pace", daemon=True).start()
         if uses_tls():
-            # The switchboard calls this actor through Ray. An open call keeps that connection,
+            # The bridge server calls this actor through Ray. An open call keeps that connection,
             # which could not be made after Ray's certificate has expired.
             self._actor.watch.remote()
-        switchboard = Switchboard(
+        bridge_server = BridgeServer(
             self._actor,
             self.describe,
             self._transport.gateways,
@@ -303,7 +303,7 @@ class ServerProcess:
         )
         host = str(ray.util.get_node_ip_address())  # type: ignore[no-untyped-call]
         self._channels.listen(
-            host, self._settings.channel_port, (switchboard.serve, bridge_secrets)
+            host, self._settings.channel_port, (bridge_server.serve, bridge_secrets)
         )
         self._incarnation = self._directory.identity.incarnation
 

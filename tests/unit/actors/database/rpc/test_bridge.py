@@ -11,8 +11,8 @@ from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 from rayft.actors.database.gateway.gateway_actor import GatewayActor
 from rayft.actors.database.rpc.bridge import (
     METHODS,
+    BridgeServer,
     RemoteActor,
-    Switchboard,
     as_seen_from_afar,
     bridge_secrets,
 )
@@ -62,7 +62,7 @@ def server(monkeypatch):
     gateway = Actor(clients={1: "10.0.0.9:4711"})
     known = Introduction("gateway", 1, 5, gateway, key=GATEWAY)
     channels = Channels(1, None, None, None)
-    board = Switchboard(own, lambda: DESCRIBED, lambda: [known])
+    board = BridgeServer(own, lambda: DESCRIBED, lambda: [known])
     channels.listen("127.0.0.1", 0, (board.serve, bridge_secrets().copy))
     return channels.endpoints[0], own, gateway
 

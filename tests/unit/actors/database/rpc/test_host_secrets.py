@@ -22,7 +22,7 @@ from rayft.actors.database.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.database.gateway.connections.scrape import Scrape, ServerReport
 from rayft.actors.database.hosts.start_decision import Host
 from rayft.actors.database.rpc import channels, connection
-from rayft.actors.database.rpc.bridge import RemoteActor, Switchboard, bridge_secrets
+from rayft.actors.database.rpc.bridge import BridgeServer, RemoteActor, bridge_secrets
 from rayft.actors.database.rpc.dial import _dial, dial
 from rayft.actors.database.rpc.frames import CallerKind, Greeting
 from rayft.actors.database.rpc.host_secrets import (
@@ -76,7 +76,7 @@ def start_with_tls(data, **options):
 
 def listen(secrets=bridge_secrets):
     server = channels.Channels(1, None, running_poller(), None)
-    server.listen(ADDRESS, 0, (Switchboard(None, lambda: None, list).serve, secrets))
+    server.listen(ADDRESS, 0, (BridgeServer(None, lambda: None, list).serve, secrets))
     return server
 
 
