@@ -51,7 +51,7 @@ from rayft.actors.database.server.index_watch import IndexWatch
 from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 from rayft.actors.database.server.opening import OpenedState, other_members
 from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
-from rayft.actors.database.server.repair.upkeep import Upkeep
+from rayft.actors.database.server.repair.maintenance import Maintenance
 from rayft.actors.database.server.scrubber import Scrubber
 from rayft.actors.database.server.server_host import ServerHost
 from rayft.actors.database.server.server_settings import ServerSettings
@@ -114,10 +114,10 @@ class Assembly:
         self._build_threads(opened)
         self._build_loop(unarchived)
         self.dispatcher = Dispatcher(
-            self.machine, inform, self.fleet, self.reclaimer, self.upkeep.erasure
+            self.machine, inform, self.fleet, self.reclaimer, self.maintenance.erasure
         )
         opened.keeper.begin_repairs(
-            self.upkeep.repairer, self.core, has_graph=self.machine.has_graph
+            self.maintenance.repairer, self.core, has_graph=self.machine.has_graph
         )
         write_heartbeat, interval_ms = surroundings.write_heartbeat, settings.heartbeat_interval_ms
         self._stalls = (
@@ -204,7 +204,7 @@ class Assembly:
             self.snapshots,
             mailbox,
             around.fail,
-            new_upkeep=self._new_upkeep,
+            new_maintenance=self._new_maintenance,
             threshold=settings.log_size_snapshot_threshold,
             snapshot_index=self.replica.applied_index,
             spawn=around.spawn,
@@ -218,8 +218,8 @@ class Assembly:
                 if entry.index <= opened.mark.index
             ],
         )
-        assert isinstance(self.machine_thread.upkeep, Upkeep)
-        self.upkeep: Upkeep = self.machine_thread.upkeep
+        assert isinstance(self.machine_thread.maintenance, Maintenance)
+        self.maintenance: Maintenance = self.machine_thread.maintenance
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
         self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
         save = self.reclaimer.want_checkpoint
@@ -236,9 +236,9 @@ class Assembly:
             self.machine, self.core, self.snapshots, launcher, reply, around.cores, self.relay
         )
 
-    def _new_upkeep(self, thread: MachineThread) -> Upkeep:
+    def _new_maintenance(self, thread: MachineThread) -> Maintenance:
         members = partial(other_members, self.core)
-        return Upkeep(thread, self.snapshots, self._around.spawn, members, self.connected)
+        return Maintenance(thread, self.snapshots, self._around.spawn, members, self.connected)
 
     def connected(self) -> list[int]:
         """The ids of the servers that this one reaches."""
@@ -476,7 +476,7 @@ class Assembly:
         if self.machine.has_graph:
             submit(lambda: self.machine.report_findings(self._index_watch.sweep()))
         if self.case is None:
-            submit(self.upkeep.sweep)
+            submit(self.maintenance.sweep)
         submit(partial(self.machine.sweep, self._around.clock()))
         self.mailbox.requests.submit(self.mailbox.skip_missing)
         self.announcer.sweep()

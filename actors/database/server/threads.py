@@ -252,8 +252,8 @@ class RepairHooks(Protocol):
     def holds_checkpoint(self, *, is_needed: bool) -> bool: ...
 
 
-class UpkeepHooks(Protocol):
-    """The calls from the state machine's thread to ``repair.upkeep.Upkeep``."""
+class MaintenanceHooks(Protocol):
+    """The calls from the state machine's thread to ``repair.maintenance.Maintenance``."""
 
     @property
     def repairer(self) -> RepairHooks: ...
@@ -280,7 +280,7 @@ class MachineThread:
         mailbox: Mailbox,
         on_failure: Callable[[BaseException], None],
         *,
-        new_upkeep: Callable[[MachineThread], UpkeepHooks],
+        new_maintenance: Callable[[MachineThread], MaintenanceHooks],
         threshold: int,
         snapshot_index: int,
         spawn: Callable[[str, Task], None] = start_thread,
@@ -330,7 +330,7 @@ class MachineThread:
         self._dropped_count = machine.replica.databases.dropped_count
         databases = machine.replica.databases
         self.adoption = Adoption(databases, snapshots.blocks, self.lane.submit, clock)
-        self.upkeep = new_upkeep(self)
+        self.maintenance = new_maintenance(self)
 
     # ----------------------------------------------------------------- server.Machine
 
@@ -366,7 +366,7 @@ class MachineThread:
             self._compaction.work_seconds += self._thread_time() - started + writer.work_seconds
             writer.work_seconds = 0.0
             self._compaction.applied(some)
-            self.upkeep.applied(some)
+            self.maintenance.applied(some)
             self._maybe_save()
 
     def role_changed(self, state: SoftState) -> None:
@@ -384,7 +384,7 @@ class MachineThread:
 
     def on_peer_note(self, peer: int, note: Note) -> None:
         if isinstance(note, RepairNote):
-            self.lane.submit(partial(self.upkeep.repairer.on_note, peer, note))
+            self.lane.submit(partial(self.maintenance.repairer.on_note, peer, note))
         else:
             self.lane.submit(partial(self.machine.on_peer_note, peer, note))
 
@@ -518,7 +518,7 @@ class MachineThread:
         if self.saving or not (wanted or self._compaction.due):
             return
         is_needed = compaction.is_overdue or self.is_short or compaction.lacks(self._needed)
-        if self.upkeep.repairer.holds_checkpoint(is_needed=is_needed):
+        if self.maintenance.repairer.holds_checkpoint(is_needed=is_needed):
             return
         if not self._snapshots.has_room():
             if not self._snapshot_did_not_fit:
@@ -560,7 +560,7 @@ class MachineThread:
         except CorruptionError as error:
             log.error("no snapshot is taken", reason=error.message)
             if isinstance(error, DamageError) and error.graph is not None:
-                self.lane.submit(partial(self.upkeep.repairer.on_unsavable, error.graph))
+                self.lane.submit(partial(self.maintenance.repairer.on_unsavable, error.graph))
             self.lane.submit(partial(self._given_up, 0))
         except BaseException as error:
             self._on_failure(error)
@@ -615,7 +615,7 @@ class MachineThread:
             log.error("dropped log entries that were not archived", archived=archiving.lost)
         membership = meta.decoded_membership()
         self._post(SnapshotSaved(meta.index, meta.term, keep_from, membership))
-        self.upkeep.saved(meta.index)
+        self.maintenance.saved(meta.index)
         # The snapshot that has just finished may be older than the one that shutdown needs.
         if self._ending and not self._save_once_more():
             self._last.set()
@@ -639,7 +639,7 @@ class MachineThread:
                 self._snapshots.remove(name)  # or the next start would begin from it
                 self._post(SnapshotRefused(*mark))
                 return
-            self.upkeep.restored(meta.index)
+            self.maintenance.restored(meta.index)
             self.machine.restored()
             self._has_image = not meta.is_checkpoint
             self._compaction.at(meta.index, self._snapshots.size(name))

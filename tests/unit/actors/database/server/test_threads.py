@@ -79,7 +79,7 @@ class FakeMachine:
         pass
 
 
-def no_upkeep(thread: MachineThread) -> Any:
+def no_maintenance(thread: MachineThread) -> Any:
     repairer = SimpleNamespace(holds_checkpoint=lambda is_needed: False)
     return SimpleNamespace(applied=id, saved=id, restored=id, repairer=repairer)
 
@@ -102,7 +102,7 @@ class Bench:
             self.snapshots,
             self.mailbox,
             self.post,
-            new_upkeep=no_upkeep,
+            new_maintenance=no_maintenance,
             threshold=threshold,
             snapshot_index=0,
         )
@@ -328,7 +328,7 @@ def test_a_snapshot_rests_after_each_piece_unless_the_disk_is_full(disk_trouble:
         bench.snapshots,
         bench.mailbox,
         bench.post,
-        new_upkeep=no_upkeep,
+        new_maintenance=no_maintenance,
         threshold=1,
         snapshot_index=0,
         clock=clock,

@@ -93,7 +93,7 @@ def test_deleted_values_leave_all_files_while_writes_go_on(
     cluster.ask(requests.FreeMemory)
     assert secrets_in(tmp_path) == set(SECRETS)
     server, threads = cluster.leader(), []
-    server.assembly.upkeep._freeing._spawn = lambda _, task: threads.append(task)
+    server.assembly.maintenance._freeing._spawn = lambda _, task: threads.append(task)
     request = cluster.submit(requests.EraseDeletedData)
     assert cluster.pass_time(1.0, lambda: bool(threads))
     run(cluster, "MATCH (n:N {i: 8}) SET n.text = 'meanwhile' CREATE (:N)")
@@ -301,7 +301,7 @@ def test_an_interrupted_erasure_leaves_no_file_behind(
         run(cluster, query)
     server, threads = cluster.leader(), []
     expected, blocks = digest(server.view()), server.assembly.snapshots.blocks
-    server.assembly.upkeep._freeing._spawn = lambda _, task: threads.append(task)
+    server.assembly.maintenance._freeing._spawn = lambda _, task: threads.append(task)
     request = cluster.submit(requests.EraseDeletedData)
     assert cluster.pass_time(1.0, lambda: bool(threads))
     before, room = server.disk.names("snapshots"), iter([2**30])

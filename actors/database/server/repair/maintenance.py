@@ -15,7 +15,7 @@ from rayft.actors.raft.messages import Entry
 
 
 @confined_to(MACHINE)
-class Upkeep:
+class Maintenance:
     """Runs repair, erasure and the freeing of disk space."""
 
     def __init__(
