@@ -96,11 +96,11 @@ from rayft.actors.database.server.info import (
     storage_info,
 )
 from rayft.actors.database.server.mailbox import Mailbox
-from rayft.actors.database.server.pace import keep_pace
 from rayft.actors.database.server.reader_launcher import ActorLauncher
 from rayft.actors.database.server.secrets_watch import SecretsReport, SecretsWatch
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.server.wakeup_latency import measure_wakeup_latency
 from rayft.actors.database.server.warm_up import warm_up
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.state_machine.without_graph.quarantine import repetition_text
@@ -289,7 +289,7 @@ class ServerProcess:
         self._loop = ServerLoop(self._mailbox, self._poller, turn, tick, self._fail, self._stopping)
         self._loop.start()
         threading.Thread(target=self._housekeeping, name="housekeeping", daemon=True).start()
-        pace = partial(keep_pace, self._assembly.health.host, self._stopping)
+        pace = partial(measure_wakeup_latency, self._assembly.health.host, self._stopping)
         threading.Thread(target=pace, name="pace", daemon=True).start()
         if uses_tls():
             # The bridge server calls this actor through Ray. An open call keeps that connection,

@@ -24,7 +24,7 @@ SWITCH_INTERVAL_SECONDS_MAX = 0.02
 IDLE_SWITCHES_MAX = 4
 
 
-def keep_pace(meter: HostMeter, stopping: threading.Event) -> None:
+def measure_wakeup_latency(meter: HostMeter, stopping: threading.Event) -> None:
     """Measure until ``stopping`` is set."""
     while not stopping.is_set():
         seconds = random.uniform(*SLEEP_SECONDS)  # noqa: S311  # no secret
