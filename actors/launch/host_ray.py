@@ -280,7 +280,7 @@ class HostRay:
             if is_known and ray.is_initialized() and (names := actor_names()) is not None:
                 tables.note(self._cluster, self._head_port, names)
 
-    def note_members(self, places: dict[int, str]) -> None:
+    def record_members(self, places: dict[int, str]) -> None:
         """Record the members for the next start, and the token with which they were reached."""
         if self._plan.listing is not None:  # a replacement is not in the older part of its log
             places = {self._member.server_id: self._server.address} | places

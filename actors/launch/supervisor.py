@@ -876,7 +876,7 @@ class Supervisor:
             status = self._status(plan.member.server_id)
             if status is None:
                 continue
-            self._note_members(status)
+            self._record_members(status)
             if plan.cluster_size:
                 continue
             members = {server_id for server_id, _, _ in status["members"]}
@@ -949,7 +949,7 @@ class Supervisor:
             for plan in self._plan.servers:
                 status = self._status(plan.member.server_id)
                 if status is not None:
-                    self._note_members(status)
+                    self._record_members(status)
                     self._report_refusals(plan.member.server_id, status)
 
     def _find_others(self, *, ask_ray: bool) -> None:
@@ -957,7 +957,7 @@ class Supervisor:
         relocation = self._host.relocation if self._host else None
         if relocation is not None:
             own = self._plan.servers[0].member.server_id
-            relocation.note_recorded(self._catalog.addresses.get(own, ""))
+            relocation.record_recorded(self._catalog.addresses.get(own, ""))
         if relocation is None or not relocation.has_moved:
             self._neighbours.find(self._all_places(), ask_ray=ask_ray)
             return
@@ -967,7 +967,7 @@ class Supervisor:
         if additional := {host: at for host, at in unlisted if host in places}:
             self._neighbours.find(additional, ask_ray=ask_ray, checks_ports=True)
         servers = (one for one in self._neighbours.known() if one.kind == "server")
-        relocation.note_met({one.server_id: one.address for one in servers if one.address})
+        relocation.record_met({one.server_id: one.address for one in servers if one.address})
 
     def _misses_additional_servers(self) -> bool:
         found, own = self._neighbours.servers, self._hosts.keys()
@@ -984,7 +984,7 @@ class Supervisor:
         places |= {host: at for host, at in self._catalog.addresses.items() if at}
         return places | self._places
 
-    def _note_members(self, status: dict[str, Any]) -> None:
+    def _record_members(self, status: dict[str, Any]) -> None:
         members = {server_id for server_id, _, _ in status["members"]}
         members = members or set(self._plan.coordination.initial_voters)
         self._misses_members = bool(members - {status["server_id"], *status["connected"]})
@@ -998,8 +998,8 @@ class Supervisor:
             self._places = {server_id: address for server_id, address in places.items() if address}
             self._listed |= status["wanted"]
             if self._host is not None:
-                self._host.relocation.note_recorded(status["found_address"])
-                self._host.note_members(self._places)
+                self._host.relocation.record_recorded(status["found_address"])
+                self._host.record_members(self._places)
 
     def _report_refusals(self, server_id: int, status: dict[str, Any]) -> None:
         """Report, once each, why other servers refuse one of ours, and which ones it ignores."""

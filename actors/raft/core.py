@@ -388,7 +388,7 @@ def _handle_persisted(state: State, message: Persisted) -> None:
 
 def _handle_applied(state: State, message: Applied) -> None:
     state.log.applied_to(message.index)
-    state.note_removal()
+    state.record_removal()
 
 
 def _handle_fitness(state: State, message: Fitness) -> None:

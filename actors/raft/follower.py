@@ -220,7 +220,7 @@ def handle_snapshot_restored(state: State, message: SnapshotRestored) -> None:
     # No entries were appended while the snapshot was being installed, so the log has none that
     # continue the snapshot.
     state.log.reset(mark, message.membership)
-    state.note_removal()
+    state.record_removal()
     state.persistence.truncated(mark.index + 1)
     state.log_reset = mark
     if state.leader not in (0, state.id):

@@ -103,7 +103,7 @@ def tick(state: State, leadership: Leadership) -> None:
     membership_changes.forget_removed(state, leadership)
     for progress in leadership.progress.values():
         transfers.expire(state, progress)
-    _note_round_trips(state, leadership)
+    _record_round_trips(state, leadership)
     # Allow one more read round, because the rounds in flight may have been lost.
     _start_round(state, leadership, read_rounds_max=leadership.reads.rounds + 1)
 
@@ -122,7 +122,7 @@ def _start_round(state: State, leadership: Leadership, read_rounds_max: int) -> 
         _send_heartbeat(state, progress, leadership.context, answer=True, lease_ms=lease_ms)
 
 
-def _note_round_trips(state: State, leadership: Leadership) -> None:
+def _record_round_trips(state: State, leadership: Leadership) -> None:
     """Compute the round trip within which a majority answers.
 
     A follower that does not answer, such as a lost former leader, does not count as near.

@@ -171,7 +171,7 @@ class State:
         self.receiving: Receiving | None = None
         self.installing: Receiving | None = None
         self.dropped = 0
-        self.note_removal()
+        self.record_removal()
         self.soft_state_given = self.soft_state
         self.election_deadline_ms = 0
         self.outbox: list[PeerMessage] = []
@@ -239,7 +239,7 @@ class State:
             return config.read_lease_ms
         return max(config.read_lease_ms, config.read_lease_max_ms)
 
-    def note_removal(self) -> None:
+    def record_removal(self) -> None:
         """Check whether the applied entries have removed this server from the cluster.
 
         A server that has not joined *yet* is told apart by its id, which exceeds ``last_used_id``.

@@ -40,7 +40,7 @@ class Migration(NamedTuple):
 
 
 def _mark_date_times(replica: Replica) -> None:
-    replica.upgrade.note_unmigrated(replica.databases, replica.databases)
+    replica.upgrade.record_unmigrated(replica.databases, replica.databases)
 
 
 MIGRATIONS: Final = (

@@ -67,7 +67,7 @@ class Upgrade:
         )
         begin_migrations(replica, meta.log_format, formats.NEWEST)
 
-    def note_format(self, replica: Replica, new_format: int) -> None:
+    def record_format(self, replica: Replica, new_format: int) -> None:
         """Call this before a log entry raises the format."""
         begin_migrations(replica, replica.format, new_format)
 
@@ -80,14 +80,14 @@ class Upgrade:
 
     # ----------------------------------------------------------------- graphs that come and go
 
-    def note_unmigrated(self, databases: Databases, some: Iterable[ServerDatabase]) -> None:
+    def record_unmigrated(self, databases: Databases, some: Iterable[ServerDatabase]) -> None:
         """Record that databases, their bases and pasts may have date-times without offsets."""
         for database in some:
             for one in filter(None, (database, database.base)):
                 self.unmigrated.setdefault(one.record.number, set())
             databases.pasts.note_old_zones(database.record.number, UNMIGRATED, {})
 
-    def note_copied(
+    def record_copied(
         self, databases: Databases, database: ServerDatabase, source: int, index: int | None
     ) -> None:
         """Have a graph migrated that is a copy of old date-times, by the rules of their source.
@@ -101,19 +101,19 @@ class Upgrade:
         fixed = self.fixed_rules.get(source)
         if past is not None and past.zone_rules and (fixed or source not in self.unmigrated):
             fixed = values.FixedRules({**(fixed.rules if fixed else {}), **past.zone_rules})
-        self.note_unmigrated(databases, [database])
+        self.record_unmigrated(databases, [database])
         if fixed is not None:
             for one in filter(None, (database, database.base)):
                 self.fixed_rules[one.record.number] = fixed
 
-    def note_arrival(
+    def record_arrival(
         self, replica: Replica, parent: ServerDatabase, *, is_checked: bool = False
     ) -> None:
         """Have a restored or moved database and its branches migrated, if they have old values.
 
         ``is_checked`` says that this server has compared the parent's indexes with its graph.
         """
-        entries.note_arrival(replica, parent, is_checked=is_checked)
+        entries.record_arrival(replica, parent, is_checked=is_checked)
 
     def forget(self, number: int) -> None:
         self.unmigrated.pop(number, None)

@@ -49,7 +49,7 @@ class SavedAccess:
         # Warnings that data which was denied to some users may be readable after the restore.
         self.warnings: list[str] = []
 
-    def note_databases(self, present: DatabaseDirectory) -> None:
+    def record_databases(self, present: DatabaseDirectory) -> None:
         """Record the cluster's databases, so that copies of a graph are found in all groups."""
         self._elsewhere = {}
         for record in present:
@@ -130,7 +130,7 @@ class SavedAccess:
     def restore_users(self, targets: Mapping[DatabaseRecord, str]) -> None:
         """Restore all users and roles, with their privileges on these databases."""
         saved, targets = self._saved, {self._guarded(one): name for one, name in targets.items()}
-        self.note_databases(read_directory(self._db))
+        self.record_databases(read_directory(self._db))
         report = self._send(saved, targets, with_users=True)
         self.has_changed = True
         by_number = {record.number: record for record in targets}

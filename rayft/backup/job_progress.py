@@ -59,7 +59,7 @@ class JobProgress:
         """Note a failure, after which the job will try again."""
         self._change(state=JobState.FAILING, error=error)
 
-    def note_error(self, error: str) -> None:
+    def record_error(self, error: str) -> None:
         """Note an error that does not keep the job from working."""
         self._change(error=error)
 

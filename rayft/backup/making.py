@@ -147,7 +147,7 @@ class BackupMaker:
             output.say(text)
         for reason in self._missing.values():
             output.warn(f"warning: the backup lacks the databases of {reason}")
-        note_omissions(location, name, output)
+        record_omissions(location, name, output)
         return head
 
     def _rows(
@@ -213,11 +213,11 @@ def into_file(
     with output.bytes_bar() as show:
         head = location.receive(name, while_absent(), show)
     output.say(f"{location.describe(name)}: {described(head)}")
-    note_omissions(location, name, output)
+    record_omissions(location, name, output)
     return head
 
 
-def note_omissions(location: Location, name: str, output: ToolOutput) -> None:
+def record_omissions(location: Location, name: str, output: ToolOutput) -> None:
     """Print a note on what the backup does not contain, such as users or branches."""
     # This note is optional, and the backup has already been checked.
     with suppress(BackupRefused), damage_refused(name):

@@ -253,7 +253,7 @@ class _RestoreRun:
         is_part = isinstance(head, DatabasesHead) and head.only
         self.is_whole = not (is_part or choice.only or choice.target)
         self._present = read_directory(db)
-        self.access.note_databases(self._present)
+        self.access.record_databases(self._present)
         # Maps each name and alias in the cluster to the name of its database.
         self.existing = {name: each.name for each in self._present for name in each.names}
         # The branches to restore, keyed by the number of their parent database.

@@ -146,7 +146,7 @@ class BackupSchedule:
                 self._report(f"{what} yet, because another backup is being made or has crashed")
         except BackupRefused as error:
             self._report(f"{what}: {error}")
-            self._progress.note_error(f"{what}: {error}")
+            self._progress.record_error(f"{what}: {error}")
 
     def _delete_expired(self, newest: str, policy: RetentionPolicy) -> None:
         backups, logs = backup_outlines(self._location), log_heads(self._location)

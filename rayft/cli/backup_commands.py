@@ -34,7 +34,7 @@ from rayft.backup.making import (
     check_absent,
     described,
     into_file,
-    note_omissions,
+    record_omissions,
 )
 from rayft.backup.point_in_time import chains_of
 from rayft.backup.remote_directory import additional_groups, system_of
@@ -320,7 +320,7 @@ def _verify_file(location: Location, name: str, output: Terminal) -> None:
     click.echo(f"{saved.name} is valid: {described(saved.contents.head, is_whole=not missing)}")
     for group in missing:
         output.warn(f"warning: it lacks the databases of group {group}, which did not answer")
-    note_omissions(location, name, output)
+    record_omissions(location, name, output)
 
 
 def _repeat(

@@ -189,7 +189,7 @@ def _keep_following(
                 lag.show(progress)
 
         if run_until_stopped(follow):
-            _briefly(lambda: standby.note_trouble("the command was stopped", is_stopped=True))
+            _briefly(lambda: standby.record_trouble("the command was stopped", is_stopped=True))
             lag.say("stopped")
 
 

@@ -201,9 +201,9 @@ class Gateway:
         self._handles.open_local(Path(self._directory).parent, port)
         self._router.access = advertised, self._frontend.secret, ""
         if not self._bolt.plain:
-            self._note_certificate()
+            self._record_certificate()
         self._background(self._housekeeping())
-        self._note_groups()
+        self._record_groups()
         self._background(Heartbeats(self._router).run())
         if not process:
             locator = self._router.locator
@@ -376,7 +376,7 @@ class Gateway:
             self._learn_login_requirement(newcomer)
         if newcomer.kind == "server":
             self._close_channel(newcomer)
-            local = partial(self._note_local, newcomer)
+            local = partial(self._record_local, newcomer)
             stream, deliver = next(self._streams), partial(self.deliver, group=newcomer.group)
             channel = ServerChannel(self.key, newcomer, stream, deliver, local, self._dials)
             self._channels[newcomer.group, newcomer.server_id] = newcomer, channel
@@ -434,7 +434,7 @@ class Gateway:
         except OSError as error:
             log.error("cannot store that logins are required", reason=str(error))
 
-    def _note_local(self, local: Introduction) -> None:
+    def _record_local(self, local: Introduction) -> None:
         """Note that a server runs on the gateway's machine."""
         router = self._router.in_group(local.group)
         if (server := router.view.servers.get(local.server_id)) is not None:
@@ -551,7 +551,7 @@ class Gateway:
                 await self.stop(drain=False)
                 os._exit(0)
 
-    def _note_certificate(self) -> None:
+    def _record_certificate(self) -> None:
         """Tell handles to expect the certificate that the listener presents now."""
         assert self._listener is not None
         assert self._listener.certificates is not None
@@ -579,7 +579,7 @@ class Gateway:
             if stored != Entry(*self._router.access):
                 stored = await self._store_entry(store)
 
-    def _note_groups(self) -> None:
+    def _record_groups(self) -> None:
         """Make a router for each group of the host's catalog, even if none of its servers runs."""
         catalog = stored_catalog(Path(self._directory))
         self._router.on_catalog(catalog)
@@ -597,8 +597,8 @@ class Gateway:
             self._frontend.sweep(self._listener)
             _, _, certificate = self._router.access
             if certificate:  # the sweep may have loaded a new one
-                self._note_certificate()
-            self._note_groups()
+                self._record_certificate()
+            self._record_groups()
             self._review()
             try:  # unlike psutil.pid_exists, this works while clients hold all file descriptors
                 os.kill(self._supervisor_pid, 0)

@@ -293,7 +293,7 @@ class Administrator:
         self._core.step(ChangeMembership(self._keep(pending), change))
 
     def _transfer(self, pending: _Pending, target: int) -> None:
-        self.health.note_choice(target)
+        self.health.record_choice(target)
         if target == self._core.server_id:
             self._done(pending)
             return
@@ -412,8 +412,8 @@ class Administrator:
             self._advance(token, pending)
         self.health.turn(round(now * 1000), self.met)
         if self._core.role is Role.LEADER:
-            self._note_places()
-            self._note_learners()
+            self._record_places()
+            self._record_learners()
         else:
             self.wanted.clear()
             self._notes.clear()
@@ -467,7 +467,7 @@ class Administrator:
 
     # ----------------------------------------------------------------- recording members
 
-    def _note_places(self) -> None:
+    def _record_places(self) -> None:
         """Propose to correct a member's recorded address, or else to admit a replacement."""
         if self._now < self._note_at or self._notes or not self._is_settled():
             return
@@ -533,7 +533,7 @@ class Administrator:
         self._note_at = 0.0
         log.info("membership", members=_described(membership))
 
-    def _note_learners(self) -> None:
+    def _record_learners(self) -> None:
         membership = self._core.membership
         if not membership.learners:
             self._caught_up.clear()

@@ -422,7 +422,7 @@ class Assembly:
             self.dispatcher.submit(gateway, batch)
         return 0.0
 
-    def note_silent_gateway(self, name: str) -> None:
+    def record_silent_gateway(self, name: str) -> None:
         """Make SHOW SERVERS report for a few seconds that a gateway is silent. Thread-safe."""
         note = ServerNote(NoteKind.STUCK, f"{name} does not answer")
         if (leader := self.replica.soft_state.leader) == self.settings.server_id:

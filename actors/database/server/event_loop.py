@@ -221,7 +221,7 @@ class RaftServer:
         self._news = False  # the result of ``advance`` for the current batch of events
         sender.set_members(directories_of(core.membership))
         self._committed = core.membership
-        self._note_committed()
+        self._record_committed()
 
     @confined_to(LOOP)
     def advance(self, events: Sequence[Event], now_ms: int) -> bool:
@@ -244,7 +244,7 @@ class RaftServer:
                 self._network.send(peer, self._sender.seal([encode_note(probe)]), Traffic.BULK)
             self._drain()
         if self._committed is not core.log.membership:
-            self._note_committed()
+            self._record_committed()
         # If this server is the only voter, a tick among the events has renewed its read lease.
         # Publish the lease to the reader processes.
         if self._news:
@@ -259,7 +259,7 @@ class RaftServer:
         membership = self._committed
         return server_id <= membership.last_used_id and membership.get(server_id) is None
 
-    def _note_committed(self) -> None:
+    def _record_committed(self) -> None:
         """Remember the newest membership that is known to be committed."""
         self._committed = self.core.log.configuration_at(self.core.commit_index).membership
 
@@ -305,7 +305,7 @@ class RaftServer:
                 self._administrator.take(event, self._now_ms / 1000)
             elif isinstance(event, PeerBusy | Stalled):
                 stalled = event.peer if isinstance(event, PeerBusy) else self.core.server_id
-                self._administrator.health.note_stall(stalled, self._now_ms)
+                self._administrator.health.record_stall(stalled, self._now_ms)
 
     def _dismiss_if_removed(self, sender: int) -> None:
         """Tell a message's sender that it was removed, if it was and has not noticed."""

@@ -134,7 +134,7 @@ class HealthMonitor:
             is_loaded = any(figures.writes_much for figures in self.evidence.figures.values())
             peer.link.replied(note.sent_ms, now_ms, lost_ms + note.lost_ms, is_loaded=is_loaded)
 
-    def note_stall(self, server: int, now_ms: int) -> None:
+    def record_stall(self, server: int, now_ms: int) -> None:
         """Note that a peer, or this server, has been stalled until now."""
         for other, peer in self._peers.items():
             if server in (other, self._core.server_id):
@@ -151,7 +151,7 @@ class HealthMonitor:
         peers = self._peers.items() if has_looked else ()
         return [(server, probe) for server, peer in peers if (probe := peer.delivery.due_probe())]
 
-    def note_choice(self, server: int) -> None:
+    def record_choice(self, server: int) -> None:
         """Note that an operator tells this leader to hand over to ``server``, or with 0 to any."""
         stays = server == self._core.server_id
         self._learn(Choice(self._choice.number + 1, self._core.term + (not stays), server))

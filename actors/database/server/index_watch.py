@@ -90,14 +90,14 @@ class IndexWatch:
             if entries.lineage.duplicates and database.record.number >= 0:
                 self._duplicates.setdefault(database, [])
             if entries.lineage.is_rebuilt:
-                self._note_rebuild(database, name, now)
+                self._record_rebuild(database, name, now)
                 yield entries.lineage
         for name in head.searches:
             if (index := head.schema.indexes[name]).is_wrong:
                 head.schema = head.schema.replaced(build_index(head, index.info, hurried=True))
-                self._note_rebuild(database, name, now)
+                self._record_rebuild(database, name, now)
 
-    def _note_rebuild(self, database: ServerDatabase, name: str, now: float) -> None:
+    def _record_rebuild(self, database: ServerDatabase, name: str, now: float) -> None:
         log.warning("a wrong index was built again", database=database.name, index=name)
         self._rebuilt_at[database.name, name] = now
         database.show_rebuilt_index()

@@ -131,7 +131,7 @@ class Mailbox:
             self.sleeps_until = until
         return max(until - self.clock(), 0.0)
 
-    def note_awake(self) -> None:
+    def record_awake(self) -> None:
         with self.lock:
             self.sleeps_until = _NOW
 
@@ -140,7 +140,7 @@ class Mailbox:
         return self.sleeps_until == _NOW or self.statements.is_taken or self.machine.is_taken
 
     def wake(self) -> None:
-        self.note_awake()
+        self.record_awake()
         self._wake()
 
     @confined_to(LOOP)

@@ -236,7 +236,7 @@ class Reclaimer:
             except DamageError:
                 continue
             if has_freed:
-                self._note_large_work()
+                self._record_large_work()
             if has_freed or is_large or not goes_on():
                 waiting[database] = None
         self._limit_log(thorough)
@@ -268,7 +268,7 @@ class Reclaimer:
                 continue
             with suppress(CorruptionError):  # the store has already reported the damage
                 if goes_on() and database.pack(thorough, goes_on):
-                    self._note_large_work()
+                    self._record_large_work()
                 if database.needs_packing():
                     self._packing[database] = None
 
@@ -281,7 +281,7 @@ class Reclaimer:
         is_full = bool(machine.room.disk_trouble)
         return not is_full or data_bytes(database.head) < machine.host.free_bytes() // 2
 
-    def _note_large_work(self) -> None:
+    def _record_large_work(self) -> None:
         self._last_due = self._clock() + _CALM_SECONDS
 
     @confined_to(MACHINE)
@@ -319,7 +319,7 @@ class Reclaimer:
             if database.is_open:
                 database.set_changed()
                 database.adopt_pieces(start, compacted)
-            self._note_large_work()
+            self._record_large_work()
             if database.is_open and takes_long(database.head):
                 self._fork_from = self._clock() + _FORK_AGAIN_SECONDS
             if not database.dropped:

@@ -103,7 +103,7 @@ class ServerLoop:
         mailbox, poller, has_ended = self._mailbox, self._poller, self._ended.is_set
         while not has_ended():
             receivers = poller.wait(mailbox.fall_asleep())
-            mailbox.note_awake()
+            mailbox.record_awake()
             for receive in receivers:
                 receive()
             # Tick after receiving, so that heartbeats that have arrived are handled first.

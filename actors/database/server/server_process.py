@@ -643,7 +643,7 @@ class ServerProcess:
         self._restart_wanted.wait()
 
     def gateway_silent(self, name: str) -> None:
-        self._assembly.note_silent_gateway(name)
+        self._assembly.record_silent_gateway(name)
 
     def report_host(self, report: dict[str, str]) -> None:
         self._host_report = report

@@ -417,8 +417,8 @@ class MachineThread:
         is_idle = self._clock() - self._applied_at >= IDLE_SECONDS
         compaction.is_in_burst &= not is_idle
         if compaction.incremental and not self.saving:
-            self._note_built_indexes()
-            self._note_deferred_merges()
+            self._record_built_indexes()
+            self._record_deferred_merges()
             is_time = self.is_short or is_idle
             # The files of a dropped database are freed by the next checkpoint.
             databases = self.machine.replica.databases
@@ -432,7 +432,7 @@ class MachineThread:
                 self._wanted = max(self._wanted, self.machine.replica.applied_index)
         self._maybe_save()
 
-    def _note_built_indexes(self) -> None:
+    def _record_built_indexes(self) -> None:
         """Schedule a checkpoint for indexes built in the background, which no log entry shows."""
         replica, progress = self.machine.replica, BUILDING.progress
         if self._compaction.incremental and progress != self._building_seen and not self.saving:
@@ -442,7 +442,7 @@ class MachineThread:
                     database.set_changed()
                     self._is_owed = True
 
-    def _note_deferred_merges(self) -> None:
+    def _record_deferred_merges(self) -> None:
         """Schedule a checkpoint for the merges that were deferred, once there is time for them."""
         if not self.saving and self._merges.mark_due(list(self.machine.replica.databases.open)):
             self._is_owed = True
@@ -459,8 +459,8 @@ class MachineThread:
         If the log has not grown since the last snapshot, a new one needs an empty log entry first.
         Shutdown waits for that only in a cluster of one server, where the entry is sure to commit.
         """
-        self._note_built_indexes()
-        self._note_deferred_merges()
+        self._record_built_indexes()
+        self._record_deferred_merges()
         self._maybe_save()
         awaits_entry = not self._compaction.lacks(self.machine.replica.applied_index)
         is_alone = not self.may_have_followers and self._compaction.incremental

@@ -92,7 +92,7 @@ def _name_cluster(replica: Replica, command: ClusterNamed, _ours: bool) -> None:
 
 
 def _raise_format(replica: Replica, command: FormatRaised, _ours: bool) -> None:
-    replica.upgrade.note_format(replica, command.format)
+    replica.upgrade.record_format(replica, command.format)
     replica.raise_format(command.format)
 
 

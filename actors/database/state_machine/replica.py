@@ -439,7 +439,7 @@ class Replica:
         for record in new:
             if record.parent is not None and (branch := self.databases.get(record.number)):
                 self._begin_assignments(branch)
-                self.upgrade.note_copied(
+                self.upgrade.record_copied(
                     self.databases, branch, record.parent, change.as_of or None
                 )
         for record in change.stored:
@@ -473,7 +473,7 @@ class Replica:
                     authors=authors,
                 )
             if number in self.upgrade.unmigrated:
-                self.upgrade.note_unmigrated(self.databases, [database])
+                self.upgrade.record_unmigrated(self.databases, [database])
         if database is not None and database.parent is None:
             for record in self.databases.directory.branches_of(database.record):
                 if (branch := self.databases.get(record.number)) is not None:

@@ -69,7 +69,7 @@ def _migrate(replica: Replica, command: ZonesRestated | ZonesMigrated, *, ours: 
             replica.record_past([command.write_set], [number], ours=ours)
 
 
-def note_arrival(replica: Replica, parent: ServerDatabase, *, is_checked: bool) -> None:
+def record_arrival(replica: Replica, parent: ServerDatabase, *, is_checked: bool) -> None:
     databases = replica.databases
     # The values of an image are decoded at once, so they no longer show whether they were old.
     is_image = bool(replica.restore_parts.parts)
@@ -84,7 +84,7 @@ def note_arrival(replica: Replica, parent: ServerDatabase, *, is_checked: bool) 
             roots = [one.view() if one.is_open else one.recent_root() for one in graphs]
             is_past_old = past is not None and past.old_until == UNMIGRATED
             if is_past_old or any(map(is_suspect, roots)) or any(map(_has_old_triggers, roots)):
-                replica.upgrade.note_unmigrated(databases, [database])
+                replica.upgrade.record_unmigrated(databases, [database])
                 if database.is_open and not (is_checked and database is parent):
                     values.doubt_indexes(database.view())
 

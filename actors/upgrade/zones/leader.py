@@ -114,7 +114,7 @@ class ZoneMigration:
             self._troubles.pop(database.record.number, None)
         except GraphError as error:
             self._retry_at[database.record.number] = now + _RETRY_SECONDS
-            self._note_trouble(database, error.message)
+            self._record_trouble(database, error.message)
         self._database = None
         return True
 
@@ -135,7 +135,7 @@ class ZoneMigration:
             return False
         return self._retry_at.get(number, now) <= now
 
-    def _note_trouble(self, database: ServerDatabase, reason: str) -> None:
+    def _record_trouble(self, database: ServerDatabase, reason: str) -> None:
         text = f"in {database.name}, date-times of an earlier release wait for their offsets"
         self._troubles[database.record.number] = f"{text}: {reason}"
 
@@ -204,7 +204,7 @@ class ZoneMigration:
         try:
             self._writer.room.admit(database, write_set, len(encoded))
         except GraphError:
-            self._note_trouble(database, "a server lacks memory or disk space")
+            self._record_trouble(database, "a server lacks memory or disk space")
             return False
         self._troubles.pop(number, None)
         written = []

@@ -152,16 +152,16 @@ class StandbyCluster:
         try:
             yield from persistently(self._rounds, self._wait)
         except (NotFollowing, QueryError) as error:
-            self.note_trouble(ErrorText.from_error(error).reason)
+            self.record_trouble(ErrorText.from_error(error).reason)
             raise
 
     def _wait(self, failure: str) -> None:
         self._report(f"trying again: {failure}")
         # Reread the source's databases, since another cluster may have its address by then.
         self._directory_due = 0.0
-        self.note_trouble(failure)
+        self.record_trouble(failure)
 
-    def note_trouble(self, reason: str, *, is_stopped: bool = False) -> None:
+    def record_trouble(self, reason: str, *, is_stopped: bool = False) -> None:
         """Report to the standby cluster, if it is reachable, why replication is interrupted."""
         last = self._last
         if last and last.taken_over_at is None and last.source == self._address:

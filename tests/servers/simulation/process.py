@@ -365,7 +365,7 @@ class Process:
     def _loop(self) -> None:
         """``ServerLoop._loop``, once."""
         self._loop_awake, mailbox = False, self.mailbox
-        mailbox.note_awake()
+        mailbox.record_awake()
         if self.assembly.now_ms - self._paced_ms >= self.world.swarm.heartbeat_interval_ms:
             self._note_wake_up(was_working=False)
         if mailbox.tick_at <= mailbox.clock():

@@ -112,7 +112,7 @@ class Steps(LittleCluster):
     def _turns(self, server: Server, receive: Callable[[], None] = lambda: None) -> None:
         """``ServerLoop._loop``, until it sleeps."""
         mailbox = server.inbox
-        mailbox.note_awake()
+        mailbox.record_awake()
         receive()
         while True:
             if mailbox.tick_at <= self.now:
@@ -121,7 +121,7 @@ class Steps(LittleCluster):
             server.assembly.turn(partial(self._run_step, server))
             if mailbox.fall_asleep():
                 break
-            mailbox.note_awake()
+            mailbox.record_awake()
         self._set_alarm(server)
 
     def _set_alarm(self, server: Server) -> None:

@@ -282,7 +282,7 @@ class Delivery:
                 if reply.status in ANSWERS:
                     return ServerReply(reply, reader.id, 0)
                 self._check_not_terminated(request)
-                readers.note_refusal(reader, statement, reply)
+                readers.record_refusal(reader, statement, reply)
                 return None
         finally:
             self._release(request)
@@ -297,7 +297,7 @@ class Delivery:
             reply: Reply = yield ask
         except ServerLost:
             if request.id in reader.running:
-                suspects.note_death(request, reader.id, self._clock(), reader.running[request.id])
+                suspects.record_death(request, reader.id, self._clock(), reader.running[request.id])
             raise
         finally:
             seconds = self._clock() - reader.running.pop(request.id, inf)
@@ -437,7 +437,7 @@ class Delivery:
         if isinstance(lost, AnswerLost) or 0 < term <= self.view.vacant_term:
             return False
         if lost.incarnation:
-            self._suspects.note_death(request, (server, lost.incarnation), self._clock())
+            self._suspects.record_death(request, (server, lost.incarnation), self._clock())
         return True
 
     def _in_group(self, text: str) -> str:

@@ -149,7 +149,7 @@ class Readers(dict[int, ReaderPlace]):
         elif self._long:
             self._long.pop(hash(statement.query), None)
 
-    def note_refusal(self, reader: ReaderPlace, statement: Statement, reply: Reply) -> None:
+    def record_refusal(self, reader: ReaderPlace, statement: Statement, reply: Reply) -> None:
         """Record a reader's refusal.
 
         If the reader declined the statement, its next runs bypass all readers. Any other refusal

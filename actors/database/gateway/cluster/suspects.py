@@ -41,7 +41,9 @@ class Suspects(FIFOCache[int, tuple[Hashable, float]]):
     def __init__(self) -> None:
         super().__init__(SUSPECTS_MAX)
 
-    def note_death(self, request: Request, death: Hashable, now: float, began: float = inf) -> None:
+    def record_death(
+        self, request: Request, death: Hashable, now: float, began: float = inf
+    ) -> None:
         """Note that a request's server has died, and that nothing of the request was done.
 
         ``death`` identifies the dead process. Raises ``GraphError`` if another process had died

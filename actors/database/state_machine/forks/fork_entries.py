@@ -48,7 +48,7 @@ def update_branch(replica: Replica, command: BranchUpdated, _ours: bool) -> None
         branch.head.projections = old.recent_root().projections
     replica.apply_write_sets(branch, command.write_sets)
     if has_old_zones:
-        replica.upgrade.note_unmigrated(replica.databases, [branch])
+        replica.upgrade.record_unmigrated(replica.databases, [branch])
     replica.begin_past(branch.record.number)
 
 
@@ -80,7 +80,7 @@ def change_pasts(replica: Replica, command: PastChanged, ours: bool) -> None:
                 database.head = adopted(root, database)
                 replica.show_head(database)
         if (past := replica.pasts.to_change(change.reset[0])) is not None:
-            replica.upgrade.note_copied(replica.databases, database, *change.reset)
+            replica.upgrade.record_copied(replica.databases, database, *change.reset)
             past.retain(
                 replica.applied_index,
                 replica.time_ms,

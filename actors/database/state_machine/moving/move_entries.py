@@ -72,4 +72,4 @@ def _arrive(replica: Replica, record: DatabaseRecord, manifest: MoveManifest, so
         for branch in family[1:]:
             if branch.record.number not in replica.pasts.branches:  # else the past has begun anew
                 replica.pasts.branches.load(branch.record.number, roots)
-    replica.upgrade.note_arrival(replica, family[0])
+    replica.upgrade.record_arrival(replica, family[0])

@@ -29,7 +29,7 @@ def end_restore(replica: Replica, command: RestoreEnded, ours: bool) -> None:
     database = replica.numbered(command.database)
     if command.branches is not None:
         _restore_branches(replica, database, command.branches, stops_ttl=command.stops_ttl)
-    replica.upgrade.note_arrival(replica, database, is_checked=ours and not command.capture)
+    replica.upgrade.record_arrival(replica, database, is_checked=ours and not command.capture)
     replica.restore_parts.clear()
 
 

@@ -116,7 +116,7 @@ def test_members_without_an_address_are_where_the_file_says(tmp_path: Path) -> N
     supervisor = Supervisor(plan, {}, print, local=True)
     members = [(1, "VOTER", ""), (2, "VOTER", "10.0.0.9:7001"), (4, "VOTER", "")]
     status = {"server_id": 1, "connected": [2], "members": members, "wanted": {5: "10.0.0.5:7001"}}
-    supervisor._note_members(status)
+    supervisor._record_members(status)
     assert supervisor._misses_members
     assert supervisor._places == {1: "10.0.0.1:7001", 2: "10.0.0.9:7001", 5: "10.0.0.5:7001"}
 

@@ -540,7 +540,7 @@ def test_show_servers_notes_a_silent_gateway_for_a_while() -> None:
     cluster.leader()
     cluster.pass_time(3.0)
     for server in cluster.servers.values():
-        server.assembly.note_silent_gateway(f"gateway {server.id}")
+        server.assembly.record_silent_gateway(f"gateway {server.id}")
     cluster.pass_time(1.0)
     assert notes() == [f"gateway {number} does not answer" for number in (1, 2, 3)]
     cluster.pass_time(10.0)

@@ -48,14 +48,14 @@ class Host:
         directory.mkdir(parents=True, exist_ok=True)
         content = replace(identity, recovered_from=name.recovered_from).encode()
         (directory / "identity.json").write_bytes(content)
-        self.gateway._note_groups()
+        self.gateway._record_groups()
 
     def list_groups(self, servers):
         catalog = Catalog(version=5, cluster_id=OLD.cluster_id).with_group(
             GroupRecord(1, servers=servers)
         )
         (self.directory / "groups.json").write_bytes(catalog.encode())
-        self.gateway._note_groups()
+        self.gateway._record_groups()
 
     async def meet(self, kind, server_id, name, **fields):
         handle = Handle()
