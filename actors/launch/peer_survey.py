@@ -31,7 +31,7 @@ def own_endpoint(plan: LaunchPlan) -> str:
 def survey(
     plan: LaunchPlan, host: Host, callers: Collection[str], seconds: float
 ) -> list[HostReport]:
-    """The answers of the other hosts within ``seconds``. ``callers`` is ``ReportListener.callers``."""
+    """Gather the other hosts' reports within ``seconds``. ``callers`` have called this host."""
     if not plan.servers[0].channel_port:
         return []
     has_data = own_report(host).has_data

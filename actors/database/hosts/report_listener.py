@@ -54,7 +54,7 @@ class ReportListener:
         self._report = report
         self._accepted: set[socket.socket] = set()
         self._closing = threading.Event()
-        self._thread = threading.Thread(target=self._accept, name="vacancy", daemon=True)
+        self._thread = threading.Thread(target=self._accept, name="report-listener", daemon=True)
         self._callers: dict[int, str] = {}  # by the number of the connection; "" without data
         self._numbers = itertools.count()
         self._rejected: TTLCache[str, None]

@@ -353,7 +353,7 @@ class Process:
             self.after(self.random.randint(0, 200), action)
 
     def _note_wake_up(self, *, was_working: bool) -> None:
-        """``measure_wakeup_latency``, once. Its thread is late by the length of a pause, and else on time."""
+        """Measure the wake-up latency once. It is the length of a pause, and else zero."""
         self._paced_ms = self.assembly.now_ms
         self.assembly.health.host.woke(self._paced_ms, was_working=was_working)
 
