@@ -142,8 +142,9 @@ def _split(
     kept = widths > 1
     alone = [cells[place] for place in last_cells[~kept].tolist()]
     kept[~kept] = list(map(bool, map(str.strip, alone) if lenient else alone))
-    for place in np.flatnonzero(sizes == 0).tolist() if lenient else ():
-        cells[place] = None
+    if lenient:
+        for place in np.flatnonzero(sizes == 0).tolist():
+            cells[place] = None
     if trims:
         cells = [cell and (cell.strip() or None) for cell in cells]
     heights, faults = np.ones(len(widths), np.int64), {}
@@ -162,8 +163,9 @@ def _split(
         else:
             for place, cell in zip(places.tolist(), quoted, strict=True):
                 cells[place] = cell
-        for at in compress(range(len(rests)), rests) if any(rests) else ():
-            faults[owners.item(at)] = Fault(quoted[at], rests[at])
+        if any(rests):
+            for at in compress(range(len(rests)), rests):
+                faults[owners.item(at)] = Fault(quoted[at], rests[at])
     ends = line + np.cumsum(heights)
     following_line, rest = ends.item(-1), ""
     if rests and rests[-1] == "":  # the last quote is not closed

@@ -134,7 +134,9 @@ def _check_none_left_out(parts: Mapping[int, GroupBackup]) -> None:
     """
     first = parts[FIRST_GROUP].directory
     for group, part in parts.items():
-        for record in part.saved if group else ():
+        if group == FIRST_GROUP:
+            continue
+        for record in part.saved:
             listed = first.numbered(record.number)
             if listed is not None and listed.created_ms == record.created_ms:
                 continue

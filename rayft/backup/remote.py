@@ -180,9 +180,10 @@ class RemoteFolder:
 
         def action(files: Any) -> T:
             paths = self._paths(name)
-            for path in paths if len(paths) > 1 else ():
-                with suppress(FileNotFoundError):
-                    return read(files, path)
+            if len(paths) > 1:
+                for path in paths:
+                    with suppress(FileNotFoundError):
+                        return read(files, path)
             return read(files, paths[0])
 
         return self._call(name, action)

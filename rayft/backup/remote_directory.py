@@ -35,7 +35,7 @@ def in_system(db: BaseHandle, statement: str, **values: Any) -> list[Record]:
 
 
 def check_server(db: BaseHandle, server: str = "The server") -> None:
-    """Raise ``ServerTooOld``. Each release answers without a leader."""
+    """Raise ``ServerTooOld`` if the server's release is unsupported. This needs no leader."""
     check_release(db.use(SYSTEM_DATABASE).query("SHOW VERSION", read=True).all()[0][0], server)
 
 
@@ -48,7 +48,8 @@ def read_directory(db: BaseHandle) -> DatabaseDirectory:
     """List the databases with SHOW DATABASES. Their numbers are local, not the servers' own."""
     rows = {row["name"]: row for row in in_system(db, "SHOW DATABASES YIELD *")}
     rows.pop(SYSTEM_DATABASE, None)
-    records, inherited = [], False
+    records = []
+    inherited = False
     for number, (name, row) in enumerate(rows.items()):
         options = row["options"] or {}
         inherited = inherited or bool(options.get("fallback"))
@@ -93,7 +94,8 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
     if wanted.dialect in DIALECTS and wanted.dialect != present.dialect:
         yield f"ALTER DATABASE $name SET OPTION dialect '{wanted.dialect}'"
     # Change capture is only ever switched on here, because a consumer may depend on it.
-    if present.capture == change_log.OFF != wanted.capture and wanted.capture in change_log.MODES:
+    wants_capture = wanted.capture != change_log.OFF and wanted.capture in change_log.MODES
+    if wants_capture and present.capture == change_log.OFF:
         yield f"ALTER DATABASE $name SET OPTION txLogEnrichment '{wanted.capture}'"
     if wanted.read_only != present.read_only:
         yield f"ALTER DATABASE $name SET ACCESS READ {'ONLY' if wanted.read_only else 'WRITE'}"

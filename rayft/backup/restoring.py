@@ -185,12 +185,13 @@ def _check_branches_are_whole(contents: BackupContents, choice: RestoreOptions) 
 def _lost_data(
     contents: BackupContents, chosen: Iterable[DatabaseRecord], choice: RestoreOptions
 ) -> Iterator[str]:
-    for group in () if choice.only else contents.missing_groups:
-        yield (
-            f"the backup lacks the databases of group {group}, which did not answer. With its "
-            f"folder, {option('until', 'latest')} takes them from an earlier backup and the "
-            "archived log"
-        )
+    if not choice.only:
+        for group in contents.missing_groups:
+            yield (
+                f"the backup lacks the databases of group {group}, which did not answer. With its "
+                f"folder, {option('until', 'latest')} takes them from an earlier backup and the "
+                "archived log"
+            )
     for record in (one for one in chosen if one.lost_group):
         yield (
             f"{record.name} was waiting for its restore when it was saved, and may be empty. "
@@ -258,8 +259,9 @@ class _RestoreRun:
         self.existing = {name: each.name for each in self._present for name in each.names}
         # The branches to restore, keyed by the number of their parent database.
         self._branches: dict[int | None, list[DatabaseRecord]] = {}
-        for branch in contents.manifest.branches if contents.manifest and choice.branches else ():
-            self._branches.setdefault(branch.parent, []).append(branch)
+        if contents.manifest and choice.branches:
+            for branch in contents.manifest.branches:
+                self._branches.setdefault(branch.parent, []).append(branch)
         self.done: list[str] = []
         self.created: list[str] = []
         # For each option, the existing databases on which the restore has set it.
@@ -366,8 +368,9 @@ class _RestoreRun:
             present = self._present.named(name) or DatabaseRecord(0, name)
             is_copy = name != record.name
             wanted = structs.replace(record, online=True, read_only=False) if is_copy else record
-            for text in setting_statements(present, wanted) if self._gets_settings(name) else ():
-                self._command(text, name=name)
+            if self._gets_settings(name):
+                for text in setting_statements(present, wanted):
+                    self._command(text, name=name)
             for alias in self._aliases(record, name):
                 self._command(alias_statement(self._present, alias), alias=alias, name=name)
             if record.ttl_runs is not None:

@@ -160,9 +160,10 @@ class BackupSchedule:
         decision = decide_retention(backups.readable, logs.readable, newest, policy, bases)
         for reason in decision.reasons:
             self._report(reason)
-        for group in groups if policy.log_cluster_id else ():
-            for name in expired_group_logs(backups.readable, decision, group, heads[group]):
-                with_log_of(self._location, group).remove(name)
+        if policy.log_cluster_id:
+            for group in groups:
+                for name in expired_group_logs(backups.readable, decision, group, heads[group]):
+                    with_log_of(self._location, group).remove(name)
         for name in decision.expired:
             self._location.remove(name)
 

@@ -76,10 +76,11 @@ def moved_homes(users: Users, directory: DatabaseDirectory, change: DirectoryCha
     freed = {name for record in earlier if not record.is_branch for name in record.names}
     freed.difference_update(*(record.names for record in change.stored))
     moved = []
-    for user in users if new_names or freed else ():
-        database, separator, branch = user.home.partition(SEPARATOR)
-        if database in new_names:
-            moved.append(replace(user, home=new_names[database] + separator + branch))
-        elif database in freed:
-            moved.append(replace(user, home_dropped=True))
+    if new_names or freed:
+        for user in users:
+            database, separator, branch = user.home.partition(SEPARATOR)
+            if database in new_names:
+                moved.append(replace(user, home=new_names[database] + separator + branch))
+            elif database in freed:
+                moved.append(replace(user, home_dropped=True))
     return users.changed(UserChange(tuple(moved)), 0) if moved else users

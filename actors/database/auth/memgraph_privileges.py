@@ -154,8 +154,9 @@ def _of_clauses(granted: set[str], denied: set[str]) -> Iterator[RolePrivilege]:
     if granted & {"CREATE", "SET"}:
         yield RolePrivilege(_P.NAME_MANAGEMENT)
     for action, clause, _ in (*_ON_ELEMENTS, *_ON_LABELS):
-        for element in (NODE, RELATIONSHIP) if clause in denied else ():
-            yield RolePrivilege(action, denied=True, element=element)
+        if clause in denied:
+            for element in (NODE, RELATIONSHIP):
+                yield RolePrivilege(action, denied=True, element=element)
 
 
 def _of_elements(
@@ -181,6 +182,7 @@ def _of_elements(
             refused |= names - allowed
         for name in allowed | refused:
             yield RolePrivilege(action, name in refused, element=element, name=name)
-    for action, clause, permissions in _ON_LABELS if element == NODE and not names else ():
-        if clause in clauses and all(("", key) in granted for key in permissions):
-            yield RolePrivilege(action, element=NODE)
+    if element == NODE and not names:
+        for action, clause, permissions in _ON_LABELS:
+            if clause in clauses and all(("", key) in granted for key in permissions):
+                yield RolePrivilege(action, element=NODE)

@@ -203,24 +203,26 @@ def _exposed(
     homes = {DEFAULT_DATABASE, *(user.home for user in saved)}
     holders: dict[int, set[str]] = {}  # the roles that have denials, by place
     for name, role in saved.roles.items():
-        for place in role.by_database if name != PUBLIC else ():
-            if denials_of(role, [place]):
-                holders.setdefault(place, set()).add(name)
+        if name != PUBLIC:
+            for place in role.by_database:
+                if denials_of(role, [place]):
+                    holders.setdefault(place, set()).add(name)
     for record, name in request.planned:
         target = directory.named(name) or DatabaseRecord(directory.next_number, name)
         places = [record.number, EVERY_DATABASE, *[HOME_DATABASE] * bool(homes & {*record.names})]
         denying = set().union(*(holders.get(place, ()) for place in places))
         absent = {role for role in denying if not after.knows_role(role)}
-        for user in readers if denying else ():
-            lost = absent
-            if request.lists_members:
-                had = namesake.roles if (namesake := saved.named(user.name)) else ()
-                roles = (after.named(user.name) or user).roles
-                has = {n for role in roles for n in (role, *after.roles[role].former_names)}
-                lost = denying.intersection(had) - has
-            is_home = (user.home or DEFAULT_DATABASE) in target.names
-            if lost and _reads(before.permissions(user).in_database(target.number, is_home)):
-                yield user.name
+        if denying:
+            for user in readers:
+                lost = absent
+                if request.lists_members:
+                    had = namesake.roles if (namesake := saved.named(user.name)) else ()
+                    roles = (after.named(user.name) or user).roles
+                    has = {n for role in roles for n in (role, *after.roles[role].former_names)}
+                    lost = denying.intersection(had) - has
+                is_home = (user.home or DEFAULT_DATABASE) in target.names
+                if lost and _reads(before.permissions(user).in_database(target.number, is_home)):
+                    yield user.name
 
 
 def _copies(

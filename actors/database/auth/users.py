@@ -270,8 +270,9 @@ class Users:
         found = self._permissions.get(key)
         if found is None:
             roles = [self.roles[name] for name in (PUBLIC, *user.roles) if name in self.roles]
-            for name in user.roles if has_token else ():
-                roles += self._former_denials.get(name, ())
+            if has_token:
+                for name in user.roles:
+                    roles += self._former_denials.get(name, ())
             roles = [role.for_user(who, user.roles) for role in roles]
             if len(self._permissions) >= _PERMISSIONS_MAX:
                 self._permissions.clear()  # cachetools would need a lock between threads

@@ -72,12 +72,13 @@ def restatement(root: Root, start: int, *, of_nodes: bool) -> Restatement:
     read = root.node_property if of_nodes else root.relationship_property
     setting = SetNodeProperty if of_nodes else SetRelationshipProperty
     ids, next_id = scan(None, start, _STEP_ROWS)
-    for key, rows in root.keys_held(ids, of_nodes=of_nodes) if len(ids) else ():
-        if any(owner.counts[OBJECT] for owner in _owners(root, key, of_nodes)):
-            holders = ids[np.sort(rows)]
-            values = read(holders, key)
-            if len(named := _named_rows(values, unknown)):
-                write_set.steps.append(setting(holders[named], key, values.take(named)))
+    if len(ids):
+        for key, rows in root.keys_held(ids, of_nodes=of_nodes):
+            if any(owner.counts[OBJECT] for owner in _owners(root, key, of_nodes)):
+                holders = ids[np.sort(rows)]
+                values = read(holders, key)
+                if len(named := _named_rows(values, unknown)):
+                    write_set.steps.append(setting(holders[named], key, values.take(named)))
     if write_set.steps:  # the old values of a restored image get their offsets by being decoded
         write_set = replace(decode(encode(write_set)), is_checked=True)
     return Restatement(write_set, next_id, unknown)
@@ -295,11 +296,12 @@ def _all_owners(root: Root) -> list[TaggedCells]:
 
 def _pages(owners: Iterable[TaggedCells]) -> Iterator[ValuePage]:
     for owner in owners:
-        for page in owner.heap.parts()[0] if owner.counts[OBJECT] else ():
-            width, rest = divmod(page.size - 5 * page.count - 4, page.count)
-            is_even = page.count > 1 and not rest and not width % 4
-            if not (owner.heap.packs and is_even and width >= _EMBEDDING_BYTES_MIN):
-                yield page
+        if owner.counts[OBJECT]:
+            for page in owner.heap.parts()[0]:
+                width, rest = divmod(page.size - 5 * page.count - 4, page.count)
+                is_even = page.count > 1 and not rest and not width % 4
+                if not (owner.heap.packs and is_even and width >= _EMBEDDING_BYTES_MIN):
+                    yield page
 
 
 def has_objects(root: Root) -> bool:

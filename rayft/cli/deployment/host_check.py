@@ -181,9 +181,10 @@ def compare_hosts(
         ]
     first_member, first = found[0]
     clusters = {m.server_id: f.directories.get(f"server_{m.server_id}", "") for m, f in found}
-    for member, facts in found if replaces else ():
-        ids = (cluster for cluster in facts.directories.values() if cluster)
-        clusters[member.server_id] = clusters[member.server_id] or next(ids, "")
+    if replaces:
+        for member, facts in found:
+            ids = (cluster for cluster in facts.directories.values() if cluster)
+            clusters[member.server_id] = clusters[member.server_id] or next(ids, "")
     known = next((c for c in clusters.values() if c), "")
     seen = {member.host for member, _ in found}
     for member, facts in found:

@@ -252,11 +252,12 @@ async def keep_moving(caller: Caller) -> None:
             for move in (await read_catalog(caller)).moves:
                 if move.id and move.id not in running:
                     running[move.id] = asyncio.create_task(drive(move))
-        for own in () if view.serving_leader else map(caller.in_group, caller.groups()):
-            if own.view.serving_leader == view.home:
-                for move in (await read_status(own)).catalog.moves:
-                    if move.id and move.target == own.group:
-                        await MoveDriver(caller, move).serve_if_left()
+        if not view.serving_leader:
+            for own in map(caller.in_group, caller.groups()):
+                if own.view.serving_leader == view.home:
+                    for move in (await read_status(own)).catalog.moves:
+                        if move.id and move.target == own.group:
+                            await MoveDriver(caller, move).serve_if_left()
 
     try:
         while True:

@@ -81,11 +81,12 @@ async def _completed(
     others = [caller.in_group(group) for group in holders - {caller.group}]
     found = await asyncio.gather(*(_listing(other, names, False) for other in others))
     for asked, known in zip((caller, *others), (listing, *found), strict=True):
-        for record in known.records if known else ():
-            if record.is_branch:
-                records[record.number] = structs.replace(record, group=asked.group)
-            elif record.group == asked.group and record.number in records:
-                records[record.number] = record
+        if known:
+            for record in known.records:
+                if record.is_branch:
+                    records[record.number] = structs.replace(record, group=asked.group)
+                elif record.group == asked.group and record.number in records:
+                    records[record.number] = record
     return replace(listing, records=list(records.values()))
 
 

@@ -108,8 +108,9 @@ def _role_commands(members: Mapping[str, list[str]], with_users: bool) -> Iterat
         if role not in FIRST_ROLES:
             yield f"CREATE ROLE {quoted_name(role)}"
         shown = role if role in BUILT_IN else quoted_name(role)
-        for name in names if with_users and role != PUBLIC else ():
-            yield f"GRANT ROLE {shown} TO {quoted_name(name)}"
+        if with_users and role != PUBLIC:
+            for name in names:
+                yield f"GRANT ROLE {shown} TO {quoted_name(name)}"
 
 
 async def _privileges(context: CommandContext, action: c.ShowPrivileges) -> Table:
@@ -137,8 +138,9 @@ def of_roles(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]
     """
     for role in sorted(set(names) & listing.roles.keys() if names else listing.roles):
         yield from _decoded(listing, listing.roles[role], role, None)
-    for user in () if names else listing.users:
-        yield from _decoded(listing, user.get("privileges", "[]"), None, user["name"])
+    if not names:
+        for user in listing.users:
+            yield from _decoded(listing, user.get("privileges", "[]"), None, user["name"])
 
 
 def of_users(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]:

@@ -133,10 +133,11 @@ class Pages:
         """
         groups = self._router.locator.groups_of_host()
         pages = await asyncio.gather(*(self._group_page(group, path) for group in groups))
-        for group in self._inherited_groups() if path == _CAUGHT_UP else ():
-            if group not in groups:
-                groups.append(group)
-                pages.append(await self._group_page(group, path))
+        if path == _CAUGHT_UP:
+            for group in self._inherited_groups():
+                if group not in groups:
+                    groups.append(group)
+                    pages.append(await self._group_page(group, path))
         for group, page in zip(groups, pages, strict=True):
             if page.status != OK and not self._fails_as_a_whole(group, path):
                 return page

@@ -453,8 +453,9 @@ class Session:
             yield from transaction.rollback()
         elif transaction.server or not self._held:
             index = yield from transaction.commit()
-        for change in self._held if commit else ():  # there is one at most
-            index = yield ApplyDeferred(change)
+        if commit:
+            for change in self._held:  # there is one at most
+                index = yield ApplyDeferred(change)
         self._transaction, self._held = None, []
         self._results.clear()
         return index

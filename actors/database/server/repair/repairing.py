@@ -190,10 +190,11 @@ class Repairer:
     def _damaged(self) -> set[int]:
         """The databases that need a repair."""
         numbers = self._owners | self._databases.suspended
-        for database in self._databases.open if self._has_found_damage else ():
-            indexes = database.head.schema.indexes.values()
-            if any(isinstance(index.failure, DamageError) for index in indexes):
-                numbers.add(owner_of(database.record.number))
+        if self._has_found_damage:
+            for database in self._databases.open:
+                indexes = database.head.schema.indexes.values()
+                if any(isinstance(index.failure, DamageError) for index in indexes):
+                    numbers.add(owner_of(database.record.number))
         return {number for number in numbers if self._databases.get(number) is not None}
 
     def _peers(self) -> list[int]:
@@ -288,7 +289,9 @@ class Repairer:
     def _suspend_unsavable(self) -> None:
         """Suspend the damaged databases that make checkpoints fail for all databases."""
         numbers, self._unsavable = self._unsavable, set()
-        for database in map(self._databases.get, numbers if self._damage.missing else ()):
+        if not self._damage.missing:
+            return
+        for database in map(self._databases.get, numbers):
             if database is not None and self._rebuilder.is_quiet(database):
                 self._databases.suspend(database)
 
