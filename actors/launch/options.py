@@ -631,8 +631,12 @@ def _listing(options: LaunchOptions) -> Listing | None:
     if not (options.join or listed.is_changed):
         listed = load_coordination(file)
     if listed.all_loopback:
-        message = "servers on loopback addresses have no port at which to ask one another"
-        refuse_flag("--replace_if_empty", message, "list the hosts' own addresses, or leave it out")
+        message = "this flag needs servers on separate hosts, but they have loopback addresses"
+        refuse_flag(
+            "--replace_if_empty",
+            message,
+            "list the hosts' own addresses in the coordination file, or leave the flag out",
+        )
     (entry,) = _members_to_start(options, listed)
     return Listing(listed, entry, joins=options.join or entry.server_id in listed.joining)
 

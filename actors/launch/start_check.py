@@ -42,8 +42,8 @@ RETRY_SECONDS = 30.0
 REHEARSAL_SECONDS_MAX = 120.0
 MESSAGE_CHARS_MAX = 600
 _WAKE_SECONDS = 0.2
-_TOO_SLOW = f"the check of its start did not end within {REHEARSAL_SECONDS_MAX:g} s"
-_KILLED = "the check of its start was killed, probably for lack of memory"
+_TOO_SLOW = f"the trial start on its host did not finish within {REHEARSAL_SECONDS_MAX:g} s"
+_KILLED = "the trial start on its host was killed, probably for lack of memory"
 
 _Signature = tuple[object, ...]
 
@@ -164,7 +164,7 @@ def _message(status: int, output: str) -> str:
         return _KILLED
     lines = output.strip().splitlines()
     if not lines:
-        return f"the check of its start has ended with status {status}"
+        return f"the trial start on its host exited with status {status}"
     if "Traceback (most recent call last):" in lines:
         return f"{lines[-1]}. Check the installation of Rayft."
     text = output.strip().removeprefix("rayft: ").removeprefix("memgraph_ha: ")

@@ -52,8 +52,9 @@ class IncrementalBackup:
             lease.renew()
         if cold:
             report(
-                f"{len(cold):,} of the packs in {lease.location.describe(FOLDER)} are in cold "
-                "storage, such as GLACIER. This backup does not use them; older ones may need them"
+                f"{len(cold):,} of the block files in {lease.location.describe(FOLDER)} are in "
+                "cold storage, such as GLACIER. This backup does not use them; older ones may "
+                "need them"
             )
         for pack in sorted(packs.troubles.keys() - doomed - cold):
             trouble = f"{lease.location.describe(pack)} {packs.troubles[pack]}"

@@ -304,10 +304,14 @@ def _print_status(
     if whole["transitions"]:
         click.echo("\n  ".join(["\nSecrets are being changed:", *whole["transitions"]]))
     if whole["apart"]:
-        click.echo("\nApart from the common Ray cluster, which only your own Ray tasks need:")
+        click.echo(
+            "\n"
+            "These servers are outside the common Ray cluster, which affects only your own Ray "
+            "tasks:"
+        )
         for server_id, reason in whole["apart"].items():
             click.echo(f"  server {server_id}: {reason}")
-        click.echo("Once the cause is gone, rayft restart --rolling unites the hosts.")
+        click.echo("To bring them back, remove the cause, and run rayft restart --rolling.")
     if whole["problems"]:
         click.echo("\n  ".join(["\nNeeds attention:", *whole["problems"]]))
         if not all(job["healthy"] for job in jobs or ()):

@@ -37,7 +37,7 @@ None of them may be running.
     have some: if it can still be started, start it, and run this command again.
   * Writes at the end of this log that were never acknowledged become part of the data.
   * The other servers can never come back, because this one gets a new cluster id. Their data
-    cannot be merged. Set their directories aside, and add new servers under new ids.
+    cannot be merged. Move their directories away, and add new servers under new ids.
   * Old bookmarks of clients may be ahead of the new log: restart the clients.
 """
 OF_COPIES = """\

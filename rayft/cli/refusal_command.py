@@ -51,7 +51,10 @@ def forget_refusal(directory: Path) -> None:
             for file in files:
                 click.echo(f"{file.parent} has forgotten {_SUBJECTS[file.name]}.")
             for server in filter(is_rolled_back, servers):
-                click.echo(f"{server} was rolled back or has forked, and stays refused.")
+                click.echo(
+                    f"{server} was rolled back or has forked, and stays refused. rayft status "
+                    "says how to replace it."
+                )
     except (DirectoryRefused, OSError) as error:
         raise click.ClickException(f"{str(error).rstrip('.')}. Nothing was changed.") from error
 

@@ -199,7 +199,7 @@ def _host_not_back(
         own = groups.get(group, [])
         for now in (one for one in own if one["id"] == row["id"]):
             if _item(now, DECLINED_RESTARTS) not in (None, _item(row, DECLINED_RESTARTS)):
-                reason = _item(now, START_PROBLEM) or "the check of its start has failed"
+                reason = _item(now, START_PROBLEM) or "the trial start on its host has failed"
                 raise NotHealthy(
                     f"server {row['id']} keeps running, because {reason.rstrip('.')}. "
                     f"{_done_text(done)}"

@@ -134,8 +134,8 @@ def _left_out_text(found: Diagnosis, recovered_logs: Sequence[Replica]) -> str:
 
 def _keep_text(newer: NewerData) -> str:
     return (
-        f"Keep {newer.replica.log.path}: rayft recover --copy makes a separate cluster of a copy "
-        "of it, where you can read those writes."
+        f"Keep {newer.replica.log.path}. To read those writes, copy that directory, and run rayft "
+        "recover --copy on the copy, which makes it a separate cluster."
     )
 
 
@@ -185,8 +185,9 @@ def _regain_majority(found: Diagnosis) -> Step | None:
         return None
     if found.is_majority(found.members_with(Outlook.VOTES)):
         return Step(
-            "Enough servers run or are starting to elect a leader. If none does within a minute, "
-            "see their notes, and check the network between their hosts.",
+            "Enough servers run or are starting to elect a leader. If there is no leader within "
+            "a minute, look for warnings in rayft servers, and check the network between their "
+            "hosts.",
             (Command("", STATUS),),
         )
     returning = found.members_with(Outlook.RETURNS)
@@ -197,14 +198,14 @@ def _regain_majority(found: Diagnosis) -> Step | None:
     recovery = _recovery(found)
     for member in found.members_with(Outlook.UNKNOWN):
         explanation = (
-            "Only if the servers that give no report are lost for good, with any writes that only "
-            f"they had: {recovery.explanation}"
+            "Only if the servers that give no report are lost for good, and you accept losing "
+            f"any writes that only they had: {recovery.explanation}"
         )
         return _remedy(member, structs.replace(recovery, explanation=explanation))
     for member in (one for one in found.members if one.hides_data):
         explanation = (
-            f"Only if that directory is lost for good, with any writes that only it had: "
-            f"{recovery.explanation}"
+            "Only if that directory is lost for good, and you accept losing any writes that only "
+            f"it had: {recovery.explanation}"
         )
         return Step(
             f"{_sentence(member)} It may have the newest data. Remove the cause that it reports, "
@@ -236,8 +237,9 @@ def _recovery(found: Diagnosis) -> Step:
         )
     elif newest.log.state is State.ROLLED_BACK:
         explanation += (
-            " But some server has seen a later state of it. If the cluster has hosts that are not "
-            "listed here, first run rayft status on those."
+            " But that directory was restored from an older snapshot or copy, so newer data may "
+            "exist. If the cluster has hosts that are not listed here, first run rayft status on "
+            "those."
         )
     return Step(explanation, (recovery_command(newest),))
 

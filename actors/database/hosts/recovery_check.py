@@ -64,9 +64,9 @@ def _fork_refusal(found: Diagnosis, own: LogReport) -> str:
         ids = {one.server_id for one in voting} or found.leaders
         return (
             f"This cluster still has a majority: the servers {', '.join(map(str, sorted(ids)))} "
-            "were reached. A recovery would split it into two that both take writes. Nothing was "
-            "changed. rayft status names the next command. If the others cannot elect a leader, "
-            f"stop them first. {_FOR_COPIES}"
+            "were reached. A recovery would split it into two clusters that both accept writes. "
+            "Nothing was changed. Run rayft status to see what to do instead. If the others "
+            f"cannot elect a leader, stop them first. {_FOR_COPIES}"
         )
     for recovered in found.recovered_logs:
         if RULES[recovered.log.state].outlook is Outlook.VOTES:

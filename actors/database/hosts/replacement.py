@@ -69,7 +69,8 @@ def next_change(
     if absent := [one for one in voters if one in silent]:
         return (
             f"no member has the address {replacement.address}, and server {absent[0]} does not "
-            "answer. If that is this host, write its address as SHOW SERVERS does"
+            "answer. If this host is meant to replace that server, spell its address in the "
+            "coordination file as SHOW SERVERS does"
         )
     if len(voters) >= replacement.cluster_size:
         return (

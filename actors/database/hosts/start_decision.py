@@ -129,8 +129,9 @@ def decide(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> 
     directory = current_directory(host)
     if _is_hidden(host, directory):
         return Refuse(
-            "the durability directory does not hold its data any more. Put it back. If a volume "
-            "was mounted over it, stop this host, unmount the volume, and move the data onto it.",
+            "the durability directory does not hold its data any more. Put the data back. If a "
+            "volume was mounted over it, stop this host, unmount the volume, and move the data "
+            "onto it.",
             State.UNMOUNTED,
         )
     if _awaits_volume(host):
@@ -313,8 +314,8 @@ def _withheld_text(directory: Directory, group: int) -> str:
 
 def _remembered_text(directory: Directory, refusal: str) -> str:
     return (
-        f"An earlier start was refused, and that still holds: {refusal} To take the refusal back, "
-        f"run: rayft forget-refusal {directory.path}"
+        f"An earlier start was refused, and the refusal still applies: {refusal} If the reason is "
+        f"gone, clear the refusal with: rayft forget-refusal {directory.path}"
     )
 
 
@@ -382,8 +383,9 @@ def _copy_text(directory: Directory, peer: HostReport) -> str:
         f"{directory.path} is a copy of server {directory.server_id}, which runs at "
         f"{peer.members[directory.server_id]}, and the host at {peer.address} belongs to that "
         "cluster. Nothing was started. To move the server, stop it there, delete this copy, and "
-        "copy its directory again. To start a separate cluster, run rayft recover on the copy, and "
-        f"list only this host. If the original was already stopped, run: {forget}"
+        "copy its directory again. To start a separate cluster, run rayft recover on the copy, "
+        "and list only this host in its coordination file. If the original was already stopped, "
+        f"run: {forget}"
     )
 
 
@@ -410,8 +412,8 @@ def _name_mismatch(host: Host, peers: Sequence[HostReport]) -> str:
     if members and not names and host.cluster_name and (host.replaces or not host.joins):
         return (
             f"it has the --cluster_name {host.cluster_name}, and the cluster at "
-            f"{_addresses(members)} has none. If that is its cluster, restart a member with the "
-            "flag, or this host without it"
+            f"{_addresses(members)} has none. If this host belongs to that cluster, restart one "
+            "of its members with the flag, or restart this host without it"
         )
     return ""
 
@@ -432,7 +434,10 @@ def _as_initial_voter(host: Host, peers: Sequence[HostReport], listened_seconds:
     if doubt := _doubt(host, peers, found):
         return Wait(doubt)
     if evidence := _exchanged_text(host, peers) or _earlier_cluster(host, found):
-        note = f"this host bootstraps no cluster, and waits for its leader, because {evidence}"
+        note = (
+            "this host does not bootstrap a new cluster, but waits for the leader of the "
+            f"existing one, because {evidence}"
+        )
         return Start(host.entry.server_id, note=note)
     return _found(host, listened_seconds)
 
@@ -443,15 +448,16 @@ def _doubt(host: Host, peers: Sequence[HostReport], found: Diagnosis) -> str:
         return ""
     if closed := _closed(found):
         return (
-            f"{closed} is there, but has another token or certificate, or hangs, and may have "
-            "data. Give all hosts the token that is in the durability directory of a host with "
-            "data, or stop that host if it is of another cluster"
+            f"{closed} may have the cluster's data, and cannot be asked. It accepts connections, "
+            "but has another token or certificate, or hangs. Give all hosts the token that is in "
+            "the durability directory of a host with data, or stop that host if it belongs to "
+            "another cluster"
         )
     if unanswered := _unanswered_holders(host, peers):
         return (
-            f"there is no answer from {unanswered}, where there has been data. Start that host. If "
-            "its data is lost or unwanted, stop the empty hosts, and run rayft forget-refusal on "
-            "the durability directory of each"
+            f"there is no answer from {unanswered}, where there has been data. A new cluster "
+            "could hide that data, so start that host. If its data is lost or unwanted, stop the "
+            "empty hosts, and run rayft forget-refusal on the durability directory of each"
         )
     return ""
 
@@ -484,9 +490,9 @@ def _as_replacement(host: Host, peers: Sequence[HostReport], listened_seconds: f
         return Wait(doubt)
     if evidence := _earlier_cluster(host, found):
         return Wait(
-            f"{evidence}, but no leader. Start the other servers that have data. If most have lost "
-            "theirs, rayft status names the one on which to run rayft recover. The empty servers "
-            "then join it"
+            f"{evidence}, but no leader. Start the other servers that have data. If a majority "
+            "has lost its data, rayft status names the server on which to run rayft recover. The "
+            "empty servers then join the recovered cluster"
         )
     if silent := _silent(found):
         return Wait(
@@ -495,7 +501,11 @@ def _as_replacement(host: Host, peers: Sequence[HostReport], listened_seconds: f
             "--channel_port"
         )
     if host.joins or host.listed.is_changed:
-        return Wait("no listed host has data, and only the servers from 1 on found a cluster")
+        return Wait(
+            "no listed host has data, and this host may only join an existing cluster. To "
+            "bootstrap a new one, number the servers in the coordination file from 1, and start "
+            "them without --join"
+        )
     return _found(host, listened_seconds)
 
 
@@ -544,8 +554,8 @@ def _exchanged_text(host: Host, peers: Sequence[HostReport]) -> str:
         if directory.has_data and not directory.is_removed and home not in supplied:
             return (
                 f"{directory.path} has the data of server {directory.server_id}, which belongs to "
-                f"the host at {home}. Start that host with it. If hosts have got each other's "
-                "volumes or server ids, stop them and exchange those back, which loses nothing"
+                f"the host at {home}. Start that host with it. If the hosts' volumes or server "
+                "ids were mixed up, stop the hosts and exchange those back, which loses nothing"
             )
     return ""
 

@@ -52,7 +52,7 @@ RULES: Final = {
     State.STOPPED: Rule(Outlook.RETURNS, "is stopped", "Start it.", START),
     State.MISNAMED: Rule(
         Outlook.RETURNS,
-        "was started with another --cluster_name than its data has",
+        "was started with a --cluster_name that differs from the one in its data",
         "Start it with its former --cluster_name.",
         START,
     ),
@@ -78,7 +78,10 @@ RULES: Final = {
     ),
     State.EMPTY: Rule(Outlook.LOST, "has lost its data"),
     State.ROLLED_BACK: Rule(Outlook.LOST, "was restored from an older snapshot or copy"),
-    State.FORKED: Rule(Outlook.LOST, "has a history that the other servers have left"),
-    State.OUTDATED: Rule(Outlook.LOST, "has a directory that its cluster refuses"),
+    State.FORKED: Rule(
+        Outlook.LOST,
+        "has diverged from the other servers, which have continued from an older state",
+    ),
+    State.OUTDATED: Rule(Outlook.LOST, "has an outdated directory, which its cluster refuses"),
     State.DAMAGED: Rule(Outlook.LOST, "has a directory that it cannot use"),
 }

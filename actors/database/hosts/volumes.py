@@ -48,7 +48,7 @@ def missing_volume(root: Path) -> str:
         return ""
     return (
         f"its data was on a volume at {volume}, where nothing is mounted now. Mount that volume, "
-        f"or a new one. To do without a volume, delete {_record()}"
+        f"or a new one. To start without a volume there, delete {_record()}"
     )
 
 

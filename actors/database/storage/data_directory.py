@@ -311,11 +311,11 @@ def removed_text(server_id: int, directory: Path | str) -> str:
 def rolled_back_text(server_id: int) -> str:
     """The error and remedy for a server whose directory has lost its newest state."""
     return (
-        f"The data directory of server {server_id} is older than other servers have seen it: it "
-        "was restored from a snapshot or a copy, or its disk has lost synced writes. It must not "
-        "take part again, because its vote could undo acknowledged writes. "
-        "Run rayft status, which names the next command. While the others have a majority: "
-        f"{_replacement_text(server_id)}"
+        f"The data directory of server {server_id} has gone back to an older state than the other "
+        "servers have seen: it was restored from a snapshot or a copy, or its disk has lost "
+        "synced writes. The server must not rejoin the cluster, because its vote could undo "
+        "acknowledged writes. Run rayft status, which names the next command. If the other "
+        f"servers still have a majority, replace this one. {_replacement_text(server_id)}"
     )
 
 
@@ -354,8 +354,8 @@ def check_not_rolled_back(path: Path, server_id: int) -> None:
         raise RolledBack(f"{path}: {forked_text(server_id)}")
     if is_rolled_back(path):
         raise RolledBack(
-            f"{path}: {rolled_back_text(server_id)} Release 0.10.0 also retired servers that were "
-            "working; for those, see 'Disk snapshots' in the manual."
+            f"{path}: {rolled_back_text(server_id)} Release 0.10.0 could also mark a healthy "
+            "server in this way; for that case, see docs/reference/old-data.md."
         )
 
 

@@ -30,9 +30,10 @@ def store_refusal(directory: Path, cluster_id: str, reason: str) -> None:
 def given_up_text(server_id: int, directory: Path | str, address: str) -> str:
     """The error for a directory from whose cluster the one at ``address`` was recovered."""
     return (
-        f"The host at {address} runs a cluster that rayft recover has made from that of server "
-        f"{server_id}, and {directory} has its outdated data. If the recovery was a mistake, stop "
-        f"the recovered cluster, run rayft forget-refusal {directory}, and start this host again."
+        f"The host at {address} runs a cluster that rayft recover has made from the old cluster "
+        f"of server {server_id}. {directory} has its outdated data from before that recovery. If "
+        "the recovery was a mistake, stop the recovered cluster, run rayft forget-refusal "
+        f"{directory}, and start this host again."
     )
 
 

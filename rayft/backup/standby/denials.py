@@ -46,7 +46,7 @@ class Denials:
             return _lag(f"denials cannot be carried over: {error.message}")
         if not remedies:
             return None
-        return _lag(f"denials of the source are not enforced here without {listed(remedies)}")
+        return _lag(f"denials of the source are not enforced here until you run {listed(remedies)}")
 
     def _carry(self, names: Collection[str]) -> list[str]:
         """Send the denials. Returns the CREATE ROLE and GRANT ROLE statements still needed."""

@@ -115,7 +115,8 @@ def compare_with_source(
         elif name not in taken.positions:
             lags.append(Lag(name, reason="it was not followed here"))
         elif not there.is_continued(taken.positions[name][0]):
-            lags.append(Lag(name, reason="its copy is from before a reset, or much too old"))
+            reason = "the source was reset, or no longer keeps the changes that the copy lacks"
+            lags.append(Lag(name, reason=reason))
         elif behind := there.newest() - taken.positions[name][1]:
             lags.append(Lag(name, behind))
     return lags

@@ -136,7 +136,10 @@ class StandbyParts:
                     raise
                 reason = ErrorText.from_error(error).reason
             if reason:
-                yield f"the {part} are not followed (--no_{part} goes without them): {reason}"
+                yield (
+                    f"the {part} are not followed (add --no_{part} to follow without them): "
+                    f"{reason}"
+                )
 
     def _find_branches(self, names: Collection[str]) -> str:
         rows = in_system(self._source, "SHOW BRANCHES")

@@ -319,7 +319,10 @@ def _check_ports(plan: LaunchPlan) -> None:
         # A refused host holds only this port, and would go on answering in the new server's place.
         has_reporter = any(files.only_reports() for _, files in running)
         if has_reporter and port and listening_problem(host_key(plan.servers[0].member.host), port):
-            raise RayftError(f"port {port} is in use, since a refused server reports its data.")
+            raise RayftError(
+                f"port {port} is in use by a server whose data directory was refused, and which "
+                "keeps running to report that."
+            )
     except RayftError as error:
         named = "".join(
             f" Server {server_id} runs on this host with the directory {files.record.parent}; "
@@ -435,7 +438,7 @@ def _compare(files: DaemonFiles, server_id: int, arguments: Sequence[str]) -> No
     if record.get("arguments", list(arguments)) == list(arguments):
         print(f"{running}: nothing was changed")
     else:
-        print(f"{running}, and keeps the other flags with which it was started.")
+        print(f"{running}, and keeps the flags with which it was started, which differ from these.")
         print("  To use the new ones now, run rayft stop, and then this command again.")
 
 

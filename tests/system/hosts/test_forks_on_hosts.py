@@ -217,7 +217,7 @@ def test_the_newest_snapshot_steps_aside(database):
         rig[server].cut_power()
         (data(rig[server]) / f"server_{server}/rolled-back").write_text("older than")
         database.switch_on(rig[server])
-        wait_for_output(database, server, "Release 0.10.0 also retired")
+        wait_for_output(database, server, "Release 0.10.0 could also mark")
     for server in (1, 2):
         rig[server].cut_power()
         for name in ("rolled-back", "starts"):

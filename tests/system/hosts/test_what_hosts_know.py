@@ -66,7 +66,7 @@ def test_a_snapshot_from_before_the_cluster_grew_serves_nobody():
 
         copy(rig[1].disk / "snapshot", data(rig[1]))
         database.switch_on(rig[1])
-        assert is_refused(database, 1, "is older than other servers have seen it")
+        assert is_refused(database, 1, "has gone back to an older state")
         assert [count(database, host) for host in (2, 3)] == [written] * 2
         # Its log names no other host, but both commands ask those that have called it.
         assert "rayft replace-server 1 4" in rayft(rig[1], "status", status=1)
@@ -105,7 +105,7 @@ def test_a_snapshot_from_before_the_cluster_grew_serves_nobody():
         database.serve(rig[1])
         wait_for_write(database, 1)
         rig.heal()
-        wait_for_output(database, 1, "has ended: .* is older than other servers have seen it")
+        wait_for_output(database, 1, "has ended: .* has gone back to an older state")
         assert only_reports(database, 1)
 
 

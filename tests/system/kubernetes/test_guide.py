@@ -36,7 +36,7 @@ ADA = ("ada", "a password")
 PODS = ("rayft-1", "rayft-2", "rayft-3")
 ANSWERS = {r"Password of [^\n]*: ": "a password", r"cluster's id \((\S+)\)[^\n]*: ": r"\1"}
 STATUS = "kubectl exec -it rayft-1 -- rayft status --username ada"
-APART = "Apart from the common Ray cluster"
+APART = "outside the common Ray cluster"
 
 
 def blocks(kind: str) -> list[str]:

@@ -290,7 +290,7 @@ def test_blocks_in_cold_storage_are_stored_again(
 
     monkeypatch.setattr(MemoryFileSystem, "cat_file", read)
     assert backup([folder, *cluster]) == 0
-    assert "1 of the packs" in capsys.readouterr().err
+    assert "1 of the block files" in capsys.readouterr().err
     assert restore([folder + location_of(folder).names()[-1], *cluster]) == 0
     assert backup([folder, "--keep=5", *cluster]) == 0
 

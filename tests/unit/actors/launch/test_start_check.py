@@ -121,7 +121,7 @@ def test_a_missing_python(stopped: threading.Event) -> None:
 
 
 @pytest.mark.parametrize(
-    ("script", "text"), [("kill -9 $$", "lack of memory"), ("exec sleep 600", "did not end")]
+    ("script", "text"), [("kill -9 $$", "lack of memory"), ("exec sleep 600", "did not finish")]
 )
 def test_one_rehearsal_without_a_result_raises_no_alarm(
     stopped: threading.Event, monkeypatch: pytest.MonkeyPatch, script: str, text: str
