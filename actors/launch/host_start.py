@@ -231,7 +231,9 @@ class HostStart:
                 os.close(DataDirectory.lock(Path(before.path)))
             except DirectoryRefused:
                 return False
-        self._report("this host's data directory has changed, so its report ends. Start it again.")
+        self._report(
+            "this host's data directory has changed, so this process exits. Start the host again."
+        )
         return True
 
     def _report_once(self, line: str) -> None:

@@ -67,11 +67,11 @@ class SavedAccess:
             self.has_changed = True
             self.remarks.append(f"restored the denials on {name} for {_once(report.denied)}")
         if self._manifest is None:
-            lost = "this backup was made without its denials, as earlier releases did"
+            lost = "this backup is from an earlier release, which did not save DENY privileges"
         elif report.absent and not self._with_users:
             lost = (
-                f"the denials for {_once(report.absent)} were left out, because they do not exist "
-                "here"
+                f"the denials for {_once(report.absent)} were left out, because these users or "
+                "roles do not exist here"
             )
         else:
             return
@@ -122,8 +122,9 @@ class SavedAccess:
         )
         if exposed := send_access(self._db, request).exposed:
             raise BackupRefused(
-                f"{listed(exposed)} could read here what the backup's roles deny. First create "
-                f"those roles, and grant them; or accept that with {option('users', True)} or "
+                f"{listed(exposed)} could read data in this cluster that the backup's roles hide "
+                "with DENY. First create those roles, and grant them to these users. Or, to "
+                f"accept that they can read it, add {option('users', True)} or "
                 f"{option('users', False)}"
             )
 
@@ -142,7 +143,10 @@ class SavedAccess:
         blank = [u.name for u in saved if blank_hashes(u.password.encode()) == u.password.encode()]
         for text, names in (
             ("these users exist here, and keep their passwords", report.kept),
-            ("left out, because other users have their names now", report.refused),
+            (
+                "these users were not restored, because other users have their names now",
+                report.refused,
+            ),
             ("the archived log lacks their passwords, so set new ones for", blank),
         ):
             self.remarks += [f"{text}: {listed(names)}"] if names else []

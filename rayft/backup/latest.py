@@ -84,7 +84,9 @@ def _rivalry(base: str, theirs: LogPoint, newest: str, group: int, is_used: bool
         f"the newest backup is {newest}, but the log of another cluster has a later time: "
         f"{moment_text(theirs.moment)}, at {bookmark_of(theirs.log_index, group)} after {base}"
     )
-    outcome = "That log is used" if is_used else "That clock was ahead, so that log is not used"
+    outcome = (
+        "That log is used" if is_used else "That cluster's clock was ahead, so that log is not used"
+    )
     return (
         f"{text}. {outcome}. To choose, name a backup's file, with a bookmark for {option('until')}"
     )

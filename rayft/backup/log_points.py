@@ -91,9 +91,9 @@ def point_at_moment(
         states = " or ".join(bookmark_of(index, group) for index in indexes)
         raise BackupRefused(
             f"{moment_text(moment)} is ambiguous, because a leader's clock was changed. It may "
-            f"mean the state {states}{', or precede the archive' * own[0].may_precede_all}. "
-            f"Give {option('until')} such a bookmark; for several groups, give one of each, with "
-            "commas between them"
+            f"mean the state {states}{', or precede the archive' * own[0].may_precede_all}. Give "
+            f"{option('until')} one of these bookmarks instead; for several groups, give one of "
+            "each, with commas between them"
         )
     for base, (chain, candidates) in zip(bases, found, strict=True):
         if chain.cluster_id != cluster_id:

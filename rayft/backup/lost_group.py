@@ -101,8 +101,8 @@ def restore_lost_group(
     if not before:
         raise BackupRefused(
             f"the cluster has no database of group {group}. Add {option(source_flag(), 'NAME')} "
-            f"to restore one that was dropped. DROP GROUP {group} FORCE ends a lost group without "
-            "databases"
+            "to restore one that was dropped. To remove a lost group that has no databases, run "
+            f"DROP GROUP {group} FORCE"
         )
     if not any(map(archive.find, before.values())):
         raise BackupRefused(

@@ -188,13 +188,14 @@ def _lost_data(
     if not choice.only:
         for group in contents.missing_groups:
             yield (
-                f"the backup lacks the databases of group {group}, which did not answer. With its "
-                f"folder, {option('until', 'latest')} takes them from an earlier backup and the "
-                "archived log"
+                f"the backup lacks the databases of group {group}, which did not answer. If you "
+                f"restore from its folder, {option('until', 'latest')} takes them from an earlier "
+                "backup and the archived log"
             )
     for record in (one for one in chosen if one.lost_group):
         yield (
-            f"{record.name} was waiting for its restore when it was saved, and may be empty. "
+            f"{record.name} may be empty, because its group had been lost and not yet restored "
+            "when this backup was made. "
             f"{spelled([('lost_group', record.lost_group), (source_flag(), record.name)])} "
             "restores its data"
         )

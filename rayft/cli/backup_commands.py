@@ -258,7 +258,10 @@ def _check_flags(flags: dict[str, Any]) -> None:
         raise click.UsageError("--expect_every is for cron; with --every, leave it out")
     choices = (flags[name] for name in ("database", "users", "branches", "functions"))
     if flags["source"] is not None and any(choice is not None for choice in choices):
-        raise click.UsageError("--from copies a whole backup, so no part can be chosen or left out")
+        raise click.UsageError(
+            "--from copies a whole backup, so leave out --database and the flags for users, "
+            "branches and functions"
+        )
     if flags["database"] == "":
         raise click.UsageError("--database needs a name; leave it out to save all databases")
     if flags["database"] and every and not no_log:

@@ -119,7 +119,10 @@ def follow(
         raise click.UsageError("users belong to the whole cluster, so --users excludes --database")
     choice = FollowChoice(users, not no_branches, not no_functions)
     if takes_over and choice != EVERYTHING:
-        raise click.UsageError("a take-over keeps the parts that were followed: choose none")
+        raise click.UsageError(
+            "--take-over keeps whatever was followed, so leave out the flags for users, branches "
+            "and functions"
+        )
     if replace:
         check_replaced(database)
     only = database or ""

@@ -185,6 +185,7 @@ def foreign_text(ours: ClusterName, other: Introduction) -> str:
             "coordination files"
         )
     return (
-        f"the cluster has forked: {server} runs the cluster {other.cluster_id}, {relation}. "
-        "Each side lacks the other's writes. Back up both, and stop the one that you give up"
+        f"the cluster has forked: {server} runs the cluster {other.cluster_id}, {relation}. Each "
+        "side lacks the other's writes. Back up both clusters, choose one to keep, and stop the "
+        "other"
     )

@@ -110,7 +110,7 @@ def test_lost_denials_name_who_can_read(site: Site, tmp_path: Path, capsys: Capt
     assert "copy can now be read by ada, bob (in part)" in capsys.readouterr().err
     with Site(1) as other, handle(other) as db:
         run(other, NEW_USER.format("bob"), NEW_USER.format("cy"), "GRANT ROLE reader TO bob")
-        with pytest.warns(UserWarning, match="without its denials.* read by ada, bob$"):
+        with pytest.warns(UserWarning, match="did not save DENY.* read by ada, bob$"):
             db.restore(old)
         with pytest.warns(UserWarning, match="for clerk were left out.* read by ada, bob$"):
             db.restore(new, replace=True, users=False)
