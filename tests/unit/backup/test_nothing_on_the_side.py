@@ -201,7 +201,7 @@ def test_a_user_of_another_cluster_does_not_lose_a_denial_unasked(
             restore(other, file, "unread")
         run(other, "GRANT ROLE reader TO bob")
         for name in ("", "copy"):
-            with pytest.raises(rayft.RayftError, match="bob could read here"):
+            with pytest.raises(rayft.RayftError, match="bob could read data in"):
                 restore(other, file, name)
         assert sorted(run(other, "SHOW DATABASES YIELD name")) == [
             ["neo4j"],
