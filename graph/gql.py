@@ -1,4 +1,4 @@
-"""The GQLSTATUS of an error, where its Neo4j code is too general to decide it.
+"""Defines the GQLSTATUS codes that errors carry where their Neo4j status code is too general.
 
 Neo4j answers with a chain: a general status, and a particular one as its cause. Drivers show both.
 Many errors share a code, such as ``SyntaxError``, so the place that raises one passes a constant of

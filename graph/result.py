@@ -1,4 +1,8 @@
-"""Results: rows in columns, counters, and what a Bolt summary says about a statement."""
+"""Defines ``Result``, which ``Transaction.run`` returns for each statement.
+
+A result yields its rows in batches of columns. It also has the statement's update counters,
+notifications and plan, from which the server builds Bolt's summary.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any

@@ -1,7 +1,7 @@
-"""What commits have set, deleted or confirmed, even if no value has changed by that.
+"""Records which values some commits have set, deleted or relied on, even if nothing changed.
 
-Two states do not show a commit that has set a value which was there already. But its client relies
-on that value, so a revert must not take it away.
+A diff of two states does not show a commit that set a value which was there already. But that
+commit's client relies on the value, so a revert of earlier commits must not take it away.
 """
 
 from array import array
@@ -48,7 +48,7 @@ _DELETIONS: Final = (one.NodeDeleted, one.RelationshipDeleted, w.DeleteNodes, w.
 
 
 class Column(NamedTuple):
-    """What a commit has named of some entities: a property, a label, or the entities as a whole."""
+    """What an assignment concerns: one property, one label, or entities as a whole."""
 
     of_nodes: bool
     kind: Literal["property", "label", "deleted", "matched"]
@@ -88,7 +88,9 @@ class _Ranges:
 
 
 class Assignments:
-    """The cells that some commits have named. ``is_incomplete`` says that there may be others.
+    """The cells that some commits have set or relied on.
+
+    If ``is_incomplete`` is set, those commits may have assigned other cells, too.
 
     So does each bookmark in ``unknown_until``, but only for reverts of commits up to that state.
     """

@@ -1,4 +1,7 @@
-"""Merge conflicts, and their descriptions for users."""
+"""Defines the conflicts of a merge or a revert, and formats them as result rows.
+
+``merge.py`` finds the conflicts. A row shows each side's values only as the user may see them.
+"""
 
 from collections.abc import Mapping
 from enum import Enum

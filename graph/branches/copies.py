@@ -1,4 +1,8 @@
-"""Adds steps to a write set that copy entities from another root."""
+"""Adds steps to a write set that copy nodes and relationships from another version of a graph.
+
+A merge uses them when it resolves duplicates (``merged_constraints.py``), for example to move a
+relationship to another end node.
+"""
 
 import numpy as np
 

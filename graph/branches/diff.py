@@ -1,4 +1,4 @@
-"""The difference between two roots that have a common ancestor.
+"""Computes the difference between two versions of a graph that have a common ancestor.
 
 Both must have got their ids from one allocator. An id then means the same entity in both, and a
 relationship has the same type and ends. Labels and keys are matched by name, because each root may

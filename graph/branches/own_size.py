@@ -1,4 +1,4 @@
-"""The size of one root's contents, excluding data that other roots added to shared parts.
+"""Measures the size of one graph's contents, without what its forks added to shared heaps.
 
 Heaps only grow, and all forks write to the same ones. So they also hold the values of branches, of
 historical states and of refused writes.

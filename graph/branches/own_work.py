@@ -1,4 +1,4 @@
-"""Names what has been done in a branch, so that two copies of it can be compared."""
+"""Summarizes the changes made in a branch, so that two copies of the branch can be compared."""
 
 import hashlib
 

@@ -1,4 +1,4 @@
-"""A merge that was planned on an earlier state of the parent, which has been written since.
+"""Checks that a merge planned on an earlier state of the parent is still valid, and rebases it.
 
 The merge's write sets are still valid if the parent has changed neither their entities nor its
 schema, and has created no conflicting duplicate of an entity that comes back. In the log, they come

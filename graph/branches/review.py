@@ -1,4 +1,4 @@
-"""What a user sees of a diff: its rows, their number, and the *state* that names them.
+"""Lists the rows of a diff that a user may see, and computes the digest (*state*) of those rows.
 
 The state is a digest of the rows, and of nothing else. So it is the same on every server, and after
 a restart or a move, and it reveals nothing that is hidden from the user. A merge that names a state
@@ -30,7 +30,7 @@ _ROWS_PER_CHECK: Final = 256
 
 
 class Reviewer(NamedTuple):
-    """A user who looks at diffs. ``check`` is called now and then, and may raise."""
+    """Reads diffs with one user's privileges. ``check`` is called periodically, and may raise."""
 
     restrictions: Restrictions | None
     sees_schema: bool

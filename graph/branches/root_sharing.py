@@ -1,4 +1,8 @@
-"""Sharing between related roots: a root's exclusive memory, and indexes that it can reuse."""
+"""Measures and exploits the data that a graph shares with the graph it was forked from.
+
+``own_bytes`` estimates the memory that a branch needs beyond its base. ``index_from`` lets a branch
+or a past state reuse the search indexes of a related graph, instead of building them again.
+"""
 
 from typing import Any
 

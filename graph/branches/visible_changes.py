@@ -1,4 +1,4 @@
-"""The part of a branch's changes that one user sees.
+"""Filters the changes of a branch down to those that one user may see.
 
 A merge compares values, so its outcome could confirm a guess at a hidden one. Therefore only
 visible changes are compared with the parent, and a user cannot merge a branch that has hidden

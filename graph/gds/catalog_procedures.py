@@ -1,4 +1,8 @@
-"""The procedures that make, list and drop whole projections."""
+"""Implements the GDS procedures that create, list and drop whole projections.
+
+A *projection* is a named, compressed copy of a part of the graph, on which algorithms run
+(``DESIGN.md``). ``content_procedures.py`` has the procedures for the data inside one.
+"""
 
 from datetime import UTC
 from typing import Any

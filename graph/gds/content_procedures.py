@@ -1,4 +1,8 @@
-"""The procedures that stream, write and drop the properties and relationships of a projection."""
+"""Implements the GDS procedures that stream, write and drop the data inside a projection.
+
+A *projection* is a named, compressed copy of a part of the graph, on which algorithms run
+(``DESIGN.md``). ``catalog_procedures.py`` creates and drops whole projections.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -1,4 +1,8 @@
-"""Assembles a new projection. Native and Cypher projections share this code."""
+"""Assembles a new projection from node labels, properties and relationships.
+
+``native_projection.py`` and ``cypher_projection.py`` read the data, and both add it to a
+``ProjectionDraft``. This module converts the values and merges parallel relationships.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

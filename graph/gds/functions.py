@@ -1,4 +1,7 @@
-"""The functions of ``gds``, other than the similarity functions."""
+"""Implements the helper functions of GDS, such as ``gds.util.asNode``.
+
+The functions ``gds.similarity.*`` are in ``cypher/functions/similarity.py``.
+"""
 
 import math
 import reprlib

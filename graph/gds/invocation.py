@@ -1,4 +1,9 @@
-"""Runs an algorithm of ``graph/algorithms`` on the selected labels and types of a projection."""
+"""Runs an algorithm of ``graph/algorithms`` on the selected labels and types of a projection.
+
+``modes.py`` creates one ``Invocation`` for each call of a GDS procedure. The algorithm's adapter
+(``adapters.py``) uses it to get the subgraph, to resolve options that name nodes or properties, and
+to start the job.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -1,4 +1,9 @@
-"""The modes stream, stats, mutate and write of every algorithm, each with its ``estimate``."""
+"""Generates the procedures for the execution modes of every GDS algorithm.
+
+``stream`` returns the result as rows, and ``stats`` only summarizes it. ``mutate`` adds it to the
+projection, and ``write`` stores it in the database. Each mode also has an ``estimate`` procedure.
+``adapters.py`` declares the algorithms.
+"""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,8 @@
-"""Statistics of an algorithm's result: distributions and scaled scores."""
+"""Computes the distributions and scaled scores that GDS procedures report about a result.
+
+The distributions summarize centrality scores, community sizes and similarities. This module also
+parses the option ``scaler``.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Any

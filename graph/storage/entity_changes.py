@@ -1,4 +1,4 @@
-"""Changes of one node or one relationship, with plain Python values.
+"""Defines the steps of a write set that change a single node or relationship.
 
 A NumPy call costs as much for one value as for a thousand. So a write set (``write_set.py``) keeps
 every operation that has a single row in this form, and such a step is validated, applied, encoded

@@ -1,8 +1,8 @@
-"""Import checkpoints: the nodes in which imports and writes of Ray datasets record how far they
-are.
+"""Recognizes *import checkpoints*: the nodes in which a bulk load records its progress.
 
-They fire no triggers, and appear in no diff and no stream of changes. A node is a checkpoint only
-with the label and the keys of one, so that nobody hides data there.
+Imports and writes of Ray datasets create them, so that they can resume. Such nodes fire no
+triggers, and appear in no diff and no stream of changes. A node counts as a checkpoint only if it
+has the label and the property keys of one, so that nobody can hide other data in it.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,6 @@
-"""Finds the relationships of a hub in an overlay by their properties, or by their neighbours'.
+"""Indexes the relationships of a high-degree node (*hub*) in hash tables, for repeated MERGEs.
+
+The tables find relationships in an overlay by their properties, or by those of their neighbours.
 
 ``MERGE (hub)-[:OWNS]->(:Item {id: i})`` would otherwise test all items of the hub for each row.
 The stored relationships of a hub are hashed once. Those that the overlay creates or changes are
@@ -61,7 +63,7 @@ class _Table:
 
 
 class NeighbourTables:
-    """The tables of one expansion. Create them before the overlay has changes."""
+    """The hash tables for one expansion of a pattern. Create them before the overlay changes."""
 
     def __init__(
         self,

@@ -1,7 +1,9 @@
-"""What statements and loads have asked for, and found to be right already.
+"""Defines *read dependencies*: data that a write relied on, but did not have to change.
 
-Such a *read dependency* changes nothing in the graph. A database that keeps its past records those
-of each commit, and a revert takes them for later writes (``branches/assignments.py``).
+A MERGE that matches an existing node writes nothing, and nor does an import of a row that the graph
+already has. Their clients still expect that data to stay. So a database that keeps its history
+records these dependencies with each commit. A revert of earlier commits treats them like later
+writes, and leaves that data alone (``branches/assignments.py``).
 """
 
 from array import array
@@ -27,7 +29,7 @@ _Id = Annotated[int, Meta(ge=0, le=2**62)]
 
 
 class Confirmation(Struct, frozen=True, array_like=True):
-    """Says that some entities of one label or type are wanted, with their values of ``keys``."""
+    """A read dependency of an import on entities of one label or type, and on their ``keys``."""
 
     of_nodes: bool
     name: str
@@ -51,7 +53,7 @@ class Match(NamedTuple):
 
 
 class Identity(NamedTuple):
-    """How a MERGE that has created an entity would have known an equal one.
+    """The labels and keys by which a MERGE looked for an entity that it then created.
 
     For nodes, that is by the labels ``names`` and the ``keys``. For relationships, it is by their
     ends in either direction, and by the type ``names[0]``, which is empty if it was computed.
@@ -68,7 +70,7 @@ type ReadDependency = Confirmation | Match | Identity | str
 
 
 class ReadDependencies(Struct, eq=False):
-    """The read dependencies of a transaction.
+    """Collects a transaction's read dependencies from any thread, until a commit takes them.
 
     Any thread may add some, and its commits take them.
     """

@@ -1,4 +1,4 @@
-"""Indexes and constraints: descriptions, and the schema that holds them.
+"""Defines the descriptions of indexes and constraints, and the ``Schema`` that holds them.
 
 ============  ===========================================================================
 index         finds nodes by label, or relationships by type, and

@@ -1,4 +1,4 @@
-"""Snapshot images: a root as a stream of bytes, and back.
+"""Encodes a whole graph as one stream of bytes, called an *image*, and decodes it again.
 
 An image is a header and a sequence of sections::
 

@@ -1,4 +1,4 @@
-"""The root: one state of the graph.
+"""Defines ``Root``, one version of a whole graph. It is the entry point of the storage layer.
 
     reading/state.py   the pieces and how they are shared
       bulk.py          scans, properties, entities, topology

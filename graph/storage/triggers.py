@@ -82,7 +82,7 @@ class Backlog(Struct, frozen=True, array_like=True):
 
 
 class Trigger(Struct, frozen=True, array_like=True):
-    """A trigger and its state."""
+    """A trigger's definition, with its queue of pending firings and its failures."""
 
     name: str
     definition: TriggerDefinition

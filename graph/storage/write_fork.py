@@ -1,4 +1,4 @@
-"""A fork that takes one large write while other writes continue on the head (the newest root).
+"""Lets a large write run on a fork of the graph, while small writes continue on the original.
 
 In the log, the large write comes after the concurrent ones, and followers apply them in that order.
 Applying the large write to the head as well would block all writes for its duration. So the small

@@ -1,4 +1,4 @@
-"""The read set of a statement: the part of the graph on which its outcome can depend.
+"""Derives a statement's *read set*: the part of the graph on which its outcome can depend.
 
 The read set is derived from the statement's text, so it also covers entities that do not exist yet
 (phantoms). If no concurrent write *disturbs* the read set, the statement would have the same

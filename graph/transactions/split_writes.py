@@ -1,4 +1,4 @@
-"""Writes a result that is too large for one transaction, in several.
+"""Splits the write of a procedure's result into several transactions if it is too large for one.
 
 A procedure such as ``gds.fastRP.write`` learns the size of its result as it runs. If that exceeds
 the limit of a transaction, and the caller allows it, the procedure writes nothing, and leaves the

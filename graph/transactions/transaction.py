@@ -1,4 +1,4 @@
-"""Transactions: statements run one after another over one root.
+"""Runs the statements of one transaction, one after another, on one version of a graph.
 
 A transaction changes its root as its writes run and gathers their write sets. It has no rollback:
 after a statement has failed, the transaction is ``failed`` and its root must be dropped by the

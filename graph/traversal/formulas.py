@@ -1,4 +1,4 @@
-"""Gives the best values of paths the rounding of the statement's own formula.
+"""Recomputes the best path values with the same float rounding as the statement's own formula.
 
 Floats round differently in each order of operations. A search from the last node of a pattern adds
 from the wrong end, and one term for each step turns ``x * share / 100`` into ``x * (share / 100)``.

@@ -1,4 +1,4 @@
-"""Searches that announce the work of each step, so that the caller can postpone or abandon them.
+"""Defines searches that announce the work of each step, so that a caller can pause or drop them.
 
 Such a search is a generator. It yields the work of its next step before it takes that step, so it
 never expands a hub unasked. One unit of work is one node or relationship that a step reads.

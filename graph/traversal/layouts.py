@@ -32,7 +32,7 @@ _LAYOUTS_MAX = 16  # randomized: 1..4
 
 
 class Way(NamedTuple):
-    """Which relationships a search follows.
+    """Describes which relationships a search follows.
 
     ``direction`` is "out", "in" or "both". ``types`` is None for all types.
     """

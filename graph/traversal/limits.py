@@ -1,4 +1,4 @@
-"""The limits that a search obeys, and the estimates of work by which it chooses its method.
+"""Defines the budget of a search, and the work estimates by which it chooses its method.
 
 Work is counted, not timed. Its unit is about a nanosecond; only the ratios matter.
 """

@@ -1,4 +1,4 @@
-"""Shortest paths for many rows at once.
+"""Finds shortest paths for many input rows at once, with breadth-first searches that share work.
 
 A search for one row spends its time on the fixed cost of NumPy's calls. Here a level takes the same
 calls for all rows, and rows with the same node at one end share the search from it. The side with

@@ -1,4 +1,9 @@
-"""Represents a set of paths without enumerating them, and the values computed along them."""
+"""Describes a set of paths without enumerating them, and the values computed along its paths.
+
+A ``PathSet`` is a subgraph with start nodes, end nodes and bounds on the length. A ``Fold`` is a
+value such as a path's cost. The algorithms in ``summaries.py`` and ``best_first.py`` take these as
+their input.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

@@ -1,4 +1,4 @@
-"""The network that reads the store, through whatever view the statement has of it.
+"""Implements the ``Network`` (``network.py``) that reads its edges from the stored graph.
 
 Filters and weights are functions of arrays, and one call costs as much as dozens of steps in plain
 Python. So they are evaluated *ahead* of the search where that is harmless: for the surroundings of

@@ -1,4 +1,7 @@
-"""Walks as matrices: many walks of one length, with a row for each."""
+"""Stores many walks of equal length as matrices of ids, with one row for each walk.
+
+Searches that enumerate paths extend a whole block of such walks by one step with a few NumPy calls.
+"""
 
 from dataclasses import dataclass
 from typing import Any

@@ -1,4 +1,4 @@
-"""NumPy helpers: concatenating ranges, batching rows, sorting by several keys, deduplicating."""
+"""Provides NumPy helpers that concatenate ranges, batch rows, sort by keys and deduplicate."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any

@@ -1,4 +1,4 @@
-"""The values of a property as one NumPy array, in which embeddings are the rows of a matrix."""
+"""Converts the values of a property to one NumPy array, with embeddings as the rows of a matrix."""
 
 from array import array
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""``driver`` has the Neo4j driver's value types, and imports them when the first one is needed.
+"""Imports the Neo4j driver's value types lazily, as the attributes of ``driver``.
 
 The driver's package loads pyarrow and pandas with it. So code that handles plain values recognizes
 these before it names a type of the driver, and no table that is made at import holds such a type.

@@ -1,4 +1,4 @@
-r"""The characters of Java's named classes, such as ``\w`` and ``\p{Punct}``, and its rules of case.
+r"""Spells out Java's named character classes, such as ``\w`` and ``\p{Punct}``, and its case rules.
 
 Many names exist in the ``regex`` package too, with other members. So each class is spelled out here
 by ranges and Unicode properties. The specification is that of ``java.util.regex.Pattern`` 25.

@@ -1,4 +1,4 @@
-"""The regular expressions that mean the same to Java and to RE2, which Arrow's kernels use.
+"""Recognizes the regular expressions that mean the same in Java and in RE2, which Arrow uses.
 
 These have only characters, plain classes, groups, alternatives, and quantifiers that are not
 possessive. A group may be optional but not repeated, because the two differ on empty repetitions.

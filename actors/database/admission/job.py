@@ -1,4 +1,9 @@
-"""A piece of work as admission control sees it: whose it is, and how far its transaction is."""
+"""Defines ``Job``, the unit of work that admission control queues and schedules.
+
+A job belongs to a *tenant*, a user of a database, and tenants share processor time fairly
+(``fair_queuing.py``). Its priority depends on how far its transaction has come.
+``execution/jobs.py`` makes jobs from clients' requests.
+"""
 
 from collections.abc import Hashable
 from dataclasses import dataclass
@@ -37,7 +42,7 @@ NOBODY = Tenant(None, None)
 
 
 class Owner(Protocol):
-    """The transaction of a job."""
+    """The interface of the transaction that a job belongs to."""
 
     @property
     def aborted(self) -> object:

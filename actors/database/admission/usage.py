@@ -1,4 +1,8 @@
-"""Records who has lately used a process's time, and says when the process is overloaded."""
+"""Measures each tenant's recent processor time, and detects when the process is overloaded.
+
+The schedulers use these figures to favour a tenant that needs little time over one that keeps the
+process busy. A report of an overload names the statement that takes the most time.
+"""
 
 from math import inf
 from typing import Any, NamedTuple

@@ -1,7 +1,8 @@
-"""A server's child processes for graph algorithms; ``algorithm_worker.py`` is their program.
+"""Starts and supervises the child processes in which a server runs heavy graph algorithms.
 
-They are no Ray tasks, because a node whose head is lost starts no worker. A start takes half a
-second, so one process is kept for a while after its job.
+``algorithms.py`` decides which jobs come here, and ``algorithm_worker.py`` is the program that the
+processes run. They are not Ray tasks, because a Ray node that has lost its head node starts no
+workers. Starting a process takes half a second, so one is kept for a while after its job.
 """
 
 import pickle
@@ -66,7 +67,7 @@ class _Process:
 
 
 class AlgorithmProcesses:
-    """Gives each job a process. Thread-safe."""
+    """Runs each algorithm job in a child process, and reuses an idle process. Thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

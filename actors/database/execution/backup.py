@@ -1,4 +1,4 @@
-"""Backups: databases as the bytes of a file, streamed to whoever asks.
+"""Answers ``BACKUP DATABASE`` by streaming the bytes of a backup file to the client.
 
 ``BACKUP DATABASE`` is answered by the server behind the gateway that is asked, leader or not, with
 rows of bytes; one after another they are a backup file (``storage/backup_file.py``). It holds the

@@ -40,7 +40,7 @@ _QUERY_CHARS_MAX = 4_000
 
 
 class Bound(Struct, frozen=True):
-    """A statement that a user may run in a database, whatever its literals and parameters are."""
+    """A statement whose privileges have been checked for one user and one database."""
 
     version: int  # the version of the privilege guard that allowed the statement
     record: DatabaseRecord

@@ -1,4 +1,9 @@
-"""The context of a request within a server, and the transaction that it belongs to."""
+"""Defines the state that a server keeps for each request and for each open transaction.
+
+A ``RequestContext`` accompanies one request from its arrival to its reply. An ``OpenTransaction``
+lasts over all requests of one transaction. The executor (``executor.py``) and the state machine
+pass both around, and fill in their fields as a statement advances.
+"""
 
 from __future__ import annotations
 

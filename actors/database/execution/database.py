@@ -1,4 +1,4 @@
-"""One database of a server: a graph with its locks and other local state.
+"""Holds one database on one server: its graph, its locks and its other local state.
 
 Writes are applied to the *head*. Readers get a *view*, which has committed entries only and never
 changes. On a follower both have the same contents, and a view is forked off when a reader asks. On
@@ -63,7 +63,7 @@ READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
 
 
 class View(Struct, frozen=True):
-    """The committed graph as of log index ``index``. Any thread may read it."""
+    """An immutable snapshot of the committed graph at log index ``index``, for any thread."""
 
     root: Root
     index: int
@@ -139,7 +139,7 @@ class _Unreadable(Struct):
 
 
 class ServerDatabase:
-    """A server's graph with its head, committed view, locks and conflict log.
+    """One database on this server: its newest graph, committed snapshot, locks and conflict log.
 
     Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``,
     ``proposed``, ``undo_count``, ``blind_version`` and ``locks``, and look up ``conflicts`` and

@@ -1,4 +1,4 @@
-"""A server's central state: all its databases (``database.py``), and their committed directory.
+"""Holds all databases of a server (``database.py``), and the committed directory that lists them.
 
 An idle database costs one small object. Its graph is opened at its first use, a leader prepares it
 for writes at its first use in the term, and housekeeping visits only those that were written. Where

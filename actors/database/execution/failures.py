@@ -1,4 +1,9 @@
-"""The errors with which a server ends requests, and the reply that carries an error."""
+"""Builds the errors with which a server ends a request, and the replies that carry them.
+
+Examples are a timeout, a terminated transaction, and a snapshot whose write was rolled back. The
+status code of each error decides whether drivers retry. An internal error is logged, and the client
+sees only its id.
+"""
 
 import traceback
 import uuid

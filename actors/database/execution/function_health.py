@@ -24,7 +24,7 @@ _FORMER_PACKAGES = frozenset({"actors", "graph"})
 
 
 class FunctionHealth:
-    """The problems of one set of registered functions on this server."""
+    """Finds and reports the problems that this server has with its registered functions."""
 
     def __init__(self, records: Mapping[str, bytes], *, are_allowed: bool) -> None:
         self._records = records

@@ -1,4 +1,8 @@
-"""Describes requests to admission control (``admission/``), and refuses abandoned ones."""
+"""Translates client requests into the jobs that admission control queues (``admission/``).
+
+A job names its *tenant*, the database and user that its processor time is charged to. This module
+also builds the error for a request whose client left or timed out while it was queued.
+"""
 
 from math import inf
 from typing import Any

@@ -1,4 +1,4 @@
-"""A server's memory budget, shared by all running statements and open results.
+"""Enforces a server's memory limit, which all running statements and open results share.
 
 The limit is on what the operating system counts: resident memory, without the pages of mapped
 files, which the system can drop. Estimates only decide which transaction to stop. The thresholds

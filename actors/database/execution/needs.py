@@ -1,6 +1,6 @@
-"""The rights that each request, statement and call requires.
+"""Lists the privileges that each kind of request, statement and procedure call requires.
 
-``rights.PrivilegeGuard`` checks them.
+This module only says what is required. ``rights.PrivilegeGuard`` checks whether a user has it.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""A server's state between requests: open transactions and their cursors.
+"""Holds a server's open transactions and result cursors between a client's requests.
 
 Both are keyed by their gateway and the id of the request that created them. They are closed when
 their client's connection closes, or after an idle timeout.

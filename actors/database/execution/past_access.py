@@ -1,4 +1,4 @@
-"""What one user may learn of a database's past: its states, their authors, and their graphs.
+"""Decides what a user may see of a database's history: its states, authors and graphs.
 
 Metadata can hold anything that a client knows, also data that is hidden. So the commits of another
 user are shown only to somebody from whom nothing is hidden, and who could also have seen them in
@@ -57,7 +57,7 @@ class _Listed(NamedTuple):
 
 
 class PastAccess(NamedTuple):
-    """The past of one database, for the user of ``request``. Any thread may use it."""
+    """Gives the user of ``request`` access to one database's history. Any thread may use it."""
 
     window: RetentionWindow
     pasts: Pasts

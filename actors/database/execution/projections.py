@@ -1,4 +1,4 @@
-"""The server's context for ``gds`` procedures: the calling user and the access mode.
+"""Tells ``gds`` procedures which user calls them, and whether they may change projections.
 
 Projections are replicated, so only the leader can change them. But clients do that in read mode,
 too. A server refuses such a statement with ``CHANGES_CATALOG``, and the gateway begins the

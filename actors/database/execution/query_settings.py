@@ -1,4 +1,4 @@
-"""The operator's settings for queries: time, memory, and what they may access.
+"""Defines the operator's settings for queries: limits on time and memory, and allowed access.
 
 The settings are passed as one value from the command line (``options.py``) to every server and
 gateway.

@@ -1,4 +1,4 @@
-"""The query threads, which run long tasks in the order that admission control gives.
+"""Runs long statements in a pool of *query threads*, in the order that admission control gives.
 
 All threads share one interpreter, and NumPy gives up its lock at every step. So threads that
 compute at the same time wake one another all the while: with four of them, a scan took three times

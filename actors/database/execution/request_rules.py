@@ -1,4 +1,4 @@
-"""The rules for the requests of transactions, which are the same in a server and in a reader.
+"""Validates the requests of transactions, by the same rules in a server and in a reader process.
 
 A server calls ``accept`` and ``proceed`` in a row. A reader applies its server's log in between.
 """

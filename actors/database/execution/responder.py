@@ -1,4 +1,8 @@
-"""Sends the replies to requests, and ends the transactions that those replies end."""
+"""Sends replies to the gateways, and closes the transactions that those replies end.
+
+The executor and the state machine both answer requests through one ``Responder``. It sends one
+batch of replies to each gateway, and passes each reply to the query log (``query_log.py``).
+"""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Results as replies: a statement's rows and summaries, already encoded as Bolt messages.
+"""Turns a statement's result into replies, with rows and summaries encoded as Bolt messages.
 
 A *cursor* is a result that its client has not read to the end. It holds the root that it was made
 from, so it shows one state of the graph however late it is read.
@@ -46,7 +46,7 @@ _DONE = Status.DONE  # members of an enumeration are slow to look up
 
 
 class ResultCursor:
-    """A result being read, by one thread at a time.
+    """A result whose rows the client fetches in several requests. One thread at a time uses it.
 
     Args:
         context: the context of the request that ran the statement.

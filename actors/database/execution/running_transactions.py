@@ -1,4 +1,4 @@
-"""One server's part of SHOW TRANSACTIONS and TERMINATE TRANSACTIONS.
+"""Lists and terminates this server's transactions, for SHOW and TERMINATE TRANSACTIONS.
 
 TERMINATE marks a transaction as aborted, and its statement checks the mark at every chunk of rows.
 Only the thread that executes writes knows whether the mark was set before the commit. That thread

@@ -1,4 +1,8 @@
-"""A server's clocks, random numbers and threads, bundled so that the simulator can replace them."""
+"""Bundles the clocks, random numbers and threads that the execution of statements uses.
+
+Code in ``execution/`` and ``state_machine/`` takes these effects from a ``Runtime`` instead of the
+operating system. So the simulator can replace them, and repeat a run from its seed.
+"""
 
 import random
 import time
@@ -18,7 +22,7 @@ Task = Callable[[], None]
 
 
 class QueryTask(LongJob[Task]):
-    """A task for a query thread that says whose it is, and so is scheduled with its tenant's."""
+    """A task for a query thread, with the tenant whose share of processor time it uses."""
 
     __slots__ = ()
 
@@ -27,7 +31,7 @@ class QueryTask(LongJob[Task]):
 
 
 class Load(NamedTuple):
-    """How many tasks of the query threads wait, and how many have run for long."""
+    """The numbers of tasks that wait for a query thread, and that have been running for long."""
 
     waiting: int = 0  # tasks that wait for a thread, or for their next time slice
     long_running: int = 0  # the statements that have outlasted their first time slice

@@ -1,4 +1,4 @@
-"""The temporary files of statements whose rows do not fit in memory.
+"""Provides the temporary files to which statements spill rows that do not fit in memory.
 
 The files are on the disk of the data directory and have no names. The system therefore frees them
 when they are closed or the process is killed, and no cleanup is needed at startup.

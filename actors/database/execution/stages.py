@@ -1,4 +1,4 @@
-"""The life of a transaction on its server, as one table of stages and events.
+"""Defines the life cycle of a transaction on its server, as a table of stages and events.
 
 ::
 

@@ -1,4 +1,4 @@
-"""The parts of a database's state, as seen by quotas, erasure and health reports.
+"""Lists the components (*parts*) of a database's state, for quotas, erasure and health reports.
 
 Each part says three things:
 

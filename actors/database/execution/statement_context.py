@@ -1,4 +1,4 @@
-"""A statement's user, database and limits. Every execution path takes this value.
+"""Defines ``StatementContext``: the user, database and limits with which a statement runs.
 
 Every context begins as ``unbound``. ``Binder.context`` adds a user and a database, and
 ``Executor.context_of`` the freshness, deadline, cancellation and memory of one transaction. Each

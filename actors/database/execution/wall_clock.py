@@ -1,4 +1,4 @@
-"""A server's wall clock, whose steps are found by comparing it with the monotonic clock.
+"""Reads the time of day, and detects jumps (*steps*) of it against the monotonic clock.
 
 The leader logs each step (``PastChange.clock_step_ms``), and stamps entries by the former clock
 until then. So the log says exactly which entries have which clock (``base/timeline.py``).
@@ -15,7 +15,7 @@ STEPS_MAX: Final = 64
 
 
 class WallClock:
-    """The time of day in milliseconds since 1970."""
+    """Gives the time of day in milliseconds since 1970, and detects when the system clock jumps."""
 
     def __init__(self, time_of_day: Callable[[], float], clock: Callable[[], float]) -> None:
         self._time_of_day = time_of_day

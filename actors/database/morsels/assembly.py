@@ -1,4 +1,8 @@
-"""Builds the ``Exchange`` through which a server or a reader takes part in parallel reads."""
+"""Builds the ``Exchange`` through which a server or a reader takes part in parallel reads.
+
+A parallel read is split into *morsels*, ranges of ids that several threads or processes scan at
+once (``DESIGN.md``). ``server/assembly.py`` and ``readers/reader.py`` call this module at start-up.
+"""
 
 from collections.abc import Callable, Collection
 

@@ -120,7 +120,9 @@ class _Worker(Struct):
 
 
 class Coordinator:
-    """The work queue of one parallel run (``graph/cypher/runtime/workers.py``).
+    """Queues the morsels of one parallel read, and hands them to threads and helpers.
+
+    It implements ``MorselQueue`` of ``graph/cypher/runtime/workers.py``.
 
     Only its statement uses it.
 

@@ -1,4 +1,4 @@
-"""A process's endpoint for parallel reads: it coordinates its own, and helps with others'.
+"""The endpoint of a process for parallel reads, both its own and those of other processes.
 
 It is the engine's ``Workers`` (``graph/cypher/runtime/workers.py``), in a server and in a reader.
 """

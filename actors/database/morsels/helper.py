@@ -1,4 +1,7 @@
-"""Helps with another process's parallel read: keeps its snapshot, and runs morsels of it.
+"""Runs morsels for a parallel read that another process coordinates (``coordinator.py``).
+
+The helper retains the snapshot at the coordinator's log index, runs each morsel that it is sent on
+that snapshot, and sends the rows back.
 
 A helper's context has no user. Each task carries its statement's restrictions and budget.
 """

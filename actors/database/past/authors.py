@@ -1,4 +1,4 @@
-"""Who made the commits of a past state, as the log and the journals record it.
+"""Records who made each commit in a database's history, in the log and in the journals.
 
 The leader puts the authors into the head of a log entry, only for databases that keep their past.
 Keys of the metadata that begin with ``rayft.`` are Rayft's own: a gateway removes those of a

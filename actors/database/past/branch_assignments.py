@@ -1,4 +1,4 @@
-"""What the commits of each branch have set or confirmed, which its merge enters in the past.
+"""Records which values the commits of a branch have set, for the history of its parent.
 
 A diff does not show a commit that has changed nothing, but a revert in the parent must keep what it
 has asked for. So each log entry for a branch names those cells, if the parent keeps its past, and
@@ -28,7 +28,10 @@ else:
 
 
 class BranchAssignments:
-    """The records of a server's branches, by number. They belong to the state machine's thread."""
+    """The values that each branch has set, by branch number.
+
+    Only the state machine's thread uses this object.
+    """
 
     def __init__(self, version_store: VersionStore) -> None:
         self._version_store = version_store

@@ -1,4 +1,4 @@
-"""Decides which past states have expired, also after measured steps of the leader's clock.
+"""Decides which states of a database's history have expired, even if the leader's clock jumped.
 
 A step changes no state's age. So every time is first converted to the *last clock*, the one that
 the leader had after its last step, by adding the steps that came later.

@@ -1,4 +1,4 @@
-"""Reads from a past what the commits after a state have set, which a revert must keep.
+"""Reads from a database's history which values later commits have set, so a revert keeps them.
 
 A journal has the write sets of most commits, the cells of large ones, and what commits have found
 to be right. Any other commit makes the result incomplete.

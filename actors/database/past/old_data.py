@@ -1,4 +1,6 @@
-"""What graphs and their histories ask of ``rayft.actors.upgrade``, which they may not import.
+"""Defines the hooks through which stored graphs and histories reach ``rayft.actors.upgrade``.
+
+This package may not import that one.
 
 Servers could disagree on the offsets of old date-times, so the leader migrates those through the
 log while the cluster serves. Until then, and for as long as the past has such states, what is read

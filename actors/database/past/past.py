@@ -1,4 +1,4 @@
-"""A database's time-travel history, or *past*.
+"""Holds a database's time-travel history, which the code calls its *past*.
 
 It is a sequence of *periods*, each a retained graph snapshot and a journal of the writes after it.
 

@@ -1,4 +1,8 @@
-"""The time-travel histories of a server's databases, and a small cache of rebuilt past states."""
+"""Holds the time-travel histories (``past.py``) of all databases of a server.
+
+It begins and erases histories, saves the changed ones with each checkpoint, and keeps a small cache
+of the past states that queries have rebuilt.
+"""
 
 import threading
 from collections.abc import Callable, Iterable, Mapping

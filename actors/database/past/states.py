@@ -1,4 +1,8 @@
-"""Checks which positions time-travel queries may read, and rebuilds the graph as of one."""
+"""Rebuilds a graph as it was at an earlier position, for time-travel queries.
+
+A ``RetentionWindow`` checks that a position may still be read. A ``Recipe`` then names the retained
+snapshot and the journal whose replay gives the graph at that position (``past.py``).
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

@@ -1,4 +1,4 @@
-"""Which commits of a past have been undone by reverts and resets, as their metadata says.
+"""Finds the commits of a history that reverts and resets have undone, from their metadata.
 
 The states are visited from the newest to the oldest. A revert that is itself undone undoes nothing,
 so its range counts again after a redo.
@@ -24,7 +24,10 @@ class VisitedState(NamedTuple):
 
 
 class Undoings:
-    """Follows the reverts and resets of a past. The ranges ``planned`` count as reverted, too."""
+    """Tracks the commits that reverts and resets have undone.
+
+    The ranges in ``planned`` count as reverted, too.
+    """
 
     def __init__(self, window: RetentionWindow, planned: Iterable[Sequence[str]] = ()) -> None:
         self._window = window

@@ -1,4 +1,9 @@
-"""Starts, monitors and stops a server's reader processes, and announces them to gateways."""
+"""Starts, monitors and stops a server's reader processes, and announces them to gateways.
+
+A *reader* is a process that answers read queries from its own copy of the server's state, so that
+reads can use several cores (``DESIGN.md``). This module runs in the server. ``sizing.py`` says how
+many readers are wanted, and ``link.py`` has the record of each.
+"""
 
 import threading
 from collections.abc import Callable, Sequence

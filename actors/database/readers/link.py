@@ -1,4 +1,8 @@
-"""One reader as its server sees it: its process, its last report, and its unanswered calls."""
+"""Defines a server's record of one reader process, and the interfaces that start and reach it.
+
+The record has the reader's last report, and the requests that it has not answered yet. ``fleet.py``
+keeps one for each reader.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,4 +1,8 @@
-"""A reader's copy of the replicated state: the newest checkpoint, and the log entries after it."""
+"""Maintains a reader's copy of the replicated state.
+
+The reader opens its server's newest checkpoint from disk, and applies the committed log entries
+after it. ``following.py`` fetches those entries.
+"""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""The messages between a server and one of its readers, as MessagePack.
+"""Defines the MessagePack messages between a server and one of its reader processes.
 
 Both ends run the same version, so the form may change freely.
 """
@@ -26,14 +26,14 @@ class Asked(_Message):
 
 
 class Answer(_Message):
-    """The reply to ``Asked``."""
+    """A reader's reply to a request that the server has forwarded (``Asked``)."""
 
     call: int
     reply: Reply
 
 
 class EntriesWanted(_Message):
-    """Ask for the committed entries after an index."""
+    """A reader's request for the committed log entries after an index."""
 
     after: int
 
@@ -90,7 +90,7 @@ class Report(_Message):
 
 
 class Logged(_Message):
-    """A line for the query log."""
+    """A line that a reader sends for the server's query log."""
 
     fields: dict[str, Any]
 

@@ -1,4 +1,4 @@
-"""A reader: answers gateways' reads from its own copy of the replicated state, as a server would.
+"""Implements a *reader*: a process that answers reads from its own copy of a server's state.
 
 One task queue, the *lane*, accepts the requests, applies the log and runs the small statements.
 Larger statements run in query threads. The server's ticks are answered by the thread that receives

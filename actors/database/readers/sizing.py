@@ -1,4 +1,8 @@
-"""Chooses the number of a server's reader processes, from its cores and its read load."""
+"""Chooses how many reader and gateway processes a server runs.
+
+The upper limits follow from the host's usable cores and its memory. Within them, ``Demand`` follows
+the measured read load, and ``fleet.py`` starts or stops readers to match.
+"""
 
 import os
 from collections import deque

@@ -1,4 +1,4 @@
-"""Drops the drafts of projections whose statements have failed, or ran on an earlier leader.
+"""Drops the half-written GDS projections (*drafts*) that no running statement will finish.
 
 Nobody sees such a draft (``graph/gds/split_changes.py``), but it takes memory on all servers.
 """

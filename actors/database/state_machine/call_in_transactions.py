@@ -1,4 +1,4 @@
-"""CALL { ... } IN TRANSACTIONS on a server: one statement, many transactions.
+"""Runs ``CALL { ... } IN TRANSACTIONS`` on a server, as one transaction for each batch.
 
 ::
 

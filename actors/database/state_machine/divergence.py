@@ -80,7 +80,7 @@ def _rest_if_costly(throttle: Throttle) -> None:
 
 
 class Divergence(Struct, frozen=True):
-    """A finding that this server's graph differs from the majority's."""
+    """The evidence that this server's graph differs from the majority's."""
 
     index: int  # the log index at which the graph differs
     # The log index of the majority's digest. Any server that applied it and still serves is
@@ -91,7 +91,7 @@ class Divergence(Struct, frozen=True):
 
 @confined_to(MACHINE)
 class DigestWatch:
-    """One server's part in comparing digests.
+    """Computes this server's digests, and compares them with those of the other servers.
 
     Args:
         server_id: this server.

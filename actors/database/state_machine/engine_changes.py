@@ -1,4 +1,4 @@
-"""Registering users' functions, and setting the default language: the leader's side.
+"""Registers users' functions and sets the default Cypher version, on the leader.
 
 Each change has its own log entry (``FunctionChanged``, ``LanguageChanged``), so all servers rebuild
 their engines at the same index. Snapshots carry the changes to new servers. Before the leader

@@ -1,4 +1,6 @@
-"""The state machine's requests to the server loop (``server/event_loop.py``).
+"""Defines the events by which the state machine asks Raft to propose writes or confirm reads.
+
+The server loop handles them (``server/event_loop.py``).
 
 Each request has a token, which its answer repeats. The state machine's tokens are below
 ``FIRST_TOKEN``, and those of cluster administration (``server/administration_server.py``) above.

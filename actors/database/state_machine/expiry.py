@@ -1,4 +1,6 @@
-"""Time to live on the leader: it deletes what has expired, in small transactions of its own.
+"""Deletes the nodes and relationships whose time to live has ended, in small transactions.
+
+Only the leader does this.
 
 A *run* deletes everything that had expired at the most recent time in a database's schedule. This
 depends only on the clock and the graph, so no progress is recorded, and a new leader finds the

@@ -1,4 +1,4 @@
-"""What a server does when a committed log entry cannot be applied. It never skips the entry.
+"""Handles a committed log entry that this server cannot apply. The entry is never skipped.
 
 The cause may be this server's alone, or a bug that every server meets. So the server tries these
 remedies in order:

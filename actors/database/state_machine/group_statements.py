@@ -1,4 +1,8 @@
-"""Executes statements about groups on a leader, and copies the shared state (``groups/``)."""
+"""Executes statements about Raft groups on the leader, and copies shared state between groups.
+
+A cluster can spread its databases over several Raft groups. All groups need some of the first
+group's state, such as the users. ``groups/DESIGN.md`` says how it reaches them.
+"""
 
 from collections import Counter
 from typing import Protocol

@@ -1,4 +1,8 @@
-"""The interface through which the state machine uses its server (``server/server_host.py``)."""
+"""Defines ``Host``, the interface through which the state machine uses the rest of its server.
+
+Through it, the state machine posts events to the server loop, schedules tasks in its own thread,
+and asks about the Raft state. ``server/server_host.py`` implements it.
+"""
 
 from collections.abc import Collection
 from typing import Any, Protocol

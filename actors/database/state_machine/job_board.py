@@ -1,4 +1,4 @@
-"""Records the reports of jobs, forgets jobs, and shows the decisions (``jobs/DESIGN.md``).
+"""Records the progress that background jobs report, and shows their health (``jobs/DESIGN.md``).
 
 Reports do not wait in the queue of commands, where each would hold up the others for a round trip.
 So the leader may decide on a report while the previous one is uncommitted. That is harmless,
@@ -57,7 +57,10 @@ _PACKER: Final = Packer()
 
 
 class JobBoard:
-    """The state machine's thread calls ``observe`` and ``submit``; any thread may call the rest."""
+    """Records and shows the state of background jobs.
+
+    Only the state machine's thread calls ``observe`` and ``submit``. Any thread may call the rest.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,8 @@
-"""What every server does for the log entries in which jobs report, and for stored jobs."""
+"""Applies the log entries in which background jobs, such as backups, report their progress.
+
+Every server runs these handlers (``entry_handlers.py``). The module also restores the jobs that a
+snapshot has stored. ``job_board.py`` is the leader's side.
+"""
 
 from typing import TYPE_CHECKING
 

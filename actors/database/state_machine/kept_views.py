@@ -1,4 +1,4 @@
-"""Finds a database's view as of a log index, in a replica that goes on applying entries.
+"""Finds a database's snapshot (*view*) at a given log index, while later entries are applied.
 
 A transaction that moves from a reader process to a server needs such a view
 (``readers/moving.py``), and so do the morsels of another process's read (``morsels/helper.py``). If

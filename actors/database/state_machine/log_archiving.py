@@ -1,4 +1,4 @@
-"""Archiving the log: what the leader does for ``BACKUP LOG``.
+"""Answers ``BACKUP LOG`` on the leader, so that an external program can archive the log.
 
 An external archiver polls for the committed entries after those that it has, and reports up to
 which index it has stored them durably. The leader periodically records that index in the log
@@ -60,7 +60,7 @@ _PACKER = Packer()
 
 
 class ArchivedLog(Progress, Protocol):
-    """The further fields of a ``Replica`` that an archive needs."""
+    """The additional fields of a ``Replica`` that log archiving reads."""
 
     @property
     def cluster_id(self) -> str: ...

@@ -1,4 +1,4 @@
-"""The commands in log entries: batches of transactions, and the other kinds.
+"""Defines the commands that Raft log entries carry, and their binary encoding.
 
 A COMMAND entry's payload is ``version u8 | kind u8 | ...``. The table ``_LAYOUTS`` has the fields
 of most kinds, by which they are both encoded and decoded. These kinds have a form of their own::

@@ -1,4 +1,6 @@
-"""The replicated tables of transaction outcomes, by request id and by idempotency key.
+"""Records which transactions have committed, so that a client can ask after a lost reply.
+
+The two tables are replicated. One is keyed by request id, and one by idempotency key.
 
 *By request ids.* Every committed transaction leaves its id here, on every server and in every
 snapshot, until the gateway that sent it says (with a later request) that its client has been

@@ -1,4 +1,4 @@
-"""Writes that the leader starts by itself, with no client behind them.
+"""Starts the writes that the leader makes by itself, such as expiry and queued trigger runs.
 
 Each is an autocommit statement in the ordinary queue of writes. So it waits for locks, passes the
 pipeline, shows in SHOW TRANSACTIONS, and can be terminated.

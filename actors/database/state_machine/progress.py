@@ -1,4 +1,4 @@
-"""A server's place in the log and its role, for components that only read them."""
+"""Defines a read-only interface to a server's position in the log and its Raft role."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Protocol

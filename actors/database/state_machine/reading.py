@@ -1,4 +1,4 @@
-"""Makes requests wait until this server has a view of the graph that is new enough for them.
+"""Makes requests wait until this server has a snapshot (*view*) that is new enough for them.
 
 A request first learns which log index its view must include, and then waits until that is applied.
 

@@ -1,4 +1,4 @@
-"""The state machine of one server: graph roots, applied index, outcomes.
+"""Holds a server's copy of the replicated state, and applies log entries to it.
 
 The class does not know where its input comes from: it applies log entries one at a time and in
 order, and produces graph roots. One thread owns it. It applies transactions itself, and other

@@ -1,4 +1,4 @@
-"""The servers' side of users and roles: the leader changes them, and any server reports them.
+"""Changes users and roles on the leader, and reports them on any server.
 
 The leader validates a statement against the current users (``user_changes.py``). The resulting
 change goes through the log as an entry of its own (``log_commands.UsersChanged``).

@@ -1,4 +1,9 @@
-"""Numbers, opens and removes the block files in a server's snapshot directory."""
+"""Manages the block files in a server's snapshot directory: numbers, opens and removes them.
+
+A checkpoint (``checkpoint.py``) stores its graphs as blocks in several such files
+(``block_files.py``), and later checkpoints share most of them. This module also marks the blocks of
+missing files as damaged, and repairs blocks from their files' parity.
+"""
 
 import threading
 from collections.abc import Callable, Iterable

@@ -1,4 +1,4 @@
-"""Files of blocks: written once, and mapped into memory. A block that can be read never changes.
+"""Writes files of immutable blocks once, and maps them into memory for reading.
 
 A *block* is a piece of a graph (``graph/storage/base/blocks.py``). Its name is a hash of its
 bytes, so the name is also its checksum, and equal blocks are stored once. A file holds blocks,

@@ -1,4 +1,4 @@
-"""A host's local copy of the group catalog, which lets it start its groups without other hosts.
+"""Keeps a host's local list of Raft groups, so that it can start them without other hosts.
 
 The host's server of the first group writes the file. The supervisor and the gateway read it.
 """

@@ -1,4 +1,8 @@
-"""A snapshot that arrives from another server in chunks: an image's file, or a checkpoint."""
+"""Receives a snapshot that another server sends in chunks, and writes it to disk.
+
+The snapshot is a single file with a whole graph (an *image*), or a checkpoint with its blocks
+(``checkpoint_transfer.py``). ``snapshots.py`` installs it once it is complete and verified.
+"""
 
 from typing import Any
 

@@ -1,4 +1,8 @@
-"""A disk that changes no file, for a read-only open and for the inspection by ``recover``."""
+"""Implements a ``Disk`` that reads the real files, and keeps all changes in memory.
+
+Opening a data directory normally writes to it, for example to cut off a torn log. With this disk, a
+read-only open and the inspection by ``rayft recover`` leave the directory untouched.
+"""
 
 import os
 import sys

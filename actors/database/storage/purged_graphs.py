@@ -1,4 +1,6 @@
-"""Graphs of a checkpoint without their deleted values (``graph/storage/stored/purging.py``).
+"""Rewrites the graphs of a checkpoint without their deleted values, for ERASE DELETED DATA.
+
+``graph/storage/stored/purging.py`` decides which blocks change.
 
 The new blocks go to new block files. The first checkpoint that includes a purged graph reuses those
 files unchanged. Until then no manifest lists them, so a restart removes them.

@@ -1,4 +1,9 @@
-"""The graphs in a snapshot: one root for each database, keyed by database number."""
+"""Defines the mappings from database numbers to the graphs (*roots*) of a snapshot.
+
+A graph in a checkpoint is a ``StoredRoot``, which takes no memory until it is opened. The state
+machine overlays these with the graphs that have changed since, and the next checkpoint writes
+those.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Snapshots on disk: written whole or not at all, checked when read, sent in chunks.
+"""Stores a server's snapshots: writes them atomically, verifies them, and sends them in chunks.
 
 A snapshot's file (``snapshot_file.py``) has a ``SnapshotMeta`` as its head. From format 6 on, the
 snapshot is a *checkpoint*: the file's stream is a manifest (``checkpoint.py``), and the graphs are
@@ -96,7 +96,7 @@ class SnapshotMeta:
 
 
 class SnapshotStore:
-    """The snapshots of one server.
+    """Writes, opens, sends and removes the snapshots in one server's data directory.
 
     ``write`` runs in a thread of its own, one call at a time. ``lend`` and the methods that receive
     the leader's files run in the log's thread, and all others in the state machine's.

@@ -1,4 +1,4 @@
-"""Second copies of the data that every start needs: the manifest, the catalog and the table.
+"""Keeps second copies (*spares*) of a checkpoint's manifest, catalog and block table.
 
 No other server has these bytes, and without them none of this server's blocks can be found. They
 are a small part of a checkpoint, so they are stored twice. A spare file holds a list of byte

@@ -1,4 +1,4 @@
-"""What a data directory remembers for its host's later starts: a refusal, and the cluster's name.
+"""Stores what a data directory must know at its next start: a refusal, and the cluster's name.
 
 Both are files of their own, since the last release refuses an ``identity.json`` with further keys.
 ``rayft forget-refusal`` deletes them.

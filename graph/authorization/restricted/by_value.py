@@ -1,4 +1,9 @@
-"""Evaluates a property-based access rule, for many entities or for one."""
+"""Evaluates an access rule that tests property values, for many entities or for one.
+
+Such a rule comes from a privilege like ``GRANT ... FOR (n:Doc) WHERE n.team = 'a'``
+(``property_conditions.py``). ``visibility.py`` calls this module to decide what a restricted user
+sees.
+"""
 
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -1,4 +1,4 @@
-"""The exact sets of hidden nodes, and of the relationships at them, in one state of a graph.
+"""Computes and caches the exact sets of nodes and relationships that are hidden from a user.
 
 With these sets a view checks an id by one lookup, whatever its rule is, and knows the labels and
 types of which nothing is hidden. Without them it evaluates its rule for each id.

@@ -1,4 +1,8 @@
-"""Read rules that are derived from a user's privileges alone, independently of any graph."""
+"""Derives from a user's privileges the rules for what that user may traverse and read.
+
+The rules depend on no graph, so they are cached across transactions. ``visibility.py`` applies them
+to entities. They also say which indexes the planner may use for this user.
+"""
 
 from functools import lru_cache
 

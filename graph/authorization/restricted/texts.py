@@ -1,4 +1,4 @@
-"""The part of a full-text index that a restricted user sees.
+"""Restricts a full-text index to the documents that a user may see.
 
 Leaving out hidden hits is not enough. A score depends on how many documents have the word, so a
 user could learn which words hidden texts contain from the scores of visible ones. Here every

@@ -1,4 +1,9 @@
-"""The shared state of the analysis: scopes, errors, parameters and procedures."""
+"""Defines the base class of semantic analysis, with the state that all its checks share.
+
+``expressions.py``, ``patterns.py``, ``projections.py`` and ``subqueries.py`` each add checks in a
+subclass, and ``analysis.py`` is the entry point. The methods here raise errors with a position in
+the query text, and record remarks.
+"""
 
 import re
 from collections.abc import Collection, Mapping
@@ -61,7 +66,7 @@ def signature_of(name: str, procedure: Procedure, *, memgraph: bool = False) -> 
 
 
 class Base:
-    """The state of one analysis."""
+    """Holds the state of the analysis of one statement, and reports its errors and remarks."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Binds a query that has passed the analysis. No later stage knows Cypher's rules of scope.
+"""Resolves the variable names of an analysed query, so that later stages need no scoping rules.
 
 A bound query consists of the classes of the syntax tree, with these promises:
 

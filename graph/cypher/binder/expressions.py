@@ -1,4 +1,8 @@
-"""Binds the variables of expressions and patterns. ``clauses.py`` extends this to queries."""
+"""Resolves the variable names in expressions and patterns to unique identities.
+
+The binder runs between semantic analysis and planning. It also brings each expression into
+canonical form (``canonical.py``). ``clauses.py`` extends this module to whole queries.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping

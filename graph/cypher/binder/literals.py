@@ -1,4 +1,4 @@
-"""Records which literals of a statement the planner reads, and gives it their values.
+"""Finds the literals of a statement whose values affect its plan, and passes them to the planner.
 
 ``parser/normalise.py`` replaces literals with parameters, so that similar statements share a plan.
 A few values decide the plan, however:

@@ -1,4 +1,8 @@
-"""The canonical order of operands. It depends neither on names nor on the order in the text."""
+"""Defines the canonical order of the operands of comparisons, sums, products, AND and OR.
+
+``canonical.py`` sorts operands by these keys, so that equivalent expressions become equal trees.
+The order depends neither on variable names nor on the order in the query text.
+"""
 
 from collections.abc import Mapping
 

@@ -1,7 +1,8 @@
-"""Lets the rows of a piece share the results of a subquery (``writes/kept_subqueries.py``).
+"""Lets generated code reuse a subquery's result across the rows of a large write.
 
-Those results are computed on the graph below the piece's overlay. So their watch is told of the
-overlay's changes, before a row takes one.
+``operators/writes/kept_subqueries.py`` caches those results, with a watch that detects writes to
+what they have read. Generated code writes to an overlay, which that watch cannot see. So this
+module reports the overlay's changes to the watch before a row takes a cached result.
 """
 
 from collections.abc import Hashable, Iterator

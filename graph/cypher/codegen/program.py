@@ -1,4 +1,9 @@
-"""Generates a plan's function: the table of producers, and the code that returns the rows."""
+"""Generates the Python function that runs a whole plan. This is the entry point of ``codegen``.
+
+A small statement runs faster as one generated function than on the vectorized operators
+(``DESIGN.md``). This module maps each kind of plan node to the *producer* that emits its code
+(``generator.py``), and adds the code that returns the rows.
+"""
 
 from __future__ import annotations
 

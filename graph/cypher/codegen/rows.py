@@ -1,4 +1,8 @@
-"""Generates the code for filters, projections, UNWIND, DISTINCT, SKIP and LIMIT."""
+"""Generates Python code for filters, projections, UNWIND, DISTINCT, SKIP and LIMIT.
+
+Each function here is the *producer* of one kind of plan node (``generator.py``). The generated code
+handles one row at a time, with the same results as the vectorized operators.
+"""
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager

@@ -1,4 +1,8 @@
-"""Generates the code for the start of a pattern: index seeks, id seeks and small scans."""
+"""Generates Python code for the start of a pattern: index seeks, id seeks and small scans.
+
+Each function here is the *producer* of one kind of plan node (``generator.py``). In a batch of rows
+of a large write (``pieces.py``), a scan with equalities becomes a lookup in a hash table.
+"""
 
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager

@@ -1,4 +1,4 @@
-"""Lets the consecutive rows of a piece share the work on a list that they all hold."""
+"""Lets consecutive rows in generated code reuse a value computed from a list that they all hold."""
 
 from operator import is_
 from typing import Any
@@ -7,7 +7,7 @@ from rayft.graph.values.references import has_references
 
 
 class LastResult:
-    """The ``value`` of an expression for the very objects that were its last operands."""
+    """Caches the ``value`` of an expression for as long as its operands are the same objects."""
 
     __slots__ = ("_is_fixed", "_operands", "value")
 

@@ -1,4 +1,8 @@
-"""Lets generated code use ``graph.traversal`` for searches that are too small to need arrays."""
+"""Finds one shortest path for generated code, in searches that are too small to need arrays.
+
+The code that ``patterns.py`` generates calls this module at run time. The search itself is in
+``graph/traversal``.
+"""
 
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.storage.adjacency import Incident

@@ -1,4 +1,9 @@
-"""The ``Compiler`` class, with the helpers that the compilation of each plan node uses."""
+"""Defines the ``Compiler`` class, with the helpers that the compilation of each plan node uses.
+
+The compiler turns a physical plan (``cypher/plan``) into the operators that run it
+(``cypher/operators``). The other modules of this folder each compile one family of plan nodes, and
+``compile.py`` is the entry point.
+"""
 
 from collections.abc import Callable
 from typing import Any

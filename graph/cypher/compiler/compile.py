@@ -1,4 +1,8 @@
-"""The compiler's entry point, with the table from plan nodes to their operators."""
+"""Compiles a physical plan into the tree of operators that runs it.
+
+This is the entry point of the compiler, which runs once for each plan, after the planner and its
+rewrite rules. It joins the other modules' tables from plan nodes to compiling functions.
+"""
 
 from typing import Any
 

@@ -1,4 +1,8 @@
-"""The interface of all aggregates, and arrays that grow with the number of groups."""
+"""Defines the interface of all aggregate functions, and helpers for their per-group state.
+
+An aggregation numbers its groups from 0. An aggregate keeps its state in arrays indexed by group
+number, which grow as new groups appear. ``aggregates.py`` shows the order of the calls.
+"""
 
 from collections.abc import Sequence
 from typing import Any

@@ -1,4 +1,4 @@
-"""Memory estimates for functions that may need far more memory than their arguments.
+"""Estimates the memory of function calls whose result may be far larger than their arguments.
 
 Most functions take time and memory in proportion to their arguments, so it is enough to check the
 limits between calls. Others multiply their arguments, as ``replace`` does, or visit shared parts of

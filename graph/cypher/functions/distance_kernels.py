@@ -1,4 +1,8 @@
-"""Kernels for the distances between two columns of strings (see ``kernels.py``)."""
+"""Computes edit distances and similarities for two whole columns of strings at once.
+
+These are the vectorized forms (*kernels*, see ``kernels.py``) of functions such as the Levenshtein
+and Hamming distances. ``letters.py`` turns the strings into arrays.
+"""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,4 +1,7 @@
-"""Functions of nodes, relationships and paths: id, labels, type, properties, nodes, length ..."""
+"""Implements Cypher's functions of nodes, relationships and paths, such as ``id`` and ``labels``.
+
+``definition.py`` explains how a function is declared.
+"""
 
 from collections.abc import Callable, Sequence
 from functools import partial

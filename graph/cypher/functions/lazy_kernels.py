@@ -1,4 +1,4 @@
-"""``kernels`` is imported when the first kernel is needed, because it loads pyarrow."""
+"""Imports ``kernels.py`` only when the first kernel is needed, because it loads pyarrow."""
 
 from typing import TYPE_CHECKING
 

@@ -1,4 +1,8 @@
-"""Strings as arrays of letters, for the kernels that take columns in all their arguments."""
+"""Converts columns of strings to NumPy arrays of characters.
+
+``distance_kernels.py`` and ``substring_kernels.py`` compute on these arrays when all arguments of a
+function are columns.
+"""
 
 from functools import partial
 from typing import Any, NamedTuple
@@ -24,7 +28,7 @@ _IS_BLANK = np.strings.isspace(np.arange(1 << 16, dtype=np.uint32).view("U1"))
 
 
 class Letters(NamedTuple):
-    """Strings whose characters are single units of UTF-16, which APOC counts."""
+    """A column of strings as arrays, if each character is one UTF-16 unit, as APOC counts them."""
 
     strings: Vector
     units: npt.NDArray[Any]  # those of all strings, and zeros to read any string as the longest

@@ -1,4 +1,8 @@
-"""Kernels that work on the flat elements of a column of lists (see ``kernels.py``)."""
+"""Computes list functions, such as sums, extremes and sorting, for a whole column of lists.
+
+These vectorized forms (*kernels*, see ``kernels.py``) work on one flat array with the elements of
+all lists.
+"""
 
 from typing import Any
 

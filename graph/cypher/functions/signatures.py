@@ -29,7 +29,7 @@ _KINDS: Final = {
 
 
 class TypeRules(Struct, frozen=True):
-    """What the text of a signature cannot say about a function's types.
+    """The rules about a function's types that the text of its signature cannot express.
 
     Attributes:
         result: how the result's kind follows from the arguments: it is that of the ``first``

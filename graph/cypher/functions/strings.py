@@ -1,4 +1,8 @@
-"""String functions. Positions count from 0, in Unicode characters."""
+"""Implements Cypher's string functions. Positions count from 0, in Unicode characters.
+
+``definition.py`` explains how a function is declared. Each Python function here handles one value,
+and may name a vectorized form in ``kernels.py``.
+"""
 
 import unicodedata
 from collections.abc import Callable, Sequence

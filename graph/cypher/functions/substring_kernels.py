@@ -1,4 +1,8 @@
-"""Kernels that search or cut strings if the part, or its place, is a column (``kernels.py``)."""
+"""Searches and cuts a whole column of strings, where each row has its own substring or position.
+
+These are vectorized forms of string functions (*kernels*). ``kernels.py`` has those whose other
+arguments are constants.
+"""
 
 from collections.abc import Callable
 from functools import partial

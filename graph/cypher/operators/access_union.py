@@ -1,4 +1,8 @@
-"""The union of several access paths, for alternative labels or predicates."""
+"""Implements the operator that unites several scans or index lookups for one variable.
+
+The planner uses it for alternatives such as ``n:A|B`` or ``n.id = $a OR n.code = $b``
+(``planner/access_paths/``). An entity that several alternatives find is output once.
+"""
 
 from collections.abc import Iterator
 

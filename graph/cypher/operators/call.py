@@ -1,4 +1,8 @@
-"""CALL of a procedure for each input row."""
+"""Implements the operator for CALL of a procedure.
+
+It evaluates the arguments, calls the procedure (``runtime/procedure.py``) for each input row, and
+joins that row with the rows that the procedure yields.
+"""
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

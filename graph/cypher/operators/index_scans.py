@@ -1,4 +1,4 @@
-"""Leaves that find nodes or relationships through an index, for each row of their input.
+"""Implements the operators that find nodes or relationships through an index, for each input row.
 
 An index is identified by its label and keys, and looked up in the root that the query runs on. If
 the index cannot answer, as when a text index is asked for a number, the operator scans and a filter

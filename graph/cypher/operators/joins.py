@@ -1,4 +1,8 @@
-"""Operators with two inputs: product, hash join, union."""
+"""Implements the operators with several inputs: Cartesian product, hash join and UNION ALL.
+
+``join_table.py`` has the hash table, and ``spilling/join.py`` takes over when it does not fit in
+memory.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Counts the rows that pass the predicates of a run, for ``statements/observations.py``."""
+"""Counts how many rows pass each predicate while a plan runs.
+
+If a count is far from the planner's estimate, ``statements/observations.py`` uses it to correct
+later plans of the same statement.
+"""
 
 from collections.abc import Iterable
 

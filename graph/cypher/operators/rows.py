@@ -1,4 +1,8 @@
-"""Stateless operators, which process each row independently of the others."""
+"""Implements the stateless operators, such as filters, projections and UNWIND.
+
+Each processes a row independently of all others, one chunk of rows at a time. ``base.py`` describes
+the protocol of operators.
+"""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,8 @@
-"""Leaves that scan for nodes and relationships, or find them by id, for each row of their input."""
+"""Implements the operators that scan for nodes and relationships, or find them by id.
+
+A match begins with one of these, or with an index lookup (``index_scans.py``). Each runs for every
+row of its input.
+"""
 
 from collections.abc import Callable, Iterator
 from typing import Any

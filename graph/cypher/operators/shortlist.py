@@ -36,7 +36,7 @@ _EQUAL_DISTANCES: Final = 1e-12
 
 
 class ShortlistOperator(UnaryOperator):
-    """Runs ``plan.Shortlist``."""
+    """Drops rows that cannot be among the most similar ones (``plan.Shortlist``)."""
 
     vectors: tuple[Compiled, ...]
     limit: Compiled

@@ -1,4 +1,4 @@
-"""The stages of a long plan run one after another, so that their generators are not nested."""
+"""Runs the stages of a very long plan one after another, so that the call stack stays shallow."""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""Suggests corrections in syntax errors, for typos and for words or operators of SQL or C."""
+"""Suggests corrections in syntax errors, for typos and for words or operators of SQL or C.
+
+The parser and the semantic analysis append these hints to their error messages.
+"""
 
 from collections.abc import Iterable
 from difflib import get_close_matches

@@ -1,4 +1,8 @@
-"""The physical steps for projections, groupings, DISTINCT, sorts, limits and selections."""
+"""Chooses the physical plan steps for projections, grouping, DISTINCT, sorts, limits and filters.
+
+``planner.py`` calls this module for each logical operator (``logical/operators.py``) that comes
+from a WITH or a RETURN.
+"""
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s

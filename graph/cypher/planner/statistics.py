@@ -1,4 +1,8 @@
-"""Collects a graph's statistics for the planner, and the coarse size that invalidates plans."""
+"""Gives the planner the statistics of a graph: its counts, indexes and sampled degrees.
+
+It also computes a coarse measure of the graph's size. A cached plan is made again when that measure
+changes (``statements/prepared.py``).
+"""
 
 from collections.abc import Hashable
 from dataclasses import replace

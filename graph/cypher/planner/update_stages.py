@@ -1,4 +1,4 @@
-"""Divides the items of a SET or REMOVE into stages, each of which ends for all rows in turn.
+"""Divides the items of a SET or REMOVE into stages, each of which finishes for all rows first.
 
 ``SET n.c = COUNT { (n)--(:Seen) }, n:Seen`` counts for all rows before it sets a label, as in
 Neo4j. Two items are in different stages if a pattern or subquery of one names a key or a label that

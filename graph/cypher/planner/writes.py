@@ -1,4 +1,8 @@
-"""Planning of CREATE, MERGE, SET, REMOVE and DELETE."""
+"""Chooses the physical plan steps for CREATE, MERGE, SET, REMOVE and DELETE.
+
+``planner.py`` calls this module for each updating clause. The resulting nodes are defined in
+``plan/writes.py``, and run by ``operators/writes/``.
+"""
 
 from dataclasses import replace
 from functools import partial

@@ -1,4 +1,8 @@
-"""The order in which plan rewrites run."""
+"""Applies the rewrite rules of this folder to a physical plan, in a fixed order.
+
+It runs after the planner and before the compiler. Each rule has its own module, whose docstring
+usually shows a plan before (left) and after (right) the rewrite.
+"""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple

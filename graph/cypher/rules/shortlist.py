@@ -1,4 +1,4 @@
-"""Spares the exact similarities of rows that cannot be among the most similar ones.
+"""Avoids computing exact vector similarities for rows that cannot be among the most similar ones.
 
 ``MATCH (u:User) RETURN u ORDER BY vector.similarity.cosine(u.v, $q) DESC LIMIT 3``::
 

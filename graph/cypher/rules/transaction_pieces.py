@@ -1,4 +1,4 @@
-"""Statements that commit as they go: ``CALL { ... } IN TRANSACTIONS``.
+"""Cuts a statement with ``CALL { ... } IN TRANSACTIONS`` into separately planned pieces.
 
 The statement is cut into *pieces*, which are planned separately. Each piece takes the output rows
 of the previous one as its input::

@@ -1,4 +1,4 @@
-"""Budgets: how long a statement may run and how much memory it may hold.
+"""Limits how long a statement may run, and how much memory it may hold.
 
 The engine reads no system clock. The caller passes a clock and a deadline in ``QueryLimits``, and
 optionally a function that reports cancellation (the client is gone, or leadership was lost).
@@ -79,7 +79,7 @@ class SharedMemory(Protocol):
 
 
 class KeptPast(Protocol):
-    """A database's past, as far as the caller may see it."""
+    """The interface to a database's time-travel history, as far as the caller may see it."""
 
     def states(self, *, with_authors: bool, with_reverts: bool) -> Iterator[tuple[Any, ...]]:
         """The rows of ``rayft.past.states``."""

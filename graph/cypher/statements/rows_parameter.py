@@ -1,4 +1,8 @@
-"""Finds the parameter that holds the rows of a bulk write."""
+"""Finds the parameter that holds the rows of a bulk write, as in ``UNWIND $rows AS row``.
+
+The server decodes that parameter of a large request separately from the others
+(``execution/executor.py``).
+"""
 
 from rayft.graph.cypher.statements.prepared import Prepared
 from rayft.graph.cypher.syntax.clauses import Unwind

@@ -1,4 +1,4 @@
-"""Basic procedures such as ``db.labels``, which clients and browsers call when they connect."""
+"""Implements basic procedures such as ``db.labels``, which clients call when they connect."""
 
 from collections.abc import Iterable
 from typing import Any

@@ -1,4 +1,8 @@
-"""Change data capture: ``db.cdc.*`` as in Neo4j, and the procedures that a standby calls."""
+"""Implements Neo4j's ``db.cdc.*`` procedures, and the procedures that a standby cluster calls.
+
+They read committed transactions from the graph's change log (``storage/cdc/change_log.py``). A
+client resumes reading from a *change identifier*, which encodes a position in that log.
+"""
 
 import struct
 from base64 import urlsafe_b64decode, urlsafe_b64encode

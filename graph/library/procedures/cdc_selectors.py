@@ -1,4 +1,4 @@
-"""Selectors of db.cdc.query: which changes a client wants.
+"""Parses and evaluates the selectors by which a client of ``db.cdc.query`` filters changes.
 
 A selector is a map of conditions, all of which must hold. A change is returned if any selector
 matches. Names and meanings are those of Neo4j.

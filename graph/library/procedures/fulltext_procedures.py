@@ -1,4 +1,7 @@
-"""Procedures that search full-text indexes: ``db.index.fulltext.*``."""
+"""Implements the procedures ``db.index.fulltext.*``, which search full-text indexes.
+
+This module handles their arguments and results. ``storage/search/fulltext.py`` runs the search.
+"""
 
 from collections.abc import Iterator
 from functools import partial

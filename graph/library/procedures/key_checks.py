@@ -1,4 +1,4 @@
-"""Checks in the transaction of an import's batch that the keys of its new rows are still free.
+"""Checks that no other client has created an import's new entities since it looked them up.
 
 An import looks its rows up before it writes them, so another client may commit the same entity in
 between. Ids cannot tell such a *conflicting duplicate* from an older entity, because transactions
@@ -57,7 +57,7 @@ class KeyRule(msgspec.Struct, frozen=True):
 
 
 class KeyCheck(msgspec.Struct, frozen=True):
-    """The assumptions under which a batch of nodes or relationships was made."""
+    """What an import knew of the existing entities when it built a batch."""
 
     of_nodes: bool
     rules: tuple[KeyRule, ...]

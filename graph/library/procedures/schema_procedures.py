@@ -1,4 +1,7 @@
-"""Procedures that describe the schema and the graph's contents, as in Neo4j and APOC."""
+"""Implements the procedures that describe a graph's schema and contents, as in Neo4j and APOC.
+
+They format the labels, relationship types and property types that ``graph_schema.py`` has counted.
+"""
 
 from collections.abc import Iterator
 from itertools import product

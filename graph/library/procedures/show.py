@@ -1,4 +1,8 @@
-"""Rewrites a SHOW command to a procedure call with the command's YIELD, WHERE and RETURN."""
+"""Rewrites a SHOW command to a query that calls an internal procedure.
+
+The command's YIELD, WHERE and RETURN become clauses of that query, so the engine runs it like any
+other. ``schema_show.py`` has the procedures.
+"""
 
 from dataclasses import replace
 

@@ -1,4 +1,8 @@
-"""Procedures that search vector indexes: ``db.index.vector.*``."""
+"""Implements the procedures ``db.index.vector.*``, which search vector indexes.
+
+This module checks their arguments, waits until the index is filled, and turns the hits into rows.
+``storage/search/nearest.py`` runs the search.
+"""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,4 +1,4 @@
-"""A write buffer across groups, for loads whose batches are spread over a large graph.
+"""Buffers new adjacency entries, for bulk loads whose batches are spread over a large graph.
 
 Such a batch has a few entries for each of thousands of groups, and updating a group has a fixed
 cost of about a hundred entries. So a batch is only split by group and buffered. A group merges its

@@ -1,4 +1,4 @@
-"""A group: the adjacency entries of 4,096 nodes, as a log-structured merge tree.
+"""Stores the adjacency lists of a *group* of 4,096 nodes, as a log-structured merge tree.
 
 Entries that come one by one gather in a small dictionary, so a group is cheap to copy for each
 write. From there they go to the *tail*: the last run, while that is short. A full tail is merged

@@ -1,4 +1,4 @@
-"""The adjacency lists of all nodes in one direction, of all types.
+"""Stores and reads the adjacency lists of all nodes, for one direction and all types.
 
 There are three read paths, which return the same entries in the same order: by row, type and
 relationship. A few nodes are read in plain Python. Many nodes are read from the runs of their

@@ -1,4 +1,4 @@
-"""Runs: immutable adjacency entries of the 4,096 nodes of a group, of all types.
+"""Defines a *run*: a sorted, immutable array of adjacency entries for a group of 4,096 nodes.
 
 An entry is a key, a relationship and a neighbour. The key has the node's place in its group (its
 *local* number) above the 16 bits of the type. A run is ordered by key and relationship, and has the

@@ -1,4 +1,8 @@
-"""Many byte strings in one buffer, which are cut, joined and framed without an object for each."""
+"""Stores many byte strings in one buffer with offsets, as Arrow does.
+
+Bulk reads and writes cut, join and frame whole columns of strings in this form, without creating a
+Python object for each string.
+"""
 
 from collections.abc import Sequence
 from itertools import accumulate
@@ -13,7 +17,10 @@ Bytes = npt.NDArray[np.uint8]
 
 
 class ByteStrings(Struct, frozen=True):
-    """String i is ``data[offsets[i] : offsets[i + 1]]``. The strings fill all of ``data``."""
+    """Many byte strings in one buffer: string i is ``data[offsets[i] : offsets[i + 1]]``.
+
+    The strings fill all of ``data``.
+    """
 
     offsets: IntArray
     data: Bytes

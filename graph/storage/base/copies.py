@@ -1,4 +1,4 @@
-"""The cache of arrays that readers derive from a graph, and that can be made again.
+"""Limits the memory of all arrays that readers derive from a graph and cache.
 
 All graphs of a process share one limit. When it is reached, the oldest copies are dropped. A reader
 that is using a dropped copy keeps its arrays alive until it has finished.

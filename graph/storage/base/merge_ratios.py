@@ -1,4 +1,4 @@
-"""Says when a log-structured merge tree of keys merges a run with the newer one after it."""
+"""Decides when a log-structured merge tree merges a sorted run with the next newer run."""
 
 # A run stays apart if it has this many times the entries of the newer one. A high ratio leaves few
 # runs to search, but an entry is written about that many times at each level.

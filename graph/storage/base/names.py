@@ -1,4 +1,4 @@
-"""The names of labels, relationship types and property keys as small integers.
+"""Assigns small integers to the names of labels, relationship types and property keys.
 
 A name gets the next number when a write set first uses it and keeps it for ever, so the numbers are
 the same on every server. A ``Names`` is immutable: a new name makes a new object, and roots that

@@ -1,4 +1,4 @@
-"""The types in property type constraints, as text such as ``INTEGER | FLOAT``.
+"""Formats and checks the types of property type constraints, such as ``INTEGER | FLOAT``.
 
 The text is stored in the log and in snapshots, so it has a canonical form. Alternatives follow the
 order of the table below, and are joined by `` | ``. Lists are written as in Neo4j:

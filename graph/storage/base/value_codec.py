@@ -1,4 +1,4 @@
-"""Property values as bytes, for write sets, snapshots and digests.
+"""Encodes property values as bytes and decodes them, for write sets, snapshots and digests.
 
 A value is one tag byte and its contents, little-endian. The form is canonical: equal values of the
 same type have equal bytes. Nothing is ever unpickled; an unknown tag, a length beyond the end or

@@ -1,4 +1,4 @@
-"""The time zone of a property value as bytes, which follow its local time (``value_codec.py``).
+"""Encodes the time zone of a temporal value. These bytes follow those of ``value_codec.py``.
 
 ===  ======================================================================
 tag  contents
@@ -58,7 +58,7 @@ _NAMED_VALUE = re.compile(_DATE_TIME + rb"[\x02\x03].\0(?!UTC)[!-~]{2}")
 
 
 class Verbatim(Enum):
-    """The ways to decode values so that old ones are encoded without an offset again."""
+    """The ways to decode an old value without an offset, so that it is encoded unchanged."""
 
     AS_STORED = auto()
     # Releases up to 0.9.0 also replaced a stored offset by that of their pytz.

@@ -1,4 +1,4 @@
-"""What a write set touches, by kind of change and as columns of ids.
+"""Lists the entities, labels and properties that a write set touches, as columns of ids.
 
 Triggers and change capture both ask which entities a transaction has created, updated or deleted,
 and which of their labels and properties. ``Touched`` answers from the steps alone. It reads no

@@ -1,4 +1,8 @@
-"""Maps chunk numbers, however far apart, to consecutive rows of a lookup table."""
+"""Maps chunk numbers, however far apart, to consecutive rows of a lookup table.
+
+Ids are never reused, so an old graph has few chunks with high numbers. Flat copies and page tables
+use this mapping so that their size depends on the number of chunks, and not on the highest id.
+"""
 
 from collections.abc import Sequence
 

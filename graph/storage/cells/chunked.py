@@ -267,7 +267,7 @@ FIRST_FIELD = slice(0, 1)  # of a cell, which is zero if the cell is empty
 
 
 class ChunkFamily:
-    """What the chunks that borrow the same arrays know of each other.
+    """The state that is shared by all chunks which borrow the same arrays.
 
     ``last_stored`` has the patch, the arrays and the stored form of the member that was stored
     last. A member that was patched meanwhile can move to the same block (``stored/chunks.py``).
@@ -617,7 +617,7 @@ class _Flat:
 
 
 class Chunked:
-    """A sparse array of tuples, copied on write by chunk.
+    """A sparse array from ids to tuples of cells, which is copied on write chunk by chunk.
 
     ``layout`` gives dtype and zero value of each of the tuple's one to three cells.
     """

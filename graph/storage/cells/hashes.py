@@ -1,4 +1,4 @@
-"""Finds the number of a string in a stored heap, by sorted runs of hashes.
+"""Finds the heap number of a string by its hash, so that a heap stores each string only once.
 
 An entry has the CRC-32 of a string in its upper half, and the string's number in the lower. A run
 has the entries of a range of numbers, in blocks of 65,536. A string that is found by its hash is

@@ -31,7 +31,7 @@ _SCANS_PER_ATTEMPT = 8
 
 
 class Form(NamedTuple):
-    """A kind of column. It has ``take`` and ``nbytes``, and ``part`` selects a range of its rows.
+    """The interface of a cached column: ``take``, ``nbytes``, and ``part`` for a range of rows.
 
     ``read`` gets numbers of which all or none are stored in pages. Both functions may return None.
     """

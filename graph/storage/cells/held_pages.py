@@ -20,7 +20,7 @@ from rayft.graph.storage.cells.stored_values import ValuePage, encode_page
 
 
 class PageValues(Struct, frozen=True):
-    """Any number of values as pages have them: the kind of each, and its bytes."""
+    """Values in the form of heap pages: the kind of each value, and its bytes."""
 
     kinds: Bytes
     strings: ByteStrings

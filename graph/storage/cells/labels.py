@@ -1,4 +1,9 @@
-"""The labels of all nodes (see ``tables.py``). A node that has a label has the cell ``True``."""
+"""Stores which nodes have which labels.
+
+This is a ``CellTable`` (``tables.py``) in which a node that has a label has the cell ``True``. A
+frequent label is a bitmap over node ids, and rare labels share sparse rows. The views here give
+both forms the interface of a bitmap.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

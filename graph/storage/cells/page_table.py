@@ -1,4 +1,4 @@
-"""A page table: the cells of many ids are read from many blocks at once, and no block is copied.
+"""Reads the cells of many ids from memory-mapped blocks at once, without copying the blocks.
 
 NumPy gathers from one array only. So the chunks of an array that lie in one buffer, which is a
 mapped file as a rule, are read through one *window*: a view of that buffer from the first of them

@@ -1,4 +1,4 @@
-"""A *patch*: the cells of a chunk that replace those in its arrays, sorted by offset.
+"""Defines a *patch*: a sorted list of changed cells that override those in a chunk's arrays.
 
 A patch has one row for each cell: its offset as 16 bits, and then its fields. The rows are a byte
 string, which is the same in memory and in a stored directory (``stored/chunk_directories.py``). A

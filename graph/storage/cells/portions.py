@@ -1,4 +1,8 @@
-"""Splits a heap's values into batches (*portions*) of limited size, without decoding them."""
+"""Splits a heap's values into batches (*portions*) of limited size, without decoding them.
+
+A column may hold very large strings or lists. Scans, digests and diffs use the sizes that the heap
+(``heap.py``) has recorded, so that they never decode too many bytes at once.
+"""
 
 from bisect import bisect_right
 from collections.abc import Iterator

@@ -1,4 +1,9 @@
-"""The properties of all nodes, or of all relationships (see ``tables.py``)."""
+"""Stores the properties of all nodes, or of all relationships, of one graph.
+
+This is a ``CellTable`` (``tables.py``) that maps an entity and a property key to a value. A
+frequent key has a column of its own, and rare keys share sparse rows. The views here give both
+forms the interface of a column.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import merge

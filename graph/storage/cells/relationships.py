@@ -1,4 +1,8 @@
-"""The relationship table: type, source and target of every relationship, by id."""
+"""Stores the type, source node and target node of every relationship, by relationship id.
+
+This table is the authoritative record of relationships. The adjacency lists, which find the
+relationships of a node, are derived from it (``storage/adjacency/``).
+"""
 
 import numpy as np
 import numpy.typing as npt

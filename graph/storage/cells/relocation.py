@@ -1,4 +1,8 @@
-"""Moves cells to the slots that they have under another packing (``packing.py``)."""
+"""Moves cells to other storage slots when nearly empty chunks are merged or split again.
+
+A *packing* (``packing.py``) says which slot each id has. This module rewrites chunks from one
+packing to another. It also yields chunks as they would be without packing, for snapshot images.
+"""
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence

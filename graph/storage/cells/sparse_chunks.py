@@ -1,4 +1,4 @@
-"""The cells of all rare keys or labels in one chunk of 4,096 ids, ordered by entity.
+"""Stores the cells of all rare keys or labels for one chunk of 4,096 ids, ordered by entity.
 
 A *name* is the catalog number of a key or a label. A cell's *place* is its entity's offset in the
 chunk and then its name, in one number. ``SparseRows`` has the places in ascending order, so the

@@ -1,4 +1,4 @@
-"""The values of a heap in pages, and a bounded cache of those that have been decoded.
+"""Stores the values of a heap in pages, and caches a bounded number of decoded values.
 
 A page is a block with at most 4,096 consecutive values::
 

@@ -1,4 +1,4 @@
-"""A table of cells by entity and name: the common base of properties and labels.
+"""Implements the table that maps (entity, key or label) to a cell, for properties and labels.
 
 In each chunk of 4,096 ids a name is *dense* or *sparse*. A dense name has a chunk in an array
 of its own, a column or a bitmap. The cells of all other names lie together, ordered by entity

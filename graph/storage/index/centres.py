@@ -1,4 +1,4 @@
-"""The centres from which the vectors of a coded segment are measured.
+"""Chooses the centres relative to which a segment of a vector index quantizes its vectors.
 
 The error of a code grows with its vector's distance from the centre. In a tight cluster far from
 the centre, as embeddings of templated texts form, the error exceeds all differences between the

@@ -1,4 +1,4 @@
-"""The centroids that divide the vectors of a large index into inverted lists.
+"""Trains the centroids that divide the vectors of a large index into inverted lists (IVF).
 
 Centroids are directions from one *origin*, and a vector belongs to the list whose direction is
 closest to its own. They come from mini-batch k-means (Sculley, 2010) on a sample of the index.

@@ -1,4 +1,4 @@
-"""Probes: many keys that are looked up in a range index at once.
+"""Looks up many keys (*probes*) in a range index at once.
 
 They are sorted first. Each run, and each segment of a stored run, then gets only the slice that
 lies between its first and last entry, and consecutive searches touch nearby memory, which suits the

@@ -1,4 +1,4 @@
-"""Range indexes: their keys, and the part of an index that a query asks for.
+"""Computes the keys of range indexes, and the range of keys that a query asks for.
 
 The ``RangeIndex`` in a schema only makes keys. Each root has its own entries (``RootState.ranges``,
 ``sorted_entries.py``). An entity has an entry if it has the first property. Its key is the sort

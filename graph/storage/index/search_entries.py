@@ -1,4 +1,4 @@
-"""The entries that one root has in a text, point, full-text or vector index (a *search index*).
+"""Maintains the contents of a *search index*: a text, point, full-text or vector index.
 
 They are a log-structured merge tree of segments (``segments.py``). A ``LiveSegment`` adds marks of
 the documents that are still *live*. Each entity with a key is live in exactly one segment, so a

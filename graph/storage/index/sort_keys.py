@@ -1,4 +1,4 @@
-"""Property values as byte strings that compare as the values do in ORDER BY (normalised keys).
+"""Encodes property values as byte strings that compare as the values do in ORDER BY.
 
 A range index compares nothing but bytes, so one array holds keys of any types and of several
 properties. A key begins with a tag for the rank of its type in Cypher's total order

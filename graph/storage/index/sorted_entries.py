@@ -1,4 +1,4 @@
-"""The entries of one range index in one root: a log-structured merge tree.
+"""Stores the entries of one range index in one version of a graph, as a log-structured merge tree.
 
 ``SortedEntries`` is immutable, and holds exactly the entries of its root. A write makes a new one
 that shares nearly everything with the old. So a fork costs nothing, an iterator goes on reading the
@@ -57,13 +57,16 @@ class MissingEntryError(Exception):
 
 
 class Doubt:
-    """The need to compare entries with their graph. Openings of equal data may share one."""
+    """A mark that an index's entries must be compared with their graph before they are used.
+
+    Graphs that were opened from equal data may share one mark.
+    """
 
     is_cleared = False
 
 
 class Lineage:
-    """What is known about all entries that descend from one build, or one opening, of an index."""
+    """The health of all versions of an index that descend from one build or one opening."""
 
     __slots__ = ("doubt", "duplicates", "is_rebuilt", "is_wrong", "replacement")
 

@@ -1,4 +1,4 @@
-"""The log of what a batch of rows has read and written, and the test for conflicts in it.
+"""Logs what a batch of rows reads and writes, and detects when the order of its rows matters.
 
 A batch runs one step for all rows before the next step. Running row by row puts the same accesses
 in another order. Both orders have the same outcome if every two accesses to the same thing, of
@@ -37,7 +37,7 @@ _SEPARATE_READS_MAX = 4  # randomized: 1..2
 
 
 class OutOfOrderError(Exception):
-    """A batch is not shown to equal its rows run one by one, and must be dropped."""
+    """A batch may give another result than its rows would one by one, and must be dropped."""
 
 
 class Action(Enum):
@@ -120,7 +120,7 @@ _DEPENDS = {
 
 
 class AccessLog:
-    """The accesses of one batch to ``root``."""
+    """Records the reads and writes of one batch of rows on ``root``, and checks their order."""
 
     def __init__(self, root: GraphReads) -> None:
         self._root = root

@@ -1,4 +1,4 @@
-"""The vectorized reads of a root: scans, properties, entities and relationships.
+"""Implements the vectorized reads of a graph: scans, properties, entities and expansions.
 
 Reads take and give int64 arrays of ids and cost a few NumPy calls for a whole batch; each has a
 short path for a single row. An id that is not alive behaves as absent: no labels, no

@@ -1,4 +1,4 @@
-"""Lookups in indexes.
+"""Implements the index lookups of a graph, as a base class of ``Root``.
 
 Each root has its own, exact entries for every index. An ``IndexInfo`` only describes an index; its
 entries are looked up in the root by the index's name.

@@ -32,7 +32,7 @@ _NO_PROJECTIONS = ProjectionCatalog()
 
 
 class RootState:
-    """The data of one root."""
+    """The data structures of one version of a graph. ``Root`` adds the reads and writes."""
 
     __slots__ = (
         "alive",

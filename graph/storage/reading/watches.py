@@ -1,4 +1,4 @@
-"""Tells whether values that were computed ahead of their rows are still right.
+"""Detects when a write invalidates values that were computed in advance for later rows.
 
 The reads behind those values are in an ``AccessLog``. Each later write gets the test that decides
 about batches, ``AccessLog.conflicts_with``. It counts as a write of the watch's current row,
@@ -27,7 +27,7 @@ WATCHED_ROW = "@watched"
 
 
 class Watch:
-    """Refuses ``log`` at the first write that changes what it has read for a row after ``row``."""
+    """Marks ``log`` as refused when a write changes what it has read for a row after ``row``."""
 
     def __init__(self, log: AccessLog) -> None:
         self.log = log

@@ -1,4 +1,4 @@
-"""The metadata of a stored root: its next ids, schema, names, and counts by type.
+"""Stores a graph's metadata as blocks: its next ids, schema, names, and counts by type.
 
 These are lists that grow at their ends and change in few places. So each is cut into pages, which
 are blocks of their own, and only the last, partial page is stored in the top directory. A

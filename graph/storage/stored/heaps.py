@@ -1,4 +1,6 @@
-"""A column's heap as blocks: value pages (``stored_values.py``) and hash runs (``hashes.py``).
+"""Stores a column's heap as blocks: pages of values, and sorted runs of string hashes.
+
+``cells/stored_values.py`` and ``cells/hashes.py`` define those two forms.
 
 A heap only grows, so a checkpoint adds pages for the new values and leaves the others alone. Only a
 small last page is written again. New hashes become a run, which is merged with the runs that are

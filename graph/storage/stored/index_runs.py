@@ -1,4 +1,4 @@
-"""The entries of range indexes as blocks.
+"""Stores the entries of range indexes as blocks, and opens them again.
 
 A sorted run is cut into *segments* of 65,536 entries. A segment is a block with the ids and then
 the entries, and is read as a run of its own. The directory has the last entry of each, so a

@@ -1,4 +1,4 @@
-"""The packs of a root (``cells/packing.py``) as blocks.
+"""Stores a graph's packs, the id lists of merged chunks (``cells/packing.py``), as blocks.
 
 A pack is a block with its ids, as 64-bit integers. The nodes and the relationships each have one
 directory, which lists the first chunk, the last chunk and the size of each pack.

@@ -1,4 +1,4 @@
-"""The entries of text, point, full-text and vector indexes as blocks.
+"""Stores text, point, full-text and vector indexes as blocks, and opens them again.
 
 One directory names the indexes of a root, and lists a directory for each index. An index's
 directory records which documents are live, and lists a directory for each segment. The pages of a

@@ -1,4 +1,4 @@
-"""Applying the change of one entity to a root, cell by cell (see ``apply.py``).
+"""Applies the change of a single node or relationship to a graph, for ``apply.py``.
 
 The change has been validated, and its names are in the catalog. An entity that is gone was deleted
 by an earlier step of the same write set, and its change is skipped.

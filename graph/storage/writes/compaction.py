@@ -1,4 +1,4 @@
-"""Compaction: a root releases memory that its contents no longer need.
+"""Releases the memory of a graph that its contents no longer need.
 
 It reclaims three things: garbage in a heap (``cells/heap.py``), the dense array of a key or label
 that has become rare (``cells/tables.py``), and a flat copy that later writes have made stale

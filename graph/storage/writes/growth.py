@@ -1,4 +1,4 @@
-"""How much memory a write set will add to a server, estimated before it is applied.
+"""Estimates how much memory a write set will add to a server, before it is applied.
 
 A write set that only removes things adds nothing. Whatever else it does counts in full, even where
 it overwrites a value: the old one stays until no reader needs it. Long columns are sampled, so an

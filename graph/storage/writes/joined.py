@@ -1,4 +1,4 @@
-"""Consecutive steps that create a few relationships each are checked and applied as one.
+"""Joins consecutive steps that each create a few relationships into one step, for speed.
 
 A write set has a step for each type, so a batch of irregular data has hundreds of tiny steps, and
 each would pay for dozens of NumPy calls. The result is the same.

@@ -1,4 +1,4 @@
-"""Many changes of single entities are regrouped into a few operations on columns.
+"""Regroups many changes of single entities into a few operations on columns, for speed.
 
 A server applies the small transactions of its log entries as one write set. The leader has
 checked them, so only their outcome matters. No id is used twice, and an entity is changed only

@@ -1,4 +1,4 @@
-"""Schema operations: create and drop indexes and constraints.
+"""Applies the steps of a write set that create and drop indexes and constraints.
 
 A write set holds either schema operations or data operations, never both (as in Neo4j), so a
 constraint is checked against a graph that the same write set does not change. All operations are

@@ -1,4 +1,4 @@
-"""Leaves out of a bulk write the values that the graph already has.
+"""Removes from a bulk write the property values that the graph already has.
 
 Pipelines send whole records again and again, of which few fields differ. Every server would log,
 store and index each of those values once more. A database that keeps its past does so all the same,

@@ -1,4 +1,8 @@
-"""Whole nodes or relationships of a result, as one vector for each field and each property."""
+"""Stores whole nodes or relationships of a result in columns, one for each field and property.
+
+A client that reads results as columns gets entities in this form, so that no Python object is made
+for each row (``transactions/result_columns.py``).
+"""
 
 from collections.abc import Iterable, Sequence
 from itertools import repeat

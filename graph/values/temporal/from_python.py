@@ -1,4 +1,7 @@
-"""Converts the values of Python's ``datetime`` module, and pandas' subclasses, to Cypher's."""
+"""Converts the values of Python's ``datetime`` module, and pandas' subclasses, to Cypher's.
+
+Results of users' functions and the cells of data frames enter the engine this way.
+"""
 
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from zoneinfo import ZoneInfo

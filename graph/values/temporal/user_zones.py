@@ -1,4 +1,4 @@
-"""The named zones that users' functions get, which work as those of ``zoneinfo`` and of ``pytz``.
+"""Provides the time zones that users' functions get, which work like ``zoneinfo`` and ``pytz``.
 
 A stored value does not say which of the two it was written with, and functions expect either.
 """

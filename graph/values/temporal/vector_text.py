@@ -1,4 +1,8 @@
-"""Writes the cells of a ``TemporalVector`` as ``temporal_text`` writes their objects."""
+"""Formats a whole column of dates, times or durations as ISO 8601 text.
+
+It works on the integer cells of a ``TemporalVector`` (``vector.py``), and gives the same text as
+``temporal_text`` does for single objects.
+"""
 
 from collections.abc import Sequence
 from operator import add

@@ -1,4 +1,9 @@
-"""A growing set of conflict keys (``graph/storage/writes/conflict_keys.py``), of any size."""
+"""Implements a growing set of *conflict keys*, for locks and for conflict detection.
+
+A conflict key is an integer that encodes one action on one node or relationship
+(``graph/storage/writes/conflict_keys.py``). A small statement has a few keys and a bulk write has
+millions, so the set uses a Python set or sorted arrays, depending on its size.
+"""
 
 import numpy as np
 

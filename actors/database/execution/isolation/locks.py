@@ -59,7 +59,7 @@ _FRONT_TICKETS = 1 << 20
 
 
 class Reservation(Struct, frozen=True, eq=False):
-    """What a failed transaction has written and read."""
+    """What a failed transaction wrote and read, which its retry locks in advance."""
 
     keys: set[int]
     reads: ReadSet

@@ -1,4 +1,4 @@
-"""Lets a batch's own fork become the head at COMMIT, so that the leader applies it only once.
+"""Keeps the small writes that a bulk transaction has missed, so that it is applied only once.
 
 A transaction that has run on the operators has a fork of its snapshot with all its writes. That
 fork only lacks the writes since the snapshot. A pipeline sends one batch after another, so a

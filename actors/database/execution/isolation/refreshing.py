@@ -1,4 +1,4 @@
-"""Locking and read refreshing between the run of a writing statement and its answer.
+"""Locks what a writing statement has written, and reruns it on a newer snapshot after a conflict.
 
 ::
 
@@ -75,7 +75,7 @@ class Next(Enum):
 
 
 class Refresher:
-    """Locks statements' writes, and moves conflicting transactions to a newer state.
+    """Locks the writes of statements, and moves conflicting transactions to a newer snapshot.
 
     Thread-safe.
 

@@ -1,4 +1,4 @@
-"""Recognizes the retry of a transaction that has failed in a conflict, so that it gets through.
+"""Recognizes the retry of a transaction that failed in a conflict, and keeps it from starving.
 
 Beside a value that keeps changing, each attempt would fail as the first one did. So a retry begins
 by locking what the failed attempt has written, and by *guarding* what it has read (``locks.py``).

@@ -1,4 +1,9 @@
-"""Records the rows sent to a client, to compare them with a replay of the statement."""
+"""Keeps a digest of the rows that were sent to a client, to compare them with a replay.
+
+After a write conflict, a transaction may be replayed on a newer snapshot (``recording.py``). That
+is valid only if the client would have received the same rows. The digest shows whether it would,
+without keeping the rows.
+"""
 
 from collections.abc import Sequence
 from hashlib import blake2b

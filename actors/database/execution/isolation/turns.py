@@ -1,4 +1,4 @@
-"""Lets the batches of a pipeline take turns if they have been conflicting with each other.
+"""Queues the runs of a bulk statement one after another if they have been conflicting.
 
 A statement runs before it locks. So if several writers send batches that overlap, each batch runs
 once in vain, and again when it has its locks. After such a repetition, the next runs of the same
@@ -102,7 +102,7 @@ class _Queue(Struct):
 
 
 class Turns:
-    """Knows which statements take turns, and whose turn it is.
+    """Tracks which statements must queue, and which transaction is at the front of each queue.
 
     ``submit`` calls a task in the state machine's thread, which owns the queues. Threads share the
     counts of runs without a lock: a lost update only changes how long the turns last.

@@ -1,4 +1,8 @@
-"""A log entry of transactions that the leader is building, with the replies due at its commit."""
+"""Collects the write sets of one batch into a log entry, with the replies to send at its commit.
+
+``writer.py`` creates a ``DraftEntry`` for each batch of requests, ``intake.py`` and ``pipeline.py``
+fill it, and the writer then encodes it and proposes it to Raft.
+"""
 
 from collections.abc import Callable
 from functools import partial

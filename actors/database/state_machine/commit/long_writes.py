@@ -183,7 +183,7 @@ class LongWrite(Struct, eq=False):
 
 @confined_to(MACHINE)
 class LongWrites:
-    """The long writes of a leader, and the writes that they hold up.
+    """Runs a leader's long writes in the background, and holds the writes that they block.
 
     ``submit`` schedules a task in the state machine's thread.
     """

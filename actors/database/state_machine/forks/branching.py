@@ -1,4 +1,4 @@
-"""The leader's execution of statements about branches: rights, merges, and expiry.
+"""Executes statements about branches on the leader: their privileges, merges and expiry.
 
 A merge of large graphs is computed, and applied to a fork of the parent, in a query thread. The
 state machine's thread then checks that it is still valid (``graph/branches/prepared_merge.py``). If

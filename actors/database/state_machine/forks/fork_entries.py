@@ -1,4 +1,8 @@
-"""What every server does for the log entries of branches and of past states."""
+"""Applies the log entries that merge, update or revert a branch, or that change a history.
+
+Every server runs these handlers (``entry_handlers.py``). ``branching.py``, ``reverting.py`` and
+``past_commands.py`` decide on the leader what the entries contain.
+"""
 
 from itertools import repeat
 from typing import TYPE_CHECKING

@@ -1,4 +1,4 @@
-"""The commits that a revert must keep, up to the moment at which the revert itself commits.
+"""Collects the commits after a reverted range, whose changes the revert must keep.
 
 A revert and the merge of a branch that holds one are planned in a query thread, which reads the
 past up to some state. The state machine's thread then adds what has been written since.

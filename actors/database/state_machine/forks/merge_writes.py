@@ -1,4 +1,8 @@
-"""Turns a planned merge into a write with its user's rights, for merges and for reverts."""
+"""Turns a planned merge into a ``Write`` for the commit pipeline, checking its user's privileges.
+
+``graph/branches/merge.py`` plans the merge. Both MERGE BRANCH (``branching.py``) and REVERT
+DATABASE (``reverting.py``) commit through this module.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The leader's execution of REVERT DATABASE and SHOW REVERT CONFLICTS.
+"""Executes REVERT DATABASE and SHOW REVERT CONFLICTS on the leader.
 
 A revert is a merge whose base is the later of two past states, and whose branch is the earlier one.
 It is computed in a query thread, and checked and repeated as any merge is (``branching.py``). It

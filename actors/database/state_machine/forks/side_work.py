@@ -1,4 +1,8 @@
-"""Runs a request's background work that is not a statement, such as a merge, within limits."""
+"""Runs the slow work of a command, such as a merge, in a query thread.
+
+The state machine's thread thus stays free for other writes. The work obeys the request's limits on
+time and memory, and an error that it raises becomes the request's reply.
+"""
 
 from collections.abc import Callable
 from itertools import count

@@ -1,4 +1,4 @@
-"""The blocks of a database that is moving to this group.
+"""Collects the storage blocks of a database that is moving to this Raft group.
 
 They come through the log, and checkpoints store them, as with a restore. Unlike those of a restore
 they outlast a change of leader, because the source may by then have given the database up.

@@ -1,4 +1,8 @@
-"""What every server does for the log entries that take a move to its next stage."""
+"""Applies the log entries that advance the move of a database between Raft groups.
+
+Every server of the source and the target group runs this handler (``entry_handlers.py``).
+``mover.py`` proposes the entries on the leader, and ``moves/DESIGN.md`` describes the stages.
+"""
 
 from typing import TYPE_CHECKING
 

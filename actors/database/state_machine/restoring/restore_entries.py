@@ -1,4 +1,8 @@
-"""What every server does for the log entry that ends a restore."""
+"""Applies the log entry that ends a restore, by replacing a database's graph with the upload.
+
+Every server runs this handler at the same log index. ``restore_parts.py`` has collected the upload,
+and ``restorer.py`` is the leader's side.
+"""
 
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,4 +1,8 @@
-"""The steps of a restore that concern no graph: ACCESS, and a standby's DENIALS and STATUS."""
+"""Executes the steps of a restore that concern users and privileges instead of a graph.
+
+ACCESS restores users or DENY rules. DENIALS and STATUS serve a standby cluster: the first returns
+this cluster's DENY rules, and the second stores or returns the standby's progress report.
+"""
 
 from collections.abc import Mapping
 from functools import lru_cache, partial

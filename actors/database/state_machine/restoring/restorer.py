@@ -1,4 +1,4 @@
-"""Restoring a backup: through the log, all or nothing.
+"""Restores a backup on the leader, atomically and through the Raft log.
 
 A client uploads a graph to the leader in parts (``RESTORE DATABASE ...``, see
 ``restore_statements.py``). Each part becomes entries of the log, and every server gathers them in
@@ -113,7 +113,7 @@ class _Upload(Struct):
 
 @confined_to(MACHINE)
 class Restorer:
-    """The leader's side of a restore."""
+    """Accepts the uploaded parts of a backup on the leader, and proposes them to the log."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""A server that cannot apply an entry waits for a leader, whose state it can take.
+"""Keeps a server that cannot apply a log entry running until it can copy a leader's state.
 
 It votes and acknowledges, since a healthy server may need that to lead, but does not campaign. Its
 files stay as they are until a leader proves that it has got past the entry. So if no server can
@@ -15,7 +15,7 @@ from rayft.actors.database.state_machine.without_graph.log_only import RETRY_SEC
 
 
 class WaitingMachine(LogOnlyMachine):
-    """The state machine of such a server. ``wait`` must be called before anything else."""
+    """The state machine of a server that waits for a leader's state. Call ``wait`` first."""
 
     def wait(self, failure: str) -> None:
         """Begin to wait. ``failure`` describes the entry and its error."""

@@ -1,4 +1,4 @@
-"""The operator of ``CountMatches``: batches of input rows go in, and rows with weights come out.
+"""Implements ``CountMatches``, which counts the matches of a pattern without enumerating them.
 
 The operator adds up the counts of a pattern's terms (``plan/terms.py``). A count that is grouped by
 two nodes is computed for a batch of the first node's candidates at a time, so the whole result need

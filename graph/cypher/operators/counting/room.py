@@ -1,4 +1,8 @@
-"""Memory accounting and deadline checks for ``CountMatches``, within the statement's budget."""
+"""Tracks the memory and the deadline of a ``CountMatches`` operator.
+
+That operator counts a pattern's matches by multiplying sparse matrices, which can be large. The
+errors defined here make it count fewer start nodes at a time, or enumerate the matches instead.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

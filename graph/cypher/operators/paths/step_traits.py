@@ -1,4 +1,4 @@
-"""Decides whether the test or weight of a step may be evaluated ahead of a search, and cached."""
+"""Decides whether a hop's predicate or weight may be evaluated before a search needs it."""
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.functions.registry import known_names

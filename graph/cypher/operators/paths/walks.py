@@ -1,4 +1,8 @@
-"""Converts the paths that searches find into columns of paths, nodes and relationships."""
+"""Converts the paths that searches have found into columns of paths, nodes and relationships.
+
+The operators for shortest and variable-length paths output their results through this module. The
+lists of ids are built lazily, because many statements only filter or count their paths.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""What a clause that writes means for many rows, and the choice of a faster way to run it.
+"""Defines the base of all write operators: their row-by-row meaning, and the faster ways to run.
 
 A clause ends for all rows before the next clause begins. Within a clause or a subquery, each row
 sees what earlier rows wrote, except in what is computed first (``DESIGN.md``).

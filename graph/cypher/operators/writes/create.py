@@ -1,4 +1,8 @@
-"""The CREATE operator, and the description of what CREATE and MERGE make for a row."""
+"""Implements the CREATE operator, and the description of the entities that it creates.
+
+MERGE uses the same description, a ``Blueprint``, for rows that match nothing. ``clause.py`` says
+how a write operator handles many rows.
+"""
 
 from collections.abc import Iterable
 

@@ -1,4 +1,8 @@
-"""DELETE and DETACH DELETE of nodes, relationships and paths."""
+"""Implements DELETE and DETACH DELETE of nodes, relationships and paths.
+
+As in Neo4j, the expressions are evaluated for all rows before anything is deleted. Procedures that
+delete use the same code (``procedure_writes.py``).
+"""
 
 from collections.abc import Iterable
 

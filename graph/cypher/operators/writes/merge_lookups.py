@@ -1,4 +1,8 @@
-"""Finds the matches of a MERGE for many rows: nodes by key, and relationships by their ends."""
+"""Finds the existing matches of a MERGE for many rows at once, for ``merge.py``.
+
+Nodes are found by their labels and property values, through an index if one fits. Relationships are
+found by their end nodes.
+"""
 
 from collections.abc import Collection, Iterator
 from itertools import chain

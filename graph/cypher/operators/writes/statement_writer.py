@@ -1,4 +1,4 @@
-"""Helpers for write operators, which apply write sets and evaluate property maps.
+"""Applies the write sets of one statement to its graph, and evaluates property maps for them.
 
 A ``StatementWriter`` belongs to one statement. Each step of a write clause produces a write set.
 That is applied to the transaction's graph at once, so that later clauses see it. It is also

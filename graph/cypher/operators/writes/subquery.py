@@ -1,4 +1,8 @@
-"""CALL { } and FOREACH with an inner plan that writes."""
+"""Implements ``CALL { }`` and FOREACH when their inner plan writes.
+
+Each row must see what the subquery wrote for earlier rows. ``clause.py`` says when rows may still
+run together. ``operators/subquery.py`` has the operator for subqueries that only read.
+"""
 
 from collections.abc import Iterable, Iterator
 

@@ -1,4 +1,4 @@
-"""Remembers into which node each node that a statement has merged away has gone.
+"""Records, for each node that a statement has merged into another, which node survives.
 
 The rows of a statement may share nodes, as the pairs (a, b) and (b, c) do. The record belongs to
 the statement, because a procedure in a subquery is called anew for each row.

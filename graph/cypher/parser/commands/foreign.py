@@ -1,4 +1,4 @@
-"""Commands of Memgraph, Neo4j and Kuzu that have no counterpart here.
+"""Parses the commands of Memgraph, Neo4j and Kuzu that have no counterpart in Rayft.
 
 A command that requests behaviour which Rayft always has is accepted, and does nothing. The other
 commands are refused with advice on what to use instead, rather than with a generic syntax error.

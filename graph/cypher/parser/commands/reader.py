@@ -1,4 +1,8 @@
-"""The parts that all command grammars share: ``Form``, and the reader of a command's tokens."""
+"""Provides the token reader and the ``Form`` class that all command grammars share.
+
+A *command* is an administrative statement, such as CREATE USER or SHOW SERVERS. Each module of this
+folder lists the forms of its commands, and ``grammar.py`` chooses among them by keywords.
+"""
 
 from __future__ import annotations
 

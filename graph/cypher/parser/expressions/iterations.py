@@ -1,4 +1,8 @@
-"""Expressions that bind a variable to each item of a list, or to each match of a pattern."""
+"""Parses list and pattern comprehensions, quantifiers such as ``all``, and ``reduce``.
+
+Each binds a variable to every item of a list, or to every match of a pattern. ``operands.py`` calls
+these functions.
+"""
 
 from typing import TYPE_CHECKING
 

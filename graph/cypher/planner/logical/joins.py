@@ -1,4 +1,4 @@
-"""Brings together the parts of a pattern that a query spreads over several clauses.
+"""Merges the parts of a pattern that a query spreads over several clauses into one join.
 
 The solver can then begin anywhere in the whole pattern. A rewrite may cause an expression to be
 evaluated for different rows, so it applies only if no row can make that expression fail.

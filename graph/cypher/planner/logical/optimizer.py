@@ -1,4 +1,8 @@
-"""Applies the logical rewrites in their order. None of them needs an estimate."""
+"""Applies the rewrites of a logical plan in their order.
+
+It runs after ``building.py`` and before physical planning. These rewrites, such as predicate
+pushdown and column pruning, need no row estimates.
+"""
 
 from collections.abc import Sequence
 

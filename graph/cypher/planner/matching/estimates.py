@@ -1,4 +1,8 @@
-"""Cardinality estimates for the steps of a pattern."""
+"""Estimates how many rows each step of a pattern produces.
+
+The estimates come from the graph's counts and sampled degrees (``planner/statistics.py``). They
+decide where a match begins (``patterns.py``), and in which order it expands (``order.py``).
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from math import prod

@@ -1,4 +1,8 @@
-"""The pattern graph: nodes, edges and predicates of one MATCH, before an order is chosen."""
+"""Builds the *pattern graph* of a MATCH: its nodes, edges and predicates, in no particular order.
+
+Labels and property maps that are written inside the pattern become ordinary predicates.
+``patterns.py`` then chooses the order in which the graph is matched.
+"""
 
 from __future__ import annotations
 

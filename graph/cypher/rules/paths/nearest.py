@@ -1,4 +1,4 @@
-"""Further cases in which a sort by length needs only the shortest paths (see ``ranking.py``).
+"""Handles further cases in which a sort by length needs only the shortest paths (``ranking.py``).
 
 The steps above the expansion stay unchanged. The expansion omits the paths that cannot sort first.
 """

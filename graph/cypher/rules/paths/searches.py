@@ -1,4 +1,8 @@
-"""Uses a reachability search (``operators/paths/reach.py``) where only end nodes matter."""
+"""Replaces a variable-length expansion by a reachability search if only its end nodes matter.
+
+A search visits each node once, whereas the number of paths can be exponential. ``methods.py`` tries
+this rewrite, and ``operators/paths/reach.py`` runs the search.
+"""
 
 from dataclasses import replace
 

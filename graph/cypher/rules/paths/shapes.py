@@ -1,4 +1,8 @@
-"""Recognizes steps that continue an expansion's path, close a cycle with it, or share its end."""
+"""Recognizes how later plan steps relate to a variable-length expansion.
+
+A later step may continue the expansion's path, close a cycle with it, or share its end node. Each
+of these shapes allows a faster algorithm than listing all paths, which ``methods.py`` chooses.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace

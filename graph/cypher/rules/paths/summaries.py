@@ -1,4 +1,8 @@
-"""Plans a ``PathSummary``, and moves later filters on the path's target into it."""
+"""Replaces a variable-length expansion by a ``PathSummary``, which lists no paths.
+
+``needs.py`` says which aggregates the statement needs, and ``methods.py`` tries this rewrite. Later
+filters on the path's target move into the summary.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

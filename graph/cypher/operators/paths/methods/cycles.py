@@ -1,4 +1,8 @@
-"""The operator of ``plan.OnCycle``, which finds the strongly connected components once."""
+"""Implements the ``OnCycle`` operator, which drops rows that cannot close a cyclic pattern.
+
+It computes the graph's strongly connected components once. Two nodes lie on a common cycle only if
+they are in the same component, so no paths need to be listed for the other rows.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,8 @@
-"""Evaluates the operands of a fold, such as the cost of a path, for a whole subgraph."""
+"""Evaluates the operands of a *fold* for all relationships and nodes of a subgraph.
+
+A fold is a value that is accumulated along a path, such as the sum of its relationships' costs. The
+path algorithms in ``graph/traversal`` then aggregate these arrays without listing the paths.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Gathers input rows, and finds those that can share a pass over the graph."""
+"""Batches the input rows of a path algorithm, and groups those that can share one graph pass.
+
+The operators of this folder (``base.py``) read a subgraph once for each group of rows.
+"""
 
 from collections.abc import Iterable, Iterator
 

@@ -1,4 +1,8 @@
-"""The ``CommonEnds`` operator, which finds the nodes ``x`` of ``(a)-[*]->(x)<-[*]-(b)``."""
+"""Implements the ``CommonEnds`` operator, which finds the nodes ``x`` of ``(a)-[*]->(x)<-[*]-(b)``.
+
+A typical use is finding common ancestors. The two paths must share no relationship, and
+``graph/traversal/meetings.py`` decides that without listing them.
+"""
 
 from collections.abc import Iterator
 

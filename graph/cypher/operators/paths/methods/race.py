@@ -1,4 +1,4 @@
-"""Runs the listing beside a method for paths, so that no method costs much more than listing.
+"""Races a path algorithm (a *method*) against the plain listing of paths, to bound its cost.
 
 A method reports its work before or while it does it. It may do twice the work that the listing is
 known to need. Beyond that, the listing must advance first, and its rows are kept. If the listing
@@ -30,7 +30,7 @@ _KEPT_BYTES_MAX = 64 << 20  # randomized: 0..2_000
 
 
 class ListingRace:
-    """The listing of one group of rows, which competes with a method.
+    """Lists the paths of one group of rows step by step, in competition with a path algorithm.
 
     ``progress`` is None if the listing cannot advance in stages. ``from_start`` lists all paths
     anew. One listed path costs later operators ``row_cost`` times as much as listing it.

@@ -1,4 +1,8 @@
-"""Evaluates expressions for all steps of a subgraph, before any path is known to use them."""
+"""Evaluates expressions for all nodes and relationships of a subgraph, ahead of a path algorithm.
+
+Some of those may lie on no matching path, so an error here must not reach the user. The operator
+then falls back to listing the paths (``base.py``).
+"""
 
 from __future__ import annotations
 

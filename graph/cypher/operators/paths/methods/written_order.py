@@ -1,4 +1,4 @@
-"""Summarises paths with floats in the order in which the statement adds or multiplies them.
+"""Aggregates float values along paths in the order in which the statement adds or multiplies them.
 
 A ``reduce`` begins at the pattern's first node (the *head* of a path), and ends at its last node
 (the *tail*). An expansion may run the other way, or lack the initial value where it begins. Its own
