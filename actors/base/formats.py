@@ -97,6 +97,8 @@ GROUPS = 7
 
 # From this format on, a server knows the request ``AwaitChanges``.
 AWAITED_CHANGES = 15
+# From this format on, every server can make the copy of an embedded replica, and feed it.
+EMBEDDED_REPLICAS = 15
 
 # From this format on, a graph may have records of its sources (``graph/storage/sources.py``).
 SOURCE_RECORDS = 15

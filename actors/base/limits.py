@@ -307,6 +307,8 @@ METADATA_BYTES_MAX = 4 * 2**10
 # The limit on concurrent backups from one server. Each pins a version of the graph, and uses one
 # core while it is made.
 BACKUPS_MAX = 2
+# Likewise for the copies of embedded replicas, which are counted apart to hold up no backup.
+REPLICA_COPIES_MAX = 4
 # The size limit of one part of a restore. A client may join several parts into one
 # RESTORE DATABASE PART request.
 RESTORE_PART_BYTES_MAX = 1 * 2**20

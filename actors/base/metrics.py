@@ -268,6 +268,21 @@ TTL_DATABASES_EXPIRING = Metric(
     item="ttl_databases_expiring",
 )
 
+# --- Embedded replicas ----------------------------------------------------------------------------
+
+REPLICA_LAG_SECONDS = Metric(
+    "rayft_embedded_replica_lag_seconds",
+    GAUGE,
+    "The age that the replica's copy can prove, as far as the leader knows",
+    labels=("server", "id"),
+)
+REPLICA_LAG_ENTRIES = Metric(
+    "rayft_embedded_replica_lag_entries",
+    GAUGE,
+    "The log entries by which the replica was behind at its last request",
+    labels=("server", "id"),
+)
+
 # --- Jobs and standbys ----------------------------------------------------------------------------
 
 _JOB_LABELS = ("server", "kind", "id")

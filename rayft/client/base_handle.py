@@ -74,7 +74,8 @@ class BaseHandle:
         other._origin = self._origin or self
         user = self._runner.impersonated
         metadata = self._runner.metadata
-        other._runner = QueryRunner(self._pool, self._aside, checked_name(name), user, metadata)
+        kind_of_runner = type(self._runner)
+        other._runner = kind_of_runner(self._pool, self._aside, checked_name(name), user, metadata)
         other._runner.family = self._runner.family
         return other
 

@@ -27,9 +27,11 @@ from rayft._lazy_modules import LazyModule
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.json_values import query_api_value
 from rayft.bolt.columns import WireColumn, decode_columns, row_count, value_columns
+from rayft.bolt.framing import Deframer
 from rayft.bolt.hydration import graph_hook
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import StructureHook, unpack
+from rayft.bolt.versions import Dialect
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.bolt_connection import BoltConnection, Refused, has_rows, is_columns
 from rayft.client.display.running import running
@@ -149,6 +151,7 @@ class RowStream:
         self, connection: BoltConnection, count: int, qid: int, ended: Callable[[RowStream], None]
     ) -> None:
         self.connection = connection
+        self.dialect = connection.dialect
         self.summary: dict[str, Any] = {}
         self._count = count
         self._qid = qid
@@ -266,6 +269,20 @@ class RowStream:
         self._end()
 
 
+class HeldRows(RowStream):
+    """All rows of a read that ran in this process, and so has no connection.
+
+    ``records`` are the rows as Bolt messages.
+    """
+
+    def __init__(self, dialect: Dialect, records: bytes, summary: dict[str, Any]) -> None:
+        self.dialect = dialect
+        self.summary = summary
+        self._incomplete = ""
+        self._asked = False
+        self._kept = deque(Deframer(RESULTS.message_bytes_max).receive(records))
+
+
 class Result:
     """The rows of a query, which are fetched as they are read.
 
@@ -303,7 +320,7 @@ class Result:
         self.fields, self._rows, self._runner, self._failure = fields, rows, runner, failure
         self._lock = lock
         self._index = {name: i for i, name in enumerate(fields)}
-        self._hook = graph_hook(rows.connection.dialect)
+        self._hook = graph_hook(rows.dialect)
         self._unread = deque()
         self._cancelled = False
         self._taken = 0
@@ -358,7 +375,7 @@ class Result:
 
     def _decode(self, bodies: list[bytes]) -> list[list[Any]]:
         if is_columns(bodies[0]):
-            _, columns = decode_columns(bodies[0], self._rows.connection.dialect)
+            _, columns = decode_columns(bodies[0], self._rows.dialect)
             return list(map(list, zip(*(column.values() for column in columns), strict=True)))
         hook = self._hook
         return [unpack(body, 2, RESULTS, hook)[0] for body in bodies]
@@ -469,7 +486,7 @@ class Result:
             yield columns
         while bodies := self._reading(self._next_bodies):
             if is_columns(bodies[0]):
-                yield decode_columns(bodies[0], self._rows.connection.dialect)[1]
+                yield decode_columns(bodies[0], self._rows.dialect)[1]
             elif columns := value_columns(self._decode(bodies)):
                 yield columns
 

@@ -7,7 +7,6 @@ import os
 import socket
 import sys
 import time
-from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -22,8 +21,6 @@ from rayft.actors.base.errors import explain_disk_error
 from rayft.actors.launch.in_process.directory_sharing import HOST, ConnectionOptions
 from rayft.actors.platform.open_files import is_nearly_reserved
 from rayft.bolt import status as codes
-from rayft.bolt.framing import Deframer
-from rayft.bolt.limits import RESULTS
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
 from rayft.client.base_handle import BaseHandle
 from rayft.client.bolt_connection import (
@@ -37,7 +34,7 @@ from rayft.client.cancellation import check_not_given_up
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import Fixed, Place, refused, secret_endpoint, token_of
 from rayft.client.errors import NotReachable
-from rayft.client.handle_result import RowStream
+from rayft.client.handle_result import HeldRows, RowStream
 from rayft.client.parameters import packed
 
 if TYPE_CHECKING:
@@ -100,26 +97,18 @@ class DirectoryConnection(BoltConnection):
             raise
 
 
-class _DirectRows(RowStream):
-    """The fully buffered rows of a direct read: one that ran in-process without a connection.
-
-    ``connection`` supplies only the Bolt dialect.
-    """
-
-    def __init__(self, connection: BoltConnection, result: DirectResult, bookmark: int) -> None:
-        self.connection, self._incomplete, self._asked = connection, "", False
-        self._kept = deque(Deframer(RESULTS.message_bytes_max).receive(result.records))
-        self.summary = {
-            "type": "r",
-            "db": result.database,
-            "has_more": False,
-            "bookmark": bookmark_of(bookmark),
-            **ending(
-                direct_reads.DIALECT,
-                ROWS if result.records else NO_ROWS if result.fields else OMITTED,
-            ),
-            "t_last": int(result.seconds * 1000),
-        }
+def _direct_rows(result: DirectResult, bookmark: int) -> HeldRows:
+    """The rows of a direct read, with the summary that a server would have sent."""
+    rows = ROWS if result.records else NO_ROWS if result.fields else OMITTED
+    summary = {
+        "type": "r",
+        "db": result.database,
+        "has_more": False,
+        "bookmark": bookmark_of(bookmark),
+        **ending(direct_reads.DIALECT, rows),
+        "t_last": int(result.seconds * 1000),
+    }
+    return HeldRows(direct_reads.DIALECT, result.records, summary)
 
 
 class DirectoryPool(ConnectionPool):
@@ -158,7 +147,7 @@ class DirectoryPool(ConnectionPool):
             return None
         if result.log_index > bookmark:
             self.seen.add(bookmark := result.log_index)
-        return list(result.fields), _DirectRows(connection, result, bookmark)
+        return list(result.fields), _direct_rows(result, bookmark)
 
     def give(self, connection: BoltConnection) -> None:
         if self._idle and is_nearly_reserved(connection.descriptor):

@@ -173,7 +173,7 @@ class QueryRunner:
 
     def independent(self) -> QueryRunner:
         """Return a runner whose statements are not checked by the blocks of this one."""
-        other = QueryRunner(
+        other = type(self)(
             self.pool, self.asynchronous, self.database, self.impersonated, self.metadata
         )
         other.family = other

@@ -56,6 +56,7 @@ from rayft.handle.arrays.array_methods import ArrayMethods
 from rayft.handle.arrays.sampler import SamplerMethods
 from rayft.handle.branch import BranchMethods, create_branch, open_branch
 from rayft.handle.bulk.import_summary import FileImportSummary, ImportSummary
+from rayft.handle.embedded_replica import ReplicaMethods, new_replica
 from rayft.handle.follow_methods import FollowMethods
 from rayft.handle.graph_methods import GraphMethods
 from rayft.handle.program_output import ProgramOutput
@@ -215,6 +216,30 @@ class Database(
         does not exist.
         """
         return open_branch(self, partial(self._sharing, Branch), name)
+
+    def embedded_replica(
+        self, *, memory_limit_mib: float | None = None, timeout: float = 600.0
+    ) -> EmbeddedReplica:
+        """Copy this handle's database into this process, and return a handle that reads the copy.
+
+        ::
+
+            replica = db.embedded_replica()
+            replica.query("MATCH (u:User {id: $id}) RETURN u.name", id=7, max_staleness=1)
+
+        The copy follows the cluster. Reads are linearizable, unless they allow staleness. Writes,
+        transactions and whatever the copy cannot answer go to the cluster. The user must be allowed
+        to read the whole graph. The replica uses this handle's connections, and is closed with it.
+
+        Args:
+            memory_limit_mib: the most memory that the copy may need. By default, what is available.
+            timeout: the seconds to wait for the copy.
+
+        Raises:
+            QueryError: the cluster refuses a copy, or the timeout has passed.
+            RayftError: the graph does not fit. That is known before the copy begins.
+        """
+        return new_replica(EmbeddedReplica, self, memory_limit_mib, timeout)
 
     def sampler(
         self,
@@ -793,6 +818,7 @@ class Database(
     arestore = awaitable(restore)
     aregister = awaitable(register)
     aunregister = awaitable(unregister)
+    aembedded_replica = awaitable(embedded_replica)
     asampler = awaitable(sampler)
     aserve = awaitable(serve)
 
@@ -855,6 +881,19 @@ class Branch(BranchMethods, Database):
     def _repr_html_(self) -> str:
         text = f"A branch of {self._parent}; {self._end_text()}"
         return f"{super()._repr_html_()}<br>{escape(text)}"
+
+
+class EmbeddedReplica(ReplicaMethods, Database):
+    """A handle that reads a copy in its own process, as ``Database.embedded_replica`` returns it.
+
+    It has all methods of ``Database``. Threads and coroutines may share it. A process that gets it
+    by a fork or a pickle, such as a worker of Ray, makes one copy for all of its tasks. ``close``
+    frees the copy.
+    """
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the handle, without its copy."""
+        return self._reduced(self._pool.portable_place(self._access))
 
 
 class Sampler(SamplerMethods):

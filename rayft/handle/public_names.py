@@ -23,7 +23,8 @@ from rayft.graph.values import Node, Path, Relationship
 from rayft.handle.branch import Review
 from rayft.handle.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.handle.connecting import connect, open
-from rayft.handle.database import Branch, Database, Sampler
+from rayft.handle.database import Branch, Database, EmbeddedReplica, Sampler
+from rayft.handle.embedded_replica import ReplicaStatus
 from rayft.handle.follow_methods import Follower
 from rayft.transfer.follow.status import FollowStatus
 from rayft.transfer.refresh.summary import RefreshSummary
@@ -35,6 +36,7 @@ __all__ = [
     "ConfigurationError",
     "Database",
     "DirectoryRefused",
+    "EmbeddedReplica",
     "FileImportSummary",
     "FollowStatus",
     "Follower",
@@ -51,6 +53,7 @@ __all__ = [
     "Record",
     "RefreshSummary",
     "Relationship",
+    "ReplicaStatus",
     "Result",
     "ResultError",
     "Review",
@@ -66,5 +69,5 @@ __all__ = [
 for _name in __all__:
     globals()[_name].__module__ = "rayft"
 # ``help()`` shows the base classes, too.
-for _base in Database.__bases__ + Branch.__bases__ + Sampler.__bases__:
+for _base in Database.__bases__ + Branch.__bases__ + EmbeddedReplica.__bases__ + Sampler.__bases__:
     _base.__module__ = "rayft"

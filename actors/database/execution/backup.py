@@ -16,6 +16,9 @@ part to a client that names its group in ``$group`` (``rayft/backup/joining.py``
 only sets ``$joins``, to say that it can join parts, gets the list of groups. Other clients are
 refused.
 
+With the sole parameter ``$replica``, the rows are the copy for an embedded replica instead of a
+file (``replica_copies.py``). That needs no privilege but to read the whole graph.
+
 A backup reads immutable snapshots of the graphs, so it neither blocks writes nor waits for them. It
 shows one moment, at which its bookmark had been applied, however long the client takes to fetch it.
 The rows are made as they are fetched. A backup lacks what belongs to the cluster: members, and the
@@ -65,8 +68,10 @@ from rayft.graph.storage.store import Root
 from rayft.graph.values.temporal.values import date_time_of
 
 if TYPE_CHECKING:
+    from rayft.actors.database.execution import replica_copies
     from rayft.actors.database.storage import backup_file as files
 else:
+    replica_copies = LazyModule("rayft.actors.database.execution.replica_copies")
     files = LazyModule("rayft.actors.database.storage.backup_file")
 
 
@@ -141,6 +146,7 @@ class Backups:
         self._answer = answer
         self._lock = threading.Lock()
         self._open: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
+        self._open_copies: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
 
     def begin(
         self,
@@ -213,6 +219,25 @@ class Backups:
             partial(self._first_reply, directory, bool(only), file, place), context
         )
 
+    def begin_for_replica(self, context: RequestContext, log: replica_copies.AppliedLog) -> None:
+        """Like ``begin``, but stream the copy of one database for an embedded replica."""
+        index = log.command_index
+        make_copy = replica_copies.copy_for_replica(self._guard, context, log)
+
+        def first_reply(context: RequestContext) -> Reply:
+            head, image = make_copy()
+            rows: Iterator[Batch] = (row for some in ([head], image) for row in _rows(some))
+            with self._lock:
+                if len(self._open_copies) >= limits.REPLICA_COPIES_MAX:
+                    raise no_room(
+                        f"This server is already making {limits.REPLICA_COPIES_MAX} copies for "
+                        "embedded replicas. Wait for one to end."
+                    )
+                self._open_copies.add(rows)
+            return self._stream(context, rows, index)
+
+        self._scheduler.long(first_reply, context)
+
     def _wanted(
         self, context: RequestContext, functions: Mapping[str, bytes]
     ) -> BackupRequest | None:
@@ -259,6 +284,9 @@ class Backups:
                     "to end, or ask another server."
                 )
             self._open.add(rows)
+        return self._stream(context, rows, place.index)
+
+    def _stream(self, context: RequestContext, rows: Iterator[Batch], index: int) -> Reply:
         assert context.transaction is not None, "the dispatcher has opened it"
         context.transaction.on(Event.RUN)
-        return self._answer(context, Result(("part",), rows, "r"), place.index)
+        return self._answer(context, Result(("part",), rows, "r"), index)

@@ -84,6 +84,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.ChangeOwnPassword: RULES[commands.ChangeOwnPassword].need,
     requests.ChangeLog: PROCEDURE_RULES["rayft.follow.begin"].need,
     requests.AwaitChanges: PROCEDURE_RULES["rayft.changes.wait"].need,
+    requests.ShowReplicas: PROCEDURE_RULES["rayft.cluster.replicas"].need,
     requests.SetLanguage: _P.SET_DATABASE_LANGUAGE,
     requests.Register: PROCEDURE_RULES["rayft.handle.register"].need,
     requests.ShowJobs: PROCEDURE_RULES["rayft.cluster.jobs"].need,
@@ -103,6 +104,8 @@ def needs_of(request: Request) -> tuple[Need, ...]:
     """The rights that a request requires before its database is known."""
     if type(request) is requests.Begin:
         return (OpenTo.USER,) if request.statement is None else (Right.READ,)
+    if requests.is_of_replica(request):
+        return (Right.READ,)
     need = OPERATIONS.get(type(request), OpenTo.CLUSTER)
     if isinstance(need, OpenTo) or need is Right.READ:
         return (need,)
@@ -130,6 +133,8 @@ def database_need(request: Request) -> Need | None:
 
     ``OpenTo.USER`` means that the user must be allowed to know of the database.
     """
+    if requests.is_of_replica(request):
+        return Right.READ  # the guard also requires that nothing is hidden from the user
     match request:
         case requests.FindDatabase() | requests.ShowLanguage() | requests.Begin(statement=None):
             return OpenTo.USER

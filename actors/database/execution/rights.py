@@ -185,6 +185,12 @@ class PrivilegeGuard:
             self.authorize(request, database, need)
         elif isinstance(need, PrivilegeAction):
             self.require(request, need, database)
+        if requests.is_of_replica(request) and not self._allowed(request, database).sees_all:
+            needs = (
+                f"An embedded replica holds all of '{database.name}', so it needs MATCH {{*}} on "
+                "all of the graph, without denials"
+            )
+            raise _forbidden(needs, self._user(request, self.users), self.users)
         if type(request) is requests.StorageInfo and not self._allowed(request, database).sees_all:
             raise GraphError(
                 "The storage statistics are hidden from this user, who may not read the whole "
@@ -320,6 +326,10 @@ class PrivilegeGuard:
             return None
         allowed = self._allowed(request, database)
         return None if allowed.sees_all or allowed.reads_past else allowed.restrictions
+
+    def reads_past(self, request: Request, database: DatabaseRecord) -> bool:
+        """Whether a request's user may read past states of a database."""
+        return _is_cluster(request) or self._allowed(request, database).reads_past
 
     def may(
         self,

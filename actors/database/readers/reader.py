@@ -277,8 +277,11 @@ class Reader(Keeper):
             executor.guard.check(request)
             executor.bind(context)
             if type(request) is Backup and context.position is None:
-                self._backup_count += 1
                 self._note_long(context)
+                if request.for_replica:
+                    self._backups.begin_for_replica(context, replica)
+                    return
+                self._backup_count += 1
                 place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
                 self._backups.begin(context, self.executor.databases, replica.functions, place)
                 return

@@ -335,6 +335,7 @@ class Backup(StateRequest, kw_only=True, tag=30):
     """Stream a backup of a server's graph, as rows of bytes (``execution/backup.py``)."""
 
     statement: Statement
+    for_replica: bool = False  # asks for the copy of an embedded replica instead of a backup file
 
 
 class BackupLog(_WithStatement, kw_only=True, tag=31):
@@ -364,10 +365,17 @@ class AwaitChanges(StateRequest, kw_only=True, tag=51):
     since: str = ""  # the identifier of a change; empty for the newest one
     wait_ms: int = 0
     bytes_max: int = 0  # the size limit of the transactions in the reply; 0 asks for none
+    # An embedded replica sends a ``CommitsWanted`` in place of ``since`` and ``bytes_max``, and
+    # gets a ``CommitsFound`` (``replica_messages.py``).
+    replica: bytes = b""
 
     @property
     def size(self) -> int:
-        return len(self.since)
+        return len(self.since) + len(self.replica)
+
+
+class ShowReplicas(Request, tag=52):
+    """List the embedded replicas that follow this server, as maps. The reply comes at once."""
 
 
 class Register(Request, kw_only=True, tag=34):
@@ -528,6 +536,13 @@ class Unknown(Request, tag=-3):
 def statement_of(request: Request | None) -> Statement | None:
     """The statement that a request carries, if any."""
     return request.statement if isinstance(request, _WITH_STATEMENT) else None
+
+
+def is_of_replica(request: Request) -> bool:
+    """Whether a request asks for the copy or the commits of an embedded replica."""
+    if type(request) is Backup:
+        return request.for_replica
+    return type(request) is AwaitChanges and bool(request.replica)
 
 
 def first_id_of(request: Request) -> int:

@@ -20,7 +20,7 @@ from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
-from msgspec import json, structs
+from msgspec import json, structs, to_builtins
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.confinement import REQUESTS, confined_to
@@ -414,6 +414,9 @@ class Dispatcher:
         replica = self._machine.replica
 
         def begin() -> None:
+            if requests.is_of_replica(context.request):
+                self._backups.begin_for_replica(context, replica)
+                return
             place = backup_file.LogPlace(
                 replica.command_index, replica.applied_term, replica.cluster_id
             )
@@ -433,6 +436,11 @@ class Dispatcher:
             else:
                 self._machine.host.submit(begin)
 
+        if context.position and requests.is_of_replica(context.request):
+            raise GraphError(
+                "An embedded replica follows the present. Name the database itself.",
+                code=codes.STATEMENT_ARGUMENT_ERROR,
+            )
         self._transactions.open(context)
         self._read(context, on_view)
 
@@ -460,6 +468,12 @@ class Dispatcher:
             machine.host.submit(partial(machine.change_waiters.park, context))
         else:
             self._read(context, machine.change_waiters.answer)
+
+    def _show_replicas(self, context: RequestContext) -> Reply:
+        self._require_graph()
+        feed = self._machine.change_waiters.replica_feed
+        reports = [] if feed is None else feed.reports.shown_to(context.request)
+        return _packed(context, to_builtins(reports))
 
     def _show_jobs(self, context: RequestContext) -> Reply:
         self._require_graph()
@@ -727,6 +741,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.MoveStep: Dispatcher._command,
     requests.TakeCopy: Dispatcher._command,
     requests.KeepCatalog: lambda self, context: self._inform(context.request),
+    requests.ShowReplicas: Dispatcher._show_replicas,
     requests.ShowJobs: Dispatcher._show_jobs,
     requests.ReportJob: Dispatcher._change_jobs,
     requests.ForgetJob: Dispatcher._change_jobs,

@@ -5,6 +5,7 @@ An ``AwaitChanges`` request passes through two stages:
 1. It is *parked* until its database is written, or until its time is over. A parked request is an
    entry in a list. It holds no thread, no slot of admission control and no snapshot.
 2. It then becomes an ordinary linearizable read (``reading.py``), which ``answer`` completes.
+   The answer to an embedded replica comes from ``embedded_replicas/feed.py``.
 
 Only the second stage makes a promise. A majority or a read lease confirms this leader after the
 request has left the first stage, so the answer includes every commit that was acknowledged until
@@ -16,9 +17,11 @@ two hosts' clocks are ever compared.
 from collections.abc import Callable
 from functools import partial
 from math import inf
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.context import RequestContext
@@ -26,6 +29,7 @@ from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import AwaitChanges
+from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.reading import PendingReads
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt.packer import pack
@@ -35,6 +39,11 @@ from rayft.graph.library.procedures.cdc_procedures import (
     newest_identifier,
     records_after,
 )
+
+if TYPE_CHECKING:
+    from rayft.actors.database.state_machine.embedded_replicas import feed as feeds
+else:
+    feeds = LazyModule("rayft.actors.database.state_machine.embedded_replicas.feed")
 
 # The shortest time that ``turn`` asks its caller to wait, since 0 would mean "never".
 _TIMER_SECONDS_MIN = 0.001
@@ -59,10 +68,14 @@ class _Parked(Struct):
 class ChangeWaiters:
     """The requests that wait for commits. Each is answered or refused exactly once."""
 
-    def __init__(self, replica: Replica, executor: Executor, reading: PendingReads) -> None:
+    def __init__(
+        self, replica: Replica, executor: Executor, reading: PendingReads, host: Host
+    ) -> None:
         self._replica = replica
         self._executor = executor
         self._reading = reading
+        self._host = host
+        self.replica_feed: feeds.ReplicaFeed | None = None  # is made for the first embedded replica
         self._responder = executor.responder
         self._clock = executor.runtime.clock
         self._parked: dict[ServerDatabase, _Parked] = {}
@@ -90,11 +103,18 @@ class ChangeWaiters:
         """Whether this leader knows of no commit after the position that a request names."""
         if not self._replica.leading_term or context.bound_in != self._executor.names_version:
             return False
+        if context.request_as(AwaitChanges).replica:
+            return self._feed().has_seen_all(context)
         try:
             newest = newest_identifier(self._replica.committed_view(context.database).root)
         except GraphError:  # the second stage reports this error
             return False
         return newest == context.request_as(AwaitChanges).since
+
+    def _feed(self) -> feeds.ReplicaFeed:
+        if self.replica_feed is None:
+            self.replica_feed = feeds.ReplicaFeed(self._replica, self._executor, self._host)
+        return self.replica_feed
 
     def wake(self) -> None:
         """Release the requests that the newly applied entries or a change of role concern."""
@@ -172,6 +192,9 @@ class ChangeWaiters:
         ``waited`` is the number of seconds from the request's arrival until its read began.
         """
         request = context.request_as(AwaitChanges)
+        if request.replica:
+            self._host.submit(lambda: self._feed().answer(context, waited))
+            return
         make_reply = partial(_reply, view, waited)
         if not request.bytes_max or is_cheap_to_read(view.root, request.since):
             self._responder.reply(context, make_reply(context))

@@ -31,6 +31,7 @@ class EntriesFound(Struct, frozen=True):
     begin: int  # the newest index at which a command ends; a reader may start after it
     # The start of a fragmented command that these entries continue, if any.
     first_fragment: Entry | None = None
+    term_before: int = 0  # the term of the entry before ``entries``, if the log still knows it
 
 
 class EntriesAsked(Struct, frozen=True):
@@ -78,7 +79,8 @@ def find_entries(
     elif unarchived is not None and asked.after < unarchived.last_index:
         found = find_entries(unarchived, asked)
         entries, first_fragment = found.entries, found.first_fragment
-    return EntriesFound(entries, committed, _last_end(log, committed), first_fragment)
+    term_before = log.term_at(asked.after)
+    return EntriesFound(entries, committed, _last_end(log, committed), first_fragment, term_before)
 
 
 def _last_end(log: RaftLog, index: int) -> int:

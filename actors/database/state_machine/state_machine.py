@@ -110,7 +110,7 @@ class StateMachine:
         self._turns = executor.refresher.turns
         self._clock = runtime.clock
         self.reading = PendingReads(replica, executor, host)
-        self.change_waiters = ChangeWaiters(replica, executor, self.reading)
+        self.change_waiters = ChangeWaiters(replica, executor, self.reading, host)
         self.kept_views = kept_views or KeptViews(lambda: replica, self._clock)
         self.writer = writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(

@@ -184,6 +184,11 @@ PROCEDURE_RULES: Final[Mapping[str, StatementRule]] = {
     "rayft.changes.wait": StatementRule(
         ExecutedBy.LEADER, _P.READ_CHANGES, InTransaction.REFUSED, waits=True
     ),
+    # For these two, the leader checks further rights (``state_machine/embedded_replicas/``).
+    "rayft.cluster.replicas": StatementRule(ExecutedBy.LEADER, Right.READ),
+    "rayft.handle.commits": StatementRule(
+        ExecutedBy.LEADER, Right.READ, InTransaction.REFUSED, waits=True
+    ),
     "rayft.follow.begin": replace(_ALONE, event="BEGIN FOLLOWING"),
     "rayft.follow.apply": replace(_ALONE, audited=False),
     "rayft.follow.end": replace(_ALONE, event="TAKE OVER"),

@@ -49,6 +49,7 @@ READING_REQUESTS: Final = frozenset(
         requests.ShowPast,
         requests.ShowJobs,
         requests.AwaitChanges,
+        requests.ShowReplicas,
         requests.ShowLanguage,
         requests.Identify,
         requests.ShowUsers,

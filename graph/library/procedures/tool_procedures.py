@@ -428,6 +428,16 @@ TOOL_PROCEDURES: Procedures = by_name(
         "The state of backups, archived logs, standbys and subscribers of PostgreSQL.",
     ),
     of_gateways(
+        "rayft.cluster.replicas",
+        (),
+        (
+            *_text("id", "database", "user", "process", "state"),
+            ("lag_seconds", "float"),
+            ("lag_entries", "integer"),
+        ),
+        "The embedded replicas that follow the cluster, with their lag.",
+    ),
+    of_gateways(
         "rayft.cluster.forgetJob",
         _text("job"),
         _text("id"),

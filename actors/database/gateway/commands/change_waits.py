@@ -14,6 +14,11 @@ from rayft.graph.errors import GraphError
 WAIT_COLUMNS: Final = ("id", "newest", "records", "bookmark", "waited")
 
 
+def wait_ms_of(seconds: float) -> int:
+    """The time for which the leader holds a request whose client would wait for ``seconds``."""
+    return ceil(1000 * min(seconds, limits.CHANGE_WAIT_SECONDS_MAX))
+
+
 async def wait_for_changes(
     context: CommandContext, since: str, seconds: float, bytes_max: int | None = None
 ) -> list[list[Any]]:
@@ -26,7 +31,7 @@ async def wait_for_changes(
         )
     request = AwaitChanges(
         since=since,
-        wait_ms=ceil(1000 * min(seconds, limits.CHANGE_WAIT_SECONDS_MAX)),
+        wait_ms=wait_ms_of(seconds),
         bytes_max=min(bytes_max, limits.CHANGE_RECORDS_BYTES_MAX),
         timeout_ms=context.step.timeout_ms,
     )

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.database.gateway.commands import connections, jobs
+from rayft.actors.database.gateway.commands import connections, embedded_replicas, jobs
 from rayft.actors.database.gateway.commands.change_waits import WAIT_COLUMNS, wait_for_changes
 from rayft.actors.database.gateway.commands.clients import call_actor, client_addresses
 from rayft.actors.database.gateway.commands.cluster_events import cluster_events
@@ -263,6 +263,14 @@ PROCEDURES: Final[Mapping[str, _GatewayProcedure]] = {
         {"from": "string", "seconds": "number", "bytesMax": "integer"},
         WAIT_COLUMNS,
         optional=1,
+    ),
+    "rayft.cluster.replicas": _GatewayProcedure(
+        embedded_replicas.list_replicas, {}, embedded_replicas.REPLICA_COLUMNS
+    ),
+    "rayft.handle.commits": _GatewayProcedure(
+        embedded_replicas.commits_for_replica,
+        {"wanted": "byte array", "seconds": "number"},
+        ("found",),
     ),
     "rayft.follow.begin": _GatewayProcedure(
         _follow_begin, {"source": "string", "replace": "boolean"}, ()

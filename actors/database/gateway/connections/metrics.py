@@ -104,7 +104,9 @@ class Metrics:
             if not (router.group or listed or await self._has_built_in_roles_only(login)):
                 items = _without_default_sizes(items)
         jobs = () if raft is None else await _ask_for_jobs(router)
-        return ServerReport(items, raft, members, largest, router.view.health.ailments, jobs)
+        replicas = await _ask_for_replicas(router) if raft and raft[0] else ()
+        ailments = router.view.health.ailments
+        return ServerReport(items, raft, members, largest, ailments, jobs, replicas)
 
     async def _ask_siblings(self) -> int:
         """Fetch the latencies of the gateway's other processes; return how many clients they have.
@@ -176,6 +178,15 @@ async def _ask_for_jobs(router: Router) -> Iterable[Mapping[str, Any]]:
     except GraphError, RayftError, ServerLost, TimeoutError:
         return ()
     return jobs
+
+
+async def _ask_for_replicas(router: Router) -> Iterable[Mapping[str, Any]]:
+    """Fetch the embedded replicas that follow the gateway's own server."""
+    try:
+        replicas: list[Any] = await Caller(router).ask(router.view.home, requests.ShowReplicas())
+    except GraphError, RayftError, ServerLost, TimeoutError:
+        return ()
+    return replicas
 
 
 def _items(rows: Iterable[Any]) -> dict[str, Any]:

@@ -30,6 +30,7 @@ class ServerReport(NamedTuple):
     largest_databases: Iterable[Sequence[Any]]  # only those that the scraping client may see
     ailments: Mapping[int, Ailment]  # the leader's decision
     jobs: Iterable[Mapping[str, Any]]
+    replicas: Iterable[Mapping[str, Any]] = ()  # the embedded replicas, if it leads
 
 
 class Scrape(Collector):
@@ -87,6 +88,9 @@ def _server_samples(report: ServerReport) -> Iterator[_Sample]:
         yield metrics.CERTIFICATE_EXPIRING, is_expiring, kind
     for job in report.jobs:
         yield from _job_samples(job)
+    for replica in report.replicas:
+        yield metrics.REPLICA_LAG_SECONDS, replica["lag_seconds"], replica["id"]
+        yield metrics.REPLICA_LAG_ENTRIES, replica["lag_entries"], replica["id"]
 
 
 def _job_samples(job: Mapping[str, Any]) -> Iterator[_Sample]:

@@ -58,6 +58,7 @@ ROLLBACK_SECONDS_MAX = 5.0
 # While a client reads rows that the gateway holds, its server is told so at this interval. The
 # transaction would otherwise count as idle, and lose its locks or end.
 KEEP_ALIVE_SECONDS = 0.5
+_FOR_REPLICA = Packer().pack({"replica": True})
 _NOT_COMMITTED = (Status.ABSENT, Status.NOT_LEADER)
 
 
@@ -240,6 +241,7 @@ class GatewayTransaction:
         """Run BACKUP DATABASE, on any server that has the transaction's bookmark."""
         request = Backup(
             statement=statement,
+            for_replica=_is_for_replica(statement),
             database=self.begin.database,
             read_only=True,
             timeout_ms=self.begin.timeout_ms,
@@ -418,3 +420,8 @@ def _succeeded(reply: Reply) -> Reply:
     if reply.status is Status.FAILED:
         raise RequestFailed.from_reply(reply)
     raise NotLeader(error_texts.REFUSED)
+
+
+def _is_for_replica(statement: Statement) -> bool:
+    """Whether BACKUP DATABASE has the one parameter with which an embedded replica sends it."""
+    return statement.parameters == _FOR_REPLICA

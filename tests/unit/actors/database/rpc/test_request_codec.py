@@ -81,7 +81,7 @@ def test_tags_on_the_wire_do_not_change():
         "30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
         "36:ShowLanguage 37:FindDatabase 38:ShowDatabases 39:ChangeDatabases "
         "40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword 45:ShowBranches"
-        " 50:ShowPast 51:AwaitChanges"
+        " 50:ShowPast 51:AwaitChanges 52:ShowReplicas"
         " 60:ReadCatalog 61:ChangeGroups 62:ReadCopy 63:TakeCopy 64:KeepCatalog"
         " 70:MoveStep "
         "80:ShowJobs 81:ReportJob 82:ForgetJob"

@@ -129,6 +129,8 @@ EXAMPLES = [
     "CALL rayft.follow.end()",
     "CALL rayft.changes.wait('', 0)",
     "CALL rayft.import.privileges()",
+    "CALL rayft.cluster.replicas()",
+    "CALL rayft.handle.commits($wanted, 0)",
     "CALL rayft.handle.access()",
     "CALL rayft.handle.clients()",
     "CALL rayft.handle.servers()",
@@ -138,7 +140,7 @@ EXAMPLES = [
     "CALL tx.setMetaData({}) CALL rayft.handle.access() YIELD secret RETURN secret",
     "CALL tx.setMetaData({}) CALL rayft.follow.end() RETURN 1",
 ]
-PARAMETERS = {"map": {}, "list": [], "bytes": b""}
+PARAMETERS = {"map": {}, "list": [], "bytes": b"", "wanted": b"x"}
 USERS = {
     **{name: Allowed(role.privileges) for name, role in BUILT_IN.items()},
     "nobody": Allowed(()),

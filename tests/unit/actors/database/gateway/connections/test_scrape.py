@@ -117,7 +117,9 @@ def test_each_metric_of_a_server_is_computed_from_its_report() -> None:
     items = {one.item: ["text"] if one.summarize else 1 for one in declared_metrics()}
     items[metrics.CERTIFICATE_EXPIRY.item] = [["bolt", 60, False]]
     del items[""]
-    lines = exposition(ServerReport(items, (True, 7), [MEMBER], [["shop", 8, 9]], {}, [JOB]))
+    replica = {"id": "a", "lag_seconds": 0.5, "lag_entries": 2}
+    report = ServerReport(items, (True, 7), [MEMBER], [["shop", 8, 9]], {}, [JOB], [replica])
+    lines = exposition(report)
     exported = {line.partition("{")[0] for line in lines}
     expected = {one.name for one in declared_metrics() if "server" in one.labels}
     assert expected - exported == set()

@@ -1,0 +1,106 @@
+"""The first copy of an embedded replica, and the signed positions from which it follows the log.
+
+A copy is a backup's image without all that a reader of the graph may not see: captured changes,
+other users' projections, and triggers with their pending runs. An image has no deleted values.
+
+The log still has values that were deleted before a replica began. So a server answers only for a
+position that a server has signed, and a client cannot make up an earlier one.
+"""
+
+import hmac
+from collections.abc import Callable, Iterator
+from typing import Protocol
+
+from msgspec import msgpack, structs
+
+from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import open_graph
+from rayft.actors.database.execution.rights import PrivilegeGuard
+from rayft.actors.database.rpc.replica_messages import CopyHead, LogPosition
+from rayft.actors.database.rpc.requests import Request
+from rayft.bolt import status as codes
+from rayft.graph.branches.root_sharing import unfilled_index
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.storage.store import Root
+
+
+class AppliedLog(Protocol):
+    """The fields of a ``Replica`` that say how far a server has applied its log."""
+
+    applied_term: int
+
+    @property
+    def cluster_id(self) -> str: ...
+
+    @property
+    def command_index(self) -> int: ...
+
+    @property
+    def whole_index(self) -> int: ...
+
+
+def check_has_graph(record: DatabaseRecord) -> None:
+    """Raise ``GraphError`` for the database ``system``."""
+    if record is SYSTEM:
+        raise GraphError(
+            "The database 'system' has no graph to copy. Name another one. Nothing was done.",
+            code=codes.STATEMENT_ARGUMENT_ERROR,
+        )
+
+
+def copy_for_replica(
+    guard: PrivilegeGuard, context: RequestContext, log: AppliedLog
+) -> Callable[[], tuple[bytes, Iterator[bytes]]]:
+    """Take the committed graph of a request's database, in the thread that applies the log.
+
+    Any thread may call the returned function. It returns the encoded ``CopyHead`` and the pieces of
+    the graph's image, or raises ``GraphError``.
+    """
+    request = context.request
+    record = context.database.record
+    committed = context.database.committed()
+    position = LogPosition(
+        log.cluster_id, record.number, log.command_index, log.applied_term, log.whole_index
+    )
+
+    def make_copy() -> tuple[bytes, Iterator[bytes]]:
+        check_has_graph(record)
+        # The graph may be newer than the state in which the request was checked.
+        guard.check_access(request, record)
+        own = committed.fork() if isinstance(committed, Root) else committed
+        root = open_graph(record, own, unfilled_index)
+        empty = Root.empty()
+        root.changes = empty.changes
+        root.projections = empty.projections
+        root.triggers = empty.triggers
+        signed = PositionSigner(guard, request).signed(position)
+        head = CopyHead(signed, request.group, root.database)
+        return msgpack.encode(head), write_snapshot(root)
+
+    return make_copy
+
+
+class PositionSigner:
+    """Signs and verifies the log positions of one request's user.
+
+    The key is a salted password hash, which all servers have and no reader knows. It is the user's
+    own or, for a user with a token, that of the first stored user.
+    """
+
+    def __init__(self, guard: PrivilegeGuard, request: Request) -> None:
+        user = guard.user(request)
+        secret = "" if user is None else user.password
+        if user is not None and not secret:
+            secret = min(((one.name, one.password) for one in guard.users), default=("", ""))[1]
+        self._key = f"{guard.identity(request)} {secret}".encode()
+
+    def signed(self, position: LogPosition) -> LogPosition:
+        """Return the position with its signature."""
+        message = msgpack.encode(structs.replace(position, signature=b""))
+        return structs.replace(position, signature=hmac.digest(self._key, message, "sha256"))
+
+    def has_signed(self, position: LogPosition) -> bool:
+        """Whether a server has given this position to this user."""
+        return hmac.compare_digest(self.signed(position).signature, position.signature)
