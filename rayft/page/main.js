@@ -1,7 +1,7 @@
 // The frame of the page. It selects a view by the URL fragment, and shows the user and any errors.
 
 import { ChangesView } from "./changes/changes_view.js";
-import { PastView } from "./changes/past_view.js";
+import { HistoryView } from "./changes/history_view.js";
 import { actionList, clearSuccesses } from "./client/actions.js";
 import { chosen, ServerLost } from "./client/api.js";
 import { choice, chooseAtFirst, databaseList, isBranch, newMenu } from "./client/databases.js";
@@ -51,7 +51,7 @@ function newViews(query = new QueryView()) {
     query: { title: "Query", view: query },
     graph: { title: "Graph", view: new GraphView() },
     ...(isBranch(chosen.database) && { changes: { title: "Changes", view: new ChangesView() } }),
-    past: { title: "Past", view: new PastView() },
+    history: { title: "History", view: new HistoryView() },
     cluster: { title: "Cluster", view: new ClusterView(tell) },
     ...(currentLogin().isAdministrator && {
       statistics: { title: "Statistics", view: new StatisticsView(edit) },

@@ -153,6 +153,7 @@ export const UNDONE = {
   changed: "Will be changed back",
   deleted: "Will be restored",
 };
+export const REVERTED = { created: "Deleted", changed: "Changed back", deleted: "Restored" };
 
 /** Sentences that count the changes, each with its remark `about`; empty if there are none. */
 export function summaryOf(counts, words = DONE) {

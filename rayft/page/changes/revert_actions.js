@@ -6,7 +6,7 @@ import { chooseNew, isBranch, reopen } from "../client/databases.js";
 import { counted } from "../client/values.js";
 import { confirmed } from "../common/dialogs.js";
 import { button, h } from "../common/dom.js";
-import { summaryOf, UNDONE } from "./diff_cards.js";
+import { REVERTED, summaryOf, UNDONE } from "./diff_cards.js";
 
 const RANGE = "$name BETWEEN $before AND $after";
 const IN_BRANCH = "IN BRANCH $branch";
@@ -65,38 +65,37 @@ async function revertInBranch(range, shown, winner) {
 }
 
 /**
- * The buttons for a range with these `counts` of changes and these `conflicts`. Conflicts are
- * resolved only if `showsAll`, and in a branch, whose changes can be reviewed before they count.
+ * The buttons for a range with these `counts` of changes and these `conflicts`. `changes` names
+ * the range by its time. Conflicts are resolved only if `showsAll`, and in a branch, whose changes can be reviewed before they count.
  */
-export function revertButtons(range, { counts, conflicts, showsAll }) {
-  const { name, before, after } = range;
+export function revertButtons(range, { changes, counts, conflicts, showsAll }) {
+  const { name } = range;
   const controls = h("fieldset", { class: "bar end" });
-  const commits = `the commits after ${before}, up to ${after}`;
-  const common = { database: name, doing: `Reverting ${commits}`, controls };
+  const common = { database: name, doing: `Reverting ${changes}`, controls };
   const direct = () =>
     perform({
       ...common,
-      question: `Revert these commits in ${name}?`,
+      question: `Revert these changes in ${name}?`,
       verb: "Revert",
-      details: [`This undoes ${commits}. ${summaryOf(counts, UNDONE)}`, ...EFFECTS],
+      details: [`This undoes ${changes}. ${summaryOf(counts, UNDONE)}`, ...EFFECTS],
       work: async () =>
         (await revert(range))
-          ? `Reverted ${commits}.`
-          : `Nothing has changed: ${commits}, were already undone.`,
+          ? `Reverted ${changes}. ${summaryOf(counts, REVERTED)}`
+          : `Nothing has changed: ${changes} were already undone.`,
       after: reopen,
     });
   const review = (title, winner = "") => {
     const inBranch = () => {
       const { fields, read } = nameField("revert");
-      const decided = `The ${winner.toLowerCase()} wins the ${counted(conflicts.length, "conflict")} shown.`;
+      const decided = `In the ${counted(conflicts.length, "conflict")} shown, the ${winner === "PAST" ? "earlier" : "later"} values are kept.`;
       return perform({
         ...common,
         question: `New branch of ${name}`,
         verb: "Create",
-        fields: [h("p", {}, `It undoes ${commits}. `, winner && decided), fields],
+        fields: [h("p", {}, `It undoes ${changes}. `, winner && decided), fields],
         work: async () => {
           await revertInBranch({ ...range, branch: read() }, conflicts, winner);
-          return `Reverted ${commits}, in the branch ${read()}. ${name} does not change until you merge it.`;
+          return `Reverted ${changes} in the branch ${read()}. ${name} does not change until you merge it.`;
         },
         after: async () => {
           await chooseNew(`${name}@${read()}`);
@@ -107,7 +106,10 @@ export function revertButtons(range, { counts, conflicts, showsAll }) {
     return button(title, inBranch, { disabled: !showsAll });
   };
   const reviews = conflicts.length
-    ? [review("Review, the present wins", "PRESENT"), review("Review, the past wins", "PAST")]
+    ? [
+        review("Review, keep later values", "PRESENT"),
+        review("Review, restore earlier values", "PAST"),
+      ]
     : [review("Review in a branch")];
   if (!isBranch(name)) controls.append(...reviews);
   controls.append(button("Revert", direct, { disabled: conflicts.length > 0 }));

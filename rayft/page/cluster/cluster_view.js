@@ -11,12 +11,13 @@ import { bytes, duration, shorten } from "../client/values.js";
 import { button, fill, h } from "../common/dom.js";
 import { tableCard } from "../common/table.js";
 import { jobAlert, jobCard, listJobs } from "./job_card.js";
+import { outageParts, outageTitle } from "./outage.js";
 
 const SECONDS = 3;
 const ANSWER_SECONDS = 4;
 const LATE_SECONDS = 3;
 const SERVERS = "SHOW SERVERS YIELD *";
-const PROBE = "MATCH (n) RETURN 1 AS isLed LIMIT 1";
+const PROBE = "MATCH (n) RETURN 1 AS hasLeader LIMIT 1";
 const OWN_QUERY = /^SHOW (TRANSACTIONS|STORAGE INFO|SERVERS YIELD \*|GROUPS)$/;
 const EVENTS = {
   leading: "was the leader when this list began",
@@ -55,6 +56,7 @@ export class ClusterView {
     this.tell = tell;
     this.summary = h("p", { role: "status" });
     this.servers = h("div", { class: "servers" });
+    this.outage = h("section", { class: "card outage", role: "alert", hidden: true });
     this.refusal = h("p", { class: "card refusal", role: "alert", hidden: true });
     this.unknown = h("p", { class: "faint", hidden: true });
     this.jobs = h("div");
@@ -63,6 +65,7 @@ export class ClusterView {
     this.element = h(
       "div",
       { class: "view cluster" },
+      this.outage,
       this.refusal,
       this.summary,
       this.servers,
@@ -84,7 +87,8 @@ export class ClusterView {
 
   #showOnly(sentence) {
     this.summary.textContent = sentence;
-    for (const part of [this.refusal, this.unknown]) part.hidden = true;
+    this.summary.className = "";
+    for (const part of [this.outage, this.refusal, this.unknown]) part.hidden = true;
     for (const part of [this.servers, this.jobs, this.transactions, this.events]) fill(part);
   }
 
@@ -128,10 +132,13 @@ export class ClusterView {
       fill(this.refusal, refusal.split(/(--\w+)/).map(whole));
     }
     this.refusal.hidden = !refusal;
+    this.#showOutage(groups);
     const led = groups.filter((group) => group.leader).length;
     const state =
       groups.length > 1 ? `${led} of ${groups.length} groups have a leader.` : stateOf(groups[0]);
     this.summary.textContent = `${state} ${rate}`;
+    const areAllUp = groups.every((group) => group.servers.every(({ health }) => health === "up"));
+    this.summary.className = areAllUp ? "" : "warning";
     this.servers.replaceChildren(...groups.flatMap(cardsOf));
     fill(
       this.jobs,
@@ -140,6 +147,14 @@ export class ClusterView {
     this.jobs.hidden = !this.jobs.firstChild;
     this.#list(transactions);
     fill(this.events, eventCard(events, this.#eventSorting));
+  }
+
+  #showOutage(groups) {
+    const title = outageTitle(groups);
+    // Screen readers announce an alert whenever its text is set.
+    if (title && this.outage.firstChild?.textContent !== title)
+      fill(this.outage, outageParts(title));
+    this.outage.hidden = !title;
   }
 
   async #rate() {
@@ -224,12 +239,12 @@ async function listGroups() {
 async function describedGroup({ group, servers, leader, databases, status }) {
   const where = { database: `system@${group}` };
   const storage = poll("SHOW STORAGE INFO", where);
-  const unled = async () => {
+  const withoutLeader = async () => {
     const answering = await answeringIn(storage);
     return servers.map((id) => ({ id, health: answering.has(id) ? "up" : "down" }));
   };
   const members = (rows) => rows.filter((row) => row.role !== "waiting");
-  const listed = leader ? poll(SERVERS, where).then(members, unled) : unled();
+  const listed = leader ? poll(SERVERS, where).then(members, withoutLeader) : withoutLeader();
   const count = databases === 1 ? "one database" : `${databases.toLocaleString()} databases`;
   const about = `It has ${count}${leader && status !== "online" ? `, and is ${status}` : ""}.`;
   return { ...(await described(listed, storage)), title: `Group ${group}`, about };
@@ -251,7 +266,7 @@ const isSlow = ({ health, notes }) => health === "up" && notes?.some(({ kind }) 
 
 const isBlocked = ({ notes }) => notes?.some(({ kind }) => kind === "blocked");
 
-function ailmentOf(server) {
+function problemOf(server) {
   if (isBlocked(server)) return ` Messages to or from server ${server.id} are held up.`;
   if (isSlow(server)) return ` ${nameOf(server)} is slow.`;
   return server.health === "hung" ? ` ${nameOf(server)} is hung.` : "";
@@ -259,19 +274,17 @@ function ailmentOf(server) {
 
 function stateOf({ servers, leader, facts }) {
   const up = servers.filter((server) => server.health === "up").length;
-  const state = leader
-    ? `${nameOf(leader)} leads.`
-    : "No leader answers: writes wait until a majority is back.";
-  const ailments = servers.map(ailmentOf);
+  const state = leader ? `${nameOf(leader)} leads.` : "No leader answers.";
+  const problems = servers.map(problemOf);
   for (const server of servers) {
-    if (facts.has(`${server.id} overload`)) ailments.push(` ${nameOf(server)} is overloaded.`);
+    if (facts.has(`${server.id} overload`)) problems.push(` ${nameOf(server)} is overloaded.`);
   }
   const asFarAsKnown = leader || up > 0 ? "" : "known to be ";
-  return `${up} of ${servers.length} servers are ${asFarAsKnown}up. ${state}${ailments.join("")}`;
+  return `${up} of ${servers.length} servers are ${asFarAsKnown}up. ${state}${problems.join("")}`;
 }
 
 function cardsOf(group) {
-  const cards = group.servers.map((server) => card(server, group.facts));
+  const cards = group.servers.map((server) => card(server, group));
   if (!group.title) return cards;
   const text = h("p", { class: !group.leader && "warning" }, `${group.about} ${stateOf(group)}`);
   return [h("div", { class: "group-head" }, h("h2", {}, group.title), text), ...cards];
@@ -289,16 +302,16 @@ const answeringIn = async (storage) =>
 async function listServers(storage) {
   const listed = await poll(SERVERS).catch((error) => error);
   if (!(listed instanceof Error)) return listed;
-  const [rows, answering, isLed] = await Promise.all([
+  const [rows, answering, hasLeader] = await Promise.all([
     poll("SHOW DATABASE system YIELD *"),
     answeringIn(storage),
     !(listed instanceof ServerLost) && leaderAnswers(),
   ]);
-  const isUp = (row) => (isLed ? row.currentStatus === "online" : answering.has(+row.serverID));
+  const isUp = (row) => (hasLeader ? row.currentStatus === "online" : answering.has(+row.serverID));
   return rows.map((row) => ({
     id: answering.size ? +row.serverID : undefined,
     bolt_address: row.address,
-    role: isLed && row.writer ? "leader" : "",
+    role: hasLeader && row.writer ? "leader" : "",
     health: isUp(row) ? "up" : "unknown",
     note: row.statusMessage,
   }));
@@ -326,7 +339,7 @@ function memory(used, limit, isShort) {
   ];
 }
 
-function card(server, facts) {
+function card(server, { facts, leader }) {
   const { id, role, health, lag, version, note, bolt_address: address } = server;
   const fact = (item) => facts.get(`${id} ${item}`);
   const lines = [
@@ -341,7 +354,7 @@ function card(server, facts) {
   ].filter(([, value]) => value != null);
   return h(
     "article",
-    { class: `card server ${health === "up" ? "up" : "down"}` },
+    { class: `card server ${health === "up" ? "up" : "down"}${leader ? "" : " leaderless"}` },
     h(
       "h2",
       {},

@@ -13,11 +13,11 @@ import { captionOf } from "../picture/label_styles.js";
 import { correct, isCorrectable } from "./correction.js";
 import { SavedPictures } from "./saved_pictures.js";
 import * as statements from "./statements.js";
-import { DIRECTIONS, pathForm, pathReport, showSteps, wayList } from "./step_views.js";
+import { DIRECTIONS, expandList, pathForm, pathReport, showSteps } from "./step_views.js";
 import { Suggestions } from "./suggestions.js";
 
 // How many nodes one expansion fetches.
-const batchSize = (way) => (way.depth ? 1_000 : 100);
+const batchSize = (traversal) => (traversal.depth ? 1_000 : 100);
 const OTHER_LINKS_AT_FIRST = 5_000;
 const PATHS_MAX = 50;
 const STEP_SECONDS_MAX = 60;
@@ -25,8 +25,8 @@ const STEP_SECONDS_MAX = 60;
 export class Explorer extends GraphPanel {
   #source; // the query options, with a fixed database: the user may switch to another one
   #others = { limit: OTHER_LINKS_AT_FIRST, left: 0 }; // `left`: how many were not fetched
-  #pathWay = { type: "", direction: "out" };
-  #ways = null; // the chosen node's "Expand" list, cached so that neighbours are counted once
+  #pathTraversal = { type: "", direction: "out" };
+  #expandList = null; // the chosen node's "Expand" list, cached so that neighbours are counted once
 
   /**
    * @param {string} database
@@ -99,7 +99,7 @@ export class Explorer extends GraphPanel {
     const present = new Set([...found.nodes, ...found.links]);
     const gone = [...nodes, ...links].filter((entity) => !present.has(entity));
     model.remove(gone);
-    this.#ways = null;
+    this.#expandList = null;
     return gone.length;
   }
 
@@ -133,46 +133,47 @@ export class Explorer extends GraphPanel {
     });
   }
 
-  /** The latest expansion of each node by each way. */
+  /** The latest expansion of each node by each traversal. */
   get #expansions() {
     const all = this.model.currentSteps.flatMap((step) => step.expansion ?? []);
     return new Map(all.map((expansion) => [expansion.key, expansion]));
   }
 
-  /** Fetches up to `more` further nodes that `way` leads to from a node, with relationships. */
-  expand(node, way = {}, more = batchSize(way)) {
+  /** Fetches up to `more` further nodes that `traversal` leads to from a node, with relationships. */
+  expand(node, traversal = {}, more = batchSize(traversal)) {
     this.change(async () => {
-      const key = JSON.stringify([node.id, way]);
+      const key = JSON.stringify([node.id, traversal]);
       const limit = Math.min((this.#expansions.get(key)?.fetched ?? 0) + more, NODES_MAX);
-      const [list, count] = way.depth
+      const [list, count] = traversal.depth
         ? [statements.reachable, statements.reachableCount]
         : [statements.neighbours, statements.neighbourCount];
-      const statement = list(node.id, way, limit);
+      const statement = list(node.id, traversal, limit);
       const [rows, [{ total }]] = await Promise.all([
         this.#rows(statement),
-        this.#records(count(node.id, way)),
+        this.#records(count(node.id, traversal)),
       ]);
       const { nodes, links } = this.model.entitiesOf(rows);
       const name =
         shorten(node.caption, 30) +
-        (way.type ? ` by ${DIRECTIONS[way.direction]} ${way.type}` : "") +
-        (way.depth ? ` (depth: ${way.depth})` : "");
+        (traversal.type ? ` by ${DIRECTIONS[traversal.direction]} ${traversal.type}` : "") +
+        (traversal.depth ? ` (depth: ${traversal.depth})` : "");
       const step = {
         title: `Expand ${name}`,
         nodes: nodes.filter((found) => !this.model.hidden.has(found)),
         links,
         statements: [statement],
-        expansion: { key, node, way, name, fetched: rows.length, total },
+        expansion: { key, node, traversal, name, fetched: rows.length, total },
       };
-      if (way.depth) await this.#completeHierarchy(step, new Set([node, ...nodes]), way);
+      if (traversal.depth)
+        await this.#completeHierarchy(step, new Set([node, ...nodes]), traversal);
       this.model.steps.push(step);
     });
   }
 
   /** Adds the relationships to a deep expansion. If most of the picture is new, it gets layers. */
-  async #completeHierarchy(step, members, way) {
+  async #completeHierarchy(step, members, traversal) {
     const ids = [...members].map((member) => member.id);
-    const statement = statements.linksAmong(ids, way, LINKS_MAX);
+    const statement = statements.linksAmong(ids, traversal, LINKS_MAX);
     step.links = this.model.entitiesOf(await this.#rows(statement)).links;
     step.statements.push(statement);
     step.nodes = [...new Set([step.expansion.node, ...step.nodes])];
@@ -183,35 +184,44 @@ export class Explorer extends GraphPanel {
   }
 
   async #findPaths(from, to) {
-    const way = { ...this.#pathWay };
+    const traversal = { ...this.#pathTraversal };
     const between = `from ${from.caption} to ${to.caption}`;
-    const asking = () => statements.shortestPaths(from.id, to.id, way, PATHS_MAX + 1);
+    const asking = () => statements.shortestPaths(from.id, to.id, traversal, PATHS_MAX + 1);
     let rows = await this.#rows(asking());
     // Most pairs of nodes are connected only if some arrows are followed backwards.
-    const ignoresArrows = !rows.length && way.direction !== "";
+    const ignoresArrows = !rows.length && traversal.direction !== "";
     if (ignoresArrows) {
-      way.direction = "";
+      traversal.direction = "";
       rows = await this.#rows(asking());
     }
     if (!rows.length) {
-      const other = ` along ${way.type}. Try any type`;
-      throw new Error(`No path leads ${between}${way.type && other}.`);
+      const other = ` along ${traversal.type}. Try any type`;
+      throw new Error(`No path leads ${between}${traversal.type && other}.`);
     }
     const { nodes, links } = this.model.entitiesOf(rows.slice(0, PATHS_MAX));
     const inner = new Map(
       nodes.filter((node) => node !== from && node !== to).map((node) => [node.id, node]),
     );
-    const counting = statements.degrees([...inner.keys()], way);
+    const counting = statements.degrees([...inner.keys()], traversal);
+    const degrees = new Map((await this.#records(counting)).map(({ id, total }) => [id, total]));
+    const stopsOf = (row) =>
+      this.model
+        .entitiesOf([row])
+        .nodes.filter((node) => inner.has(node.id))
+        .map((node) => ({ node, total: degrees.get(node.id) ?? 0 }));
+    const busiest = (stops) => Math.max(0, ...stops.map((stop) => stop.total));
     const paths = {
-      count: Math.min(rows.length, PATHS_MAX),
+      from,
+      to,
       hasMore: rows.length > PATHS_MAX,
       length: (rows[0][0]._value.length - 1) / 2,
-      type: way.type,
+      type: traversal.type,
       ignoresArrows,
-      stops: (await this.#records(counting)).map(({ id, total }) => ({
-        node: inner.get(id),
-        total,
-      })),
+      // For each path, the nodes between its start and its end, in order.
+      stopLists: rows
+        .slice(0, PATHS_MAX)
+        .map(stopsOf)
+        .sort((one, other) => busiest(other) - busiest(one)),
     };
     this.model.steps.push({
       title: `Shortest paths ${between}`,
@@ -274,16 +284,18 @@ export class Explorer extends GraphPanel {
     ];
   }
 
-  #neighboursNote({ node, way, name, fetched, total }) {
+  #neighboursNote({ node, traversal, name, fetched, total }) {
     if (fetched >= total || this.model.hidden.has(node)) return null;
     const left = total - fetched;
-    const [noun, origin] = way.depth ? ["node", "reachable from"] : ["neighbour", "of"];
+    const [noun, origin] = traversal.depth ? ["node", "reachable from"] : ["neighbour", "of"];
     return [
       `Fetched: ${fetched.toLocaleString()} of ${counted(total, noun)} ${origin} ${name}.`,
-      left > batchSize(way) &&
+      left > batchSize(traversal) &&
         !this.model.isFull &&
-        linkButton(`${batchSize(way).toLocaleString()} more`, () => this.expand(node, way)),
-      this.offer(`All ${noun}s`, () => this.expand(node, way, left)),
+        linkButton(`${batchSize(traversal).toLocaleString()} more`, () =>
+          this.expand(node, traversal),
+        ),
+      this.offer(`All ${noun}s`, () => this.expand(node, traversal, left)),
     ];
   }
 
@@ -303,7 +315,7 @@ export class Explorer extends GraphPanel {
   /** With `isSecond`, paths are to lead from the node that was chosen before to this one. */
   choose(entity, isSecond = false) {
     const before = this.picture.chosen;
-    if (entity !== before) this.#ways = null;
+    if (entity !== before) this.#expandList = null;
     super.choose(entity);
     if (isSecond && before?.labels && entity?.labels) this.#beginPathsAt(before);
   }
@@ -341,13 +353,14 @@ export class Explorer extends GraphPanel {
   #actions(node) {
     const { origin } = this.picture;
     const findPaths = () => this.change(() => this.#findPaths(origin, node));
-    this.#ways ??= wayList(this.#records(statements.waysOf(node.id)), (way) =>
-      this.expand(node, way),
+    this.#expandList ??= expandList(
+      this.#records(statements.neighbourCounts(node.id)),
+      (traversal) => this.expand(node, traversal),
     );
     return [
       origin &&
         origin !== node &&
-        pathForm(origin, node, [...catalog.types.keys()], this.#pathWay, findPaths),
+        pathForm(origin, node, [...catalog.types.keys()], this.#pathTraversal, findPaths),
       h(
         "div",
         { class: "bar" },
@@ -355,7 +368,7 @@ export class Explorer extends GraphPanel {
         button("Hide", () => this.hide([node])),
         button("Paths from here", () => this.#beginPathsAt(node), { disabled: origin === node }),
       ),
-      this.#ways,
+      this.#expandList,
     ];
   }
 }

@@ -4,19 +4,19 @@ import { quoted } from "../client/cypher.js";
 
 /** @typedef {{text: string, parameters: Record<string, any>}} Statement */
 /**
- * @typedef {object} Way which relationships to follow
+ * @typedef {object} Traversal which relationships to follow
  * @property {string} [type] any if missing
  * @property {string} [direction] "out" or "in"; both if missing
  * @property {number | "any"} [depth] the most relationships in a row; one if missing
  */
 
-/** @param {Way} way */
+/** @param {Traversal} traversal */
 function arrow({ type, direction }, variable = "r", length = "") {
   const inside = `${variable}${type ? `:${quoted(type)}` : ""}${length}`;
   return `${direction === "in" ? "<" : ""}-[${inside}]-${direction === "out" ? ">" : ""}`;
 }
 
-const around = (way) => `MATCH (n)${arrow(way)}(m) WHERE elementId(n) = $id`;
+const around = (traversal) => `MATCH (n)${arrow(traversal)}(m) WHERE elementId(n) = $id`;
 const AMONG = `MATCH (n)-[r]->(m) WHERE elementId(n) IN $ids AND elementId(m) IN $ids
 AND NOT elementId(r) IN $known`;
 
@@ -33,60 +33,60 @@ export const linksById = (ids) => ({
 });
 
 /** How many neighbours a node has by each type and direction. @param {string} id */
-export const waysOf = (id) => ({
+export const neighbourCounts = (id) => ({
   text: `${around({})}
 RETURN type(r) AS type, CASE WHEN startNode(r) = n THEN 'out' ELSE 'in' END AS direction, count(DISTINCT m) AS total
 ORDER BY total DESC, type, direction DESC`,
   parameters: { id },
 });
 
-/** @type {(id: string, way: Way, limit: number) => Statement} */
-export const neighbours = (id, way, limit) => ({
-  text: `${around(way)}\nWITH DISTINCT n, m LIMIT $limit\nRETURN n, m, [(n)${arrow(way)}(m) | r] AS links`,
+/** @type {(id: string, traversal: Traversal, limit: number) => Statement} */
+export const neighbours = (id, traversal, limit) => ({
+  text: `${around(traversal)}\nWITH DISTINCT n, m LIMIT $limit\nRETURN n, m, [(n)${arrow(traversal)}(m) | r] AS links`,
   parameters: { id, limit },
 });
 
-/** @type {(id: string, way: Way) => Statement} */
-export const neighbourCount = (id, way) => ({
-  text: `${around(way)} RETURN count(DISTINCT m) AS total`,
+/** @type {(id: string, traversal: Traversal) => Statement} */
+export const neighbourCount = (id, traversal) => ({
+  text: `${around(traversal)} RETURN count(DISTINCT m) AS total`,
   parameters: { id },
 });
 
 // The engine answers the next two statements by a breadth-first search, without listing paths.
-function reaching(way) {
-  const length = way.depth === "any" ? "*" : `*1..${way.depth}`;
-  return `(n)${arrow(way, "", length)}(m) WHERE elementId(n) = $id`;
+function reaching(traversal) {
+  const length = traversal.depth === "any" ? "*" : `*1..${traversal.depth}`;
+  return `(n)${arrow(traversal, "", length)}(m) WHERE elementId(n) = $id`;
 }
 
 /** The nodes that a node reaches, nearest first. @type {typeof neighbours} */
-export const reachable = (id, way, limit) => ({
-  text: `MATCH path = ${reaching(way)}
+export const reachable = (id, traversal, limit) => ({
+  text: `MATCH path = ${reaching(traversal)}
 RETURN m, min(length(path)) AS depth ORDER BY depth LIMIT $limit`,
   parameters: { id, limit },
 });
 
 /** @type {typeof neighbourCount} */
-export const reachableCount = (id, way) => ({
-  text: `MATCH ${reaching(way)} RETURN count(DISTINCT m) AS total`,
+export const reachableCount = (id, traversal) => ({
+  text: `MATCH ${reaching(traversal)} RETURN count(DISTINCT m) AS total`,
   parameters: { id },
 });
 
-/** @type {(ids: string[], way: Way, limit: number) => Statement} */
+/** @type {(ids: string[], traversal: Traversal, limit: number) => Statement} */
 export const linksAmong = (ids, { type }, limit) => ({
   text: `MATCH (n)${arrow({ type, direction: "out" })}(m) WHERE elementId(n) IN $ids AND elementId(m) IN $ids
 RETURN r LIMIT $limit`,
   parameters: { ids, limit },
 });
 
-/** @type {(from: string, to: string, way: Way, limit: number) => Statement} */
-export const shortestPaths = (from, to, way, limit) => ({
+/** @type {(from: string, to: string, traversal: Traversal, limit: number) => Statement} */
+export const shortestPaths = (from, to, traversal, limit) => ({
   text: `MATCH (a), (b) WHERE elementId(a) = $from AND elementId(b) = $to
-MATCH path = allShortestPaths((a)${arrow(way, "", "*")}(b))
+MATCH path = allShortestPaths((a)${arrow(traversal, "", "*")}(b))
 RETURN path LIMIT $limit`,
   parameters: { from, to, limit },
 });
 
-/** @type {(ids: string[], way: Way) => Statement} */
+/** @type {(ids: string[], traversal: Traversal) => Statement} */
 export const degrees = (ids, { type }) => ({
   text: `MATCH (n) WHERE elementId(n) IN $ids
 RETURN elementId(n) AS id, COUNT { (n)${arrow({ type }, "")}() } AS total ORDER BY total DESC`,

@@ -1,5 +1,4 @@
-// The controls and reports for the steps of an exploration: ways to expand, paths, and their
-// Cypher.
+// The controls and reports for the steps of an exploration: expansions, paths, and their Cypher.
 
 import { choose } from "../client/databases.js";
 import { counted } from "../client/values.js";
@@ -8,7 +7,7 @@ import { button, fill, h } from "../common/dom.js";
 import { queryFragment } from "../query/sharing.js";
 import { script } from "./statements.js";
 
-const WAYS_AT_FIRST = 12;
+const TYPES_AT_FIRST = 12;
 const DEPTHS = [1, 2, 3, 4, 5, 10, "any"];
 export const DIRECTIONS = { out: "outgoing", in: "incoming" };
 
@@ -18,8 +17,8 @@ const entry = (name, total, action, label) =>
     "aria-label": label,
   });
 
-/** A button for each type and direction of a node's relationships, once `ways` has them. */
-export function wayList(ways, expand) {
+/** A button for each type and direction of a node's relationships, once `counts` has them. */
+export function expandList(counts, expand) {
   const element = h(
     "div",
     { class: "section", "aria-busy": "true" },
@@ -38,7 +37,7 @@ export function wayList(ways, expand) {
       () => expand({ type, direction, depth: depth() }),
       `${type}, ${DIRECTIONS[direction]}: ${counted(total, "neighbour")}`,
     );
-  const show = (rows, count = WAYS_AT_FIRST) =>
+  const show = (rows, count = TYPES_AT_FIRST) =>
     fill(
       element,
       h("h4", {}, rows.length ? "Expand" : "No relationships"),
@@ -47,25 +46,25 @@ export function wayList(ways, expand) {
       rows.length > count &&
         button(`Show all ${rows.length}`, () => show(rows, Infinity), { class: "link" }),
     );
-  ways
+  counts
     .then(show, (error) => fill(element, h("p", { class: "error" }, error.message)))
     .finally(() => (element.ariaBusy = null));
   return element;
 }
 
-/** Asks along which of `types` to look for paths between two nodes. It changes `way`. */
-export function pathForm(from, to, types, way, find) {
+/** Asks along which of `types` to look for paths between two nodes. It changes `traversal`. */
+export function pathForm(from, to, types, traversal, find) {
   const option = (type) =>
-    h("option", { value: type, selected: type === way.type }, type || "(any type)");
+    h("option", { value: type, selected: type === traversal.type }, type || "(any type)");
   const select = h(
     "select",
-    { onchange: () => (way.type = select.value) },
-    [...new Set(["", way.type, ...types])].map(option),
+    { onchange: () => (traversal.type = select.value) },
+    [...new Set(["", traversal.type, ...types])].map(option),
   );
   const arrows = h("input", {
     type: "checkbox",
-    checked: way.direction === "out",
-    onchange: () => (way.direction = arrows.checked ? "out" : ""),
+    checked: traversal.direction === "out",
+    onchange: () => (traversal.direction = arrows.checked ? "out" : ""),
   });
   return h(
     "div",
@@ -77,9 +76,24 @@ export function pathForm(from, to, types, way, find) {
   );
 }
 
-/** How many paths a step has found, and the nodes on the way, the best connected first. */
+/** The paths that a step has found: their start, the stops of each in order, and their end. */
 export function pathReport({ title, paths }, chooseNode) {
-  const { count, hasMore, length, type, ignoresArrows, stops } = paths;
+  const { from, to, hasMore, length, type, ignoresArrows, stopLists } = paths;
+  const count = stopLists.length;
+  const end = (name, node) =>
+    button(h("span", {}, h("strong", {}, `${name}: `), node.caption), () => chooseNode(node), {
+      class: "entry action",
+    });
+  const stop = ({ node, total }) =>
+    h(
+      "li",
+      {},
+      entry(node.caption, total, () => chooseNode(node)),
+    );
+  const stopList = (stops, index) => [
+    count > 1 && h("h4", {}, `Path ${index + 1}`),
+    h("ol", { class: "stops" }, stops.map(stop)),
+  ];
   return h(
     "section",
     { class: "section boxed", "aria-label": "Paths" },
@@ -92,8 +106,11 @@ export function pathReport({ title, paths }, chooseNode) {
     ),
     ignoresArrows &&
       h("p", { class: "warning" }, "No path follows the arrows, so their direction is ignored."),
-    stops.length > 0 && h("h4", {}, `Stops, by all their ${type} relationships`),
-    stops.map(({ node, total }) => entry(node.caption, total, () => chooseNode(node))),
+    end("Start", from),
+    length > 1 && stopLists.map(stopList),
+    end("End", to),
+    length > 1 &&
+      h("p", { class: "faint" }, `The numbers count all ${type} relationships of a stop.`),
   );
 }
 

@@ -1,4 +1,4 @@
-// Fits captions into nodes, and writes them. A shape is {node, x, y, radius, stretch} in pixels.
+// Fits captions into nodes, and writes them. A shape is {node, x, y, radius, halfSpan} in pixels.
 
 const FONT_PX_MIN = 9;
 const RADIUS_PX_MIN = 10.5;
@@ -19,18 +19,18 @@ export const ruler = document.createElement("canvas").getContext("2d");
 
 const piecesOf = (caption) => caption.trim().replace(/\s+/g, " ").split(LINE_BREAKS);
 
-/** The radius and stretch of a flat node that holds its caption in one line. */
+/** The radius and halfSpan of a flat node that holds its caption in one line. */
 export function capsuleFor({ caption, radius }) {
   ruler.font = font(CAPSULE.fontPx);
   const width = Math.min(ruler.measureText(piecesOf(caption).join("")).width, CAPSULE.widthPxMax);
   const size = radius / CAPSULE.usualNodeRadius;
-  return { radius: CAPSULE.radius * size, stretch: Math.max(width / 2, 8) * size };
+  return { radius: CAPSULE.radius * size, halfSpan: Math.max(width / 2, 8) * size };
 }
 
 /** Writes a caption in the largest font in which it fits. Returns "whole", "cut" or "omitted". */
 export function drawCaption(context, shape) {
-  const { node, x, y, radius, stretch } = shape;
-  if (stretch) return drawInCapsule(context, shape);
+  const { node, x, y, radius, halfSpan } = shape;
+  if (halfSpan) return drawInCapsule(context, shape);
   if (radius < RADIUS_PX_MIN) return "omitted";
   let pixels = Math.round(Math.min(Math.max(radius * 0.42, 10), 15)) + 1;
   let wrapped;
@@ -48,12 +48,15 @@ export function drawCaption(context, shape) {
   return wrapped.isWhole ? "whole" : "cut";
 }
 
-function drawInCapsule(context, { node, x, y, radius, stretch }) {
+function drawInCapsule(context, { node, x, y, radius, halfSpan }) {
   const pixels = (CAPSULE.fontPx * radius) / CAPSULE.radius;
   if (pixels < CAPSULE.fontPxMin) return "omitted";
   Object.assign(context, { font: font(Math.min(pixels, 16)), fillStyle: "#fff" });
   const whole = piecesOf(node.caption).join("");
-  const line = cutToFit(whole, (short) => context.measureText(short).width <= 2 * stretch + radius);
+  const line = cutToFit(
+    whole,
+    (short) => context.measureText(short).width <= 2 * halfSpan + radius,
+  );
   context.fillText(line, x, y + 0.5);
   return line === whole ? "whole" : "cut";
 }

@@ -66,7 +66,7 @@ export function stack(nodes, goalOf) {
  * nearest free place in the column before or after its neighbour, as the arrow between them demands.
  */
 export function* extendColumns(nodes, links, placed) {
-  const places = nodes.map(({ x, y, radius, stretch }) => ({ x, y, radius, stretch, sides: [] }));
+  const places = nodes.map(({ x, y, radius, halfSpan }) => ({ x, y, radius, halfSpan, sides: [] }));
   const old = places.filter((_, index) => placed.has(nodes[index]));
   alignColumns(old); // nodes may have grown, or come back from hiding
   const waiting = new Set(places.filter((_, index) => !placed.has(nodes[index])));

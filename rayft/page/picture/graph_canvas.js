@@ -41,6 +41,7 @@ export class GraphCanvas {
   chosen = null; // a node or a relationship
   found = null; // the set of nodes that a search has found
   origin = null; // the node at which paths are to begin
+  pathEnds = []; // the start and the end of the paths that were just found
   paths = null; // the set of nodes and relationships on the paths that were just found
   isPinned = false; // the user has built on this arrangement, so resizing the canvas keeps it
 
@@ -100,7 +101,14 @@ export class GraphCanvas {
       const [nodes, links, chosen] = [this.#nodes, this.#links, this.chosen];
       const { tags, omitted } = draw(
         this.canvas,
-        { nodes, links, chosen, origin: this.origin, marked: this.#marked() },
+        {
+          nodes,
+          links,
+          chosen,
+          origin: this.origin,
+          pathEnds: this.pathEnds,
+          marked: this.#marked(),
+        },
         this.#view,
       );
       this.#tags = tags;

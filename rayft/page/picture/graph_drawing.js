@@ -20,7 +20,7 @@ export const shapeOf = (node, view) => ({
   x: node.x * view.scale + view.x,
   y: node.y * view.scale + view.y,
   radius: node.radius * view.scale,
-  stretch: node.stretch * view.scale,
+  halfSpan: node.halfSpan * view.scale,
 });
 
 /** The length in pixels that an arrow needs to show its type. */
@@ -30,18 +30,18 @@ export function roomForType(type) {
 }
 
 /**
- * Paints `scene`: {nodes, links, chosen, origin, marked}. If `marked` is a set, what is not in it fades.
+ * Paints `scene`: {nodes, links, chosen, origin, pathEnds, marked}. If `marked` is a set, what is not in it fades.
  * Returns the name `tags`, and a list of what was `omitted` for lack of room, such as "captions".
  */
-export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
+export function draw(canvas, { nodes, links, chosen, origin, pathEnds, marked }, view) {
   const context = canvas.getContext("2d");
   const style = getComputedStyle(canvas);
   const [text, line, panel, accent] = ["--text", "--graph-line", "--panel", "--accent"].map(
     (name) => style.getPropertyValue(name).trim(),
   );
   const { clientWidth: width, clientHeight: height } = canvas;
-  const inSight = ({ x, y, radius = 0, stretch = 0 }) =>
-    Math.abs(x - width / 2) < width / 2 + radius + stretch && y > -radius && y < height + radius;
+  const inSight = ({ x, y, radius = 0, halfSpan = 0 }) =>
+    Math.abs(x - width / 2) < width / 2 + radius + halfSpan && y > -radius && y < height + radius;
   context.setTransform(canvas.width / width, 0, 0, canvas.height / height, 0, 0);
   Object.assign(context, { fillStyle: panel, textAlign: "center", textBaseline: "middle" });
   context.fillRect(0, 0, width, height);
@@ -86,13 +86,16 @@ export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   const allTyped = drawTypes(context, typed, shapes);
   for (const shape of shapes) {
     context.globalAlpha = isFaded(shape.node) ? 0.35 : 1;
-    drawNode(context, shape, shape.node === chosen ? text : shape.node === origin && accent);
+    const isEnd = shape.node === origin || pathEnds.includes(shape.node);
+    drawNode(context, shape, shape.node === chosen ? text : isEnd && accent);
     const caption = drawCaption(context, shape);
     if (caption === "omitted") unnamed.push(shape);
     if (caption !== "whole") omitted.add(caption === "cut" ? "whole captions" : "captions");
     if (CHANGE_STYLES[shape.node.change]?.sign) drawChange(context, shape, { text, panel });
   }
   context.globalAlpha = 1;
+  for (const shape of shapes.filter(({ node }) => pathEnds.includes(node)))
+    drawPathEnd(context, shape, shape.node === pathEnds[0] ? "Start" : "End", { accent, panel });
   // A tag would cover the sign of a change.
   const needsTag = (shape) => !isFaded(shape.node) && !shape.node.change;
   const tags = drawTags(context, unnamed.filter(needsTag), { text, panel });
@@ -221,10 +224,10 @@ function drawTypes(context, curves, shapes) {
   return written.length === curves.length;
 }
 
-function drawNode(context, { node, x, y, radius, stretch }, ringColour) {
+function drawNode(context, { node, x, y, radius, halfSpan }, ringColour) {
   const outline = (reach) => {
     context.beginPath();
-    context.roundRect(x - stretch - reach, y - reach, 2 * (stretch + reach), 2 * reach, reach);
+    context.roundRect(x - halfSpan - reach, y - reach, 2 * (halfSpan + reach), 2 * reach, reach);
   };
   outline(radius);
   context.fillStyle = node.colour;
@@ -233,6 +236,20 @@ function drawNode(context, { node, x, y, radius, stretch }, ringColour) {
   outline(radius + 3.5);
   Object.assign(context, { lineWidth: 3, strokeStyle: ringColour });
   context.stroke();
+}
+
+/** Writes a word on a badge at the top of a node. */
+function drawPathEnd(context, { x, y, radius }, word, { accent, panel }) {
+  const height = 18;
+  const top = y - radius - height + 2;
+  context.font = `bold ${font(12)}`;
+  const width = context.measureText(word).width + height;
+  context.beginPath();
+  context.roundRect(x - width / 2, top, width, height, height / 2);
+  context.fillStyle = accent;
+  context.fill();
+  context.fillStyle = panel;
+  context.fillText(word, x, top + height / 2 + 0.5);
 }
 
 /** Marks a changed node with a ring in the line of its change, and with a badge for its sign. */

@@ -190,7 +190,7 @@ export class GraphModel {
       nodes.forEach((node, index) => {
         node.colour = CHANGE_STYLES[node.change]?.colour ?? COLOURS[colour];
         node.radius = SIZES[size](node.degree);
-        node.stretch = 0;
+        node.halfSpan = 0;
         node.caption = captions[index];
       });
     }

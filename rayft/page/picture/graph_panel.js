@@ -104,6 +104,7 @@ export class GraphPanel {
     if (!drawnNodes.includes(picture.origin)) picture.origin = null;
     const last = steps.at(-1);
     picture.paths = last?.paths ? new Set([...last.nodes, ...last.links]) : null;
+    picture.pathEnds = last?.paths ? [last.paths.from, last.paths.to] : [];
     Object.assign(this.undoButton, { disabled: !last, title: last?.title ?? "" });
     this.#find();
     this.#showNotes();
@@ -145,7 +146,7 @@ export class GraphPanel {
   }
 
   restyle() {
-    const sizes = () => this.model.drawnNodes.map((node) => [node.radius, node.stretch]).join();
+    const sizes = () => this.model.drawnNodes.map((node) => [node.radius, node.halfSpan]).join();
     const before = sizes();
     this.#update();
     this.show({ keepPlaces: this.picture.isPinned || sizes() === before });

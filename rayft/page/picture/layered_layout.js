@@ -18,14 +18,14 @@ const SWEEPS = 12;
 const COMPONENT_GAP = 16;
 // On the screen, columns are at most this far apart, and rows get at most this much spare room.
 const COLUMN_GAP_PX_MAX = 220;
-const ROW_STRETCH_MAX = 2.2;
+const ROW_SCALE_MAX = 2.2;
 
 /** Has the arguments and the result of `arrange` in `layout.js`. */
 export function* inLayers(nodes, links, width, height) {
   if (!nodes.length) return [];
   const { order, children } = hierarchyOf(nodes.length, links);
   const parents = transposed(children);
-  const places = nodes.map(({ radius, stretch }) => ({ x: 0, y: 0, radius, stretch }));
+  const places = nodes.map(({ radius, halfSpan }) => ({ x: 0, y: 0, radius, halfSpan }));
   for (const [rank, index] of order.entries()) {
     const [before, after] = [parents, children].map((lists) => lists[index].map((i) => places[i]));
     Object.assign(places[index], { rank, before, after });
@@ -140,7 +140,7 @@ function bestPiles(blocks, width, height) {
 function placePiles(best, width, height) {
   const spare = (width / best.scale - best.width) / Math.max(best.gaps, 1);
   const gap = Math.max(Math.min(spare, COLUMN_GAP_PX_MAX / best.scale), COLUMN_GAP.usual);
-  const stretch = Math.min(height / best.scale / best.height, ROW_STRETCH_MAX);
+  const rowScale = Math.min(height / best.scale / best.height, ROW_SCALE_MAX);
   let left = 0;
   for (const { blocks, widths } of best.piles) {
     const middles = widths.map((each) => (left += each + gap) - gap - each / 2);
@@ -148,7 +148,7 @@ function placePiles(best, width, height) {
     for (const block of blocks) {
       for (const [number, layer] of block.layers.entries()) {
         for (const place of layer)
-          [place.x, place.y] = [middles[number], (top + place.y) * stretch];
+          [place.x, place.y] = [middles[number], (top + place.y) * rowScale];
       }
       top += block.height + COMPONENT_GAP;
     }

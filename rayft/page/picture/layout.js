@@ -10,7 +10,7 @@
 // Nothing here knows of the page, and the same graph always gives the same picture. A place is
 // {x, y, radius}, a link is a pair of indexes of places, and a box is {x, y, width, height} with
 // x and y at its middle. In a layered picture a place is a capsule: a circle whose halves are each
-// moved sideways by `stretch`. A link may have a third item: the pixels that its type needs.
+// moved sideways by `halfSpan`. A link may have a third item: the pixels that its type needs.
 
 import { makeRoomForTypes } from "./type_room.js";
 
@@ -26,7 +26,7 @@ const ROUNDS = [6, 60];
 const CAPTIONED_NODES_MAX = 400;
 // A picture up to this size leaves room for types, but keeps the scale at which captions fit.
 const TYPED = { nodesMax: 60, linksMax: 80, scaleMin: 0.76 };
-const STRETCH_MAX = 3; // how much more one axis is stretched than the other
+const ASPECT_RATIO_MAX = 3; // how much more one axis is stretched than the other
 
 /**
  * Returns a place for each of `nodes` ({radius}, and x and y if it had a place before), for a
@@ -101,11 +101,11 @@ export function spiral(step, spacing) {
 
 /** The distance between the outlines of two places or points. It is negative if they overlap. */
 export function gapBetween(a, b) {
-  const across = Math.max(Math.abs(a.x - b.x) - (a.stretch ?? 0) - (b.stretch ?? 0), 0);
+  const across = Math.max(Math.abs(a.x - b.x) - (a.halfSpan ?? 0) - (b.halfSpan ?? 0), 0);
   return Math.sqrt(across ** 2 + (a.y - b.y) ** 2) - (a.radius ?? 0) - (b.radius ?? 0);
 }
 
-export const halfWidth = ({ radius, stretch = 0 }) => radius + stretch;
+export const halfWidth = ({ radius, halfSpan = 0 }) => radius + halfSpan;
 const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
 export const sum = (items, of) => items.reduce((total, item, index) => total + of(item, index), 0);
 export const largestRadius = (places) => Math.max(...places.map((place) => place.radius));
@@ -281,8 +281,8 @@ function spread(points, places, box) {
   const wide = Math.max(box.width - margin, 1) / across.size;
   const high = Math.max(box.height - margin, 1) / down.size;
   for (const point of points) {
-    point.x = box.x + (point.x - across.middle) * Math.min(wide, high * STRETCH_MAX);
-    point.y = box.y + (point.y - down.middle) * Math.min(high, wide * STRETCH_MAX);
+    point.x = box.x + (point.x - across.middle) * Math.min(wide, high * ASPECT_RATIO_MAX);
+    point.y = box.y + (point.y - down.middle) * Math.min(high, wide * ASPECT_RATIO_MAX);
   }
   evenOut([...points], box);
   const least = Math.min(cell / 2, points.length > CAPTIONED_NODES_MAX ? 40 : 100);

@@ -73,9 +73,9 @@ function tighten(points, nodes, room) {
   const pushOut = (point, clearance, share) => {
     for (const node of nodes) {
       const gap = gapBetween(node, point);
-      const stretch = (share * Math.max(clearance - gap, 0)) / (gap + node.radius || 1);
-      point.x += (point.x - node.x) * stretch;
-      point.y += (point.y - node.y) * stretch;
+      const push = (share * Math.max(clearance - gap, 0)) / (gap + node.radius || 1);
+      point.x += (point.x - node.x) * push;
+      point.y += (point.y - node.y) * push;
     }
   };
   for (let round = 0; round < ROUNDS; round += 1) {

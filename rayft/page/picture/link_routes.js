@@ -24,9 +24,9 @@ export function routeLinks(nodes, links) {
 }
 
 /** Where a link meets the right (`side` 1) or left (-1) end of a node. `lean` goes from -1 to 1. */
-function port({ x, y, radius, stretch = 0 }, side, lean) {
+function port({ x, y, radius, halfSpan = 0 }, side, lean) {
   const rise = 0.8 * lean * radius;
-  return { x: x + side * (stretch + Math.sqrt(radius ** 2 - rise ** 2)), y: y + rise };
+  return { x: x + side * (halfSpan + Math.sqrt(radius ** 2 - rise ** 2)), y: y + rise };
 }
 
 /** The place of a link among those between its two nodes, from -1 to 1. */

@@ -18,6 +18,7 @@ from tests.servers.gateway.browser import (
     opened_page,
     pick,
     run_query,
+    screenshot,
     suggested,
     wait_for_rest,
 )
@@ -134,11 +135,14 @@ def test_the_way_from_here_to_there_and_its_busiest_stop(
     page.get_by_label("Along").select_option("ROUTE")
     press(page, "Shortest paths")
     listed = page.get_by_role("region", name="Paths").get_by_role("button")
-    assert texts(listed) == stops
+    start, *between, end = texts(listed)
+    assert start.startswith("Start: Malm") and end.startswith("End: ") and "Heathrow" in end
+    assert between == stops
+    screenshot(page, f"paths-{user}")
     paths = [2 + len(stops), 2 * len(stops)]
     assert drawn(page) == paths
 
-    listed.first.click()
+    listed.nth(1).click()
     press(page, f"ROUTE, outgoing: {onward} neighbours")
     assert drawn(page) == [count + onward - 1 for count in paths]
     press(page, "Hide")
@@ -334,7 +338,7 @@ def test_captions_wrap_at_separators(page: Any) -> None:
         const { drawCaption } = await import('/browser/picture/captions.js');
         const lines = [];
         const measureText = (text) => ({ width: 6 * text.length });
-        const shape = { node: { caption }, x: 0, y: 0, radius: 30, stretch: 0 };
+        const shape = { node: { caption }, x: 0, y: 0, radius: 30, halfSpan: 0 };
         drawCaption({ measureText, fillText: (line) => lines.push(line) }, shape);
         return lines;
     }"""

@@ -488,7 +488,7 @@ def test_no_arrow_of_a_schema_passes_behind_a_node(page: Any, labels: int, types
             const code = Object.assign({}, ...all);
             let seed = 7919;
             const pick = () => (seed = (seed * 48271) % 2147483647) % count;
-            const nodes = [...Array(count).keys()].map((id) => ({ id, radius: 38, stretch: 0 }));
+            const nodes = [...Array(count).keys()].map((id) => ({ id, radius: 38, halfSpan: 0 }));
             const pairs = Array.from({ length }, () => [pick(), pick()]);
             const steps = code.arrange(nodes, pairs, 1000, 400);
             let step;

@@ -291,3 +291,4 @@ def test_a_restricted_user_sees_servers_as_up_only_while_a_leader_answers(page: 
         page.get_by_text("3 of 3 servers are up.").wait_for()
         lost.append("the leader")
         page.get_by_text("0 of 3 servers are known to be up. No leader answers").wait_for()
+        assert "The cluster has no leader" in page.inner_text(".outage")

@@ -18,6 +18,7 @@ def test_servers_that_hang_are_not_shown_as_up(cluster: Cluster, leader_hangs: b
         page.get_by_text("3 of 3 servers are up.").wait_for()
         with frozen(first), frozen(second):
             page.get_by_text("1 of 3 servers are up. No leader answers").wait_for()
+            assert "The cluster has lost its majority" in page.inner_text(".outage")
         page.get_by_text("3 of 3 servers are up.").wait_for()
 
 

@@ -1,6 +1,7 @@
-"""The page's view of the past, in a headless Chromium: states, their changes, and reverts."""
+"""The web UI's history, in a headless Chromium: commits, their changes, and reverts."""
 
 import json
+import re
 from urllib.request import Request, urlopen
 
 import pytest
@@ -44,14 +45,19 @@ def write(db, statement, **metadata):
     return f"rayft:v1:{db.bookmark}"
 
 
+def box(place, bookmark):
+    """The checkbox of the row whose newest state has this bookmark."""
+    return place.locator(f"input[value='{bookmark}']")
+
+
 def show_range(page, db, *bookmarks):
-    page.goto(f"http{db.serve()[4:]}/#past")
+    page.goto(f"http{db.serve()[4:]}/#history")
     for bookmark in bookmarks:
-        page.get_by_label(bookmark, exact=True).click()
+        box(page, bookmark).click()
 
 
 def press(page, title, confirmation):
-    page.locator(".past").get_by_role("button", name=title, exact=True).click()
+    page.locator(".history").get_by_role("button", name=title, exact=True).click()
     page.get_by_role("dialog").get_by_role("button", name=confirmation, exact=True).click()
 
 
@@ -69,13 +75,13 @@ def test_a_load_is_found_shown_and_reverted(page, db):
     last = write(db, "MATCH (i {name: 'old'}) DELETE i", load="<b>")
     write(db, "CREATE (:Item {name: 'good'})")
     show_range(page, db, first, last)
-    page.get_by_text("Changes of 3 states").wait_for()
+    page.get_by_role("heading", name=re.compile("Changes (of|from) ")).wait_for()
     for words in (
-        'load: "<b>"',
+        "load: <b>",
         "Created: 3 nodes, 1 relationship. Deleted: 1 node.",
         "bad → worse",
     ):
-        assert words in page.inner_text(".past")
+        assert words in page.inner_text(".history")
     assert layout_faults(page) == []
     press(page, "Revert", "Revert")
     page.get_by_role("dialog").get_by_text('1 commit with the metadata {app: "shop"}').wait_for()
@@ -83,6 +89,10 @@ def test_a_load_is_found_shown_and_reverted(page, db):
     page.get_by_role("button", name="Revert all").click()
     page.locator("[data-heading=Operation]").get_by_text("revert").wait_for()
     assert db.query(NAMES).single()[0] == ["good", "old"]
+    assert outcome(page).endswith("Deleted: 3 nodes, 1 relationship. Restored: 1 node.")
+    assert "Undoes the changes " in page.locator("[data-heading=Origin]").first.inner_text()
+    assert "rayft" not in page.inner_text("main") + outcome(page)
+    screenshot(page, "history")
 
 
 @pytest.mark.slow
@@ -92,7 +102,7 @@ def test_conflicts_are_resolved_in_a_branch(page, db):
     show_range(page, db, load)
     page.get_by_text("1 conflict with later commits").wait_for()
     assert page.get_by_role("button", name="Revert", exact=True).is_disabled()
-    press(page, "Review, the past wins", "Create")
+    press(page, "Review, restore earlier values", "Create")
     page.get_by_text("Changes in neo4j@revert").wait_for()
     assert '"later" → "old"' in page.inner_text(".changes")
     assert db.query(NAMES).single()[0] == ["later"]
@@ -100,8 +110,8 @@ def test_conflicts_are_resolved_in_a_branch(page, db):
     answer(page, "Merge")
     assert "Merged neo4j@revert into neo4j" in outcome(page)
     page.get_by_label("Database", exact=True).select_option("neo4j")
-    page.get_by_role("link", name="Past").click()
-    page.locator("tr", has_text="Reverted by").get_by_label(load, exact=True).wait_for()
+    page.get_by_role("link", name="History").click()
+    box(page.locator("tr", has_text="Reverted on"), load).wait_for()
 
 
 def test_the_merge_of_a_leftover_revert_reports_no_changes(page, db):
@@ -126,7 +136,7 @@ def rows(page):
     return [" ".join(text.split()) for text in cells.all_inner_texts() if text.strip()]
 
 
-@pytest.mark.parametrize("winner", ["past", "present"])
+@pytest.mark.parametrize("winner", ["restore earlier", "keep later"])
 @pytest.mark.parametrize("later", ["MATCH (i {n: 2})", "MATCH (i {n: 1})"], ids=["new", "other"])
 def test_a_review_decides_only_the_conflicts_that_were_shown(page, db, winner, later):
     db.query("CREATE ({n: 1, name: 'a'}), ({n: 2, name: 'b'})")
@@ -135,7 +145,7 @@ def test_a_review_decides_only_the_conflicts_that_were_shown(page, db, winner, l
     show_range(page, db, load)
     page.get_by_text("1 conflict with later commits").wait_for()
     db.query(f"{later} SET i.name = 'unseen'")
-    press(page, f"Review, the {winner} wins", "Create")
+    press(page, f"Review, {winner} values", "Create")
     page.get_by_role("dialog").get_by_text("the conflicts are no longer those shown").wait_for()
     assert db.query("SHOW BRANCHES").all() == []
 
@@ -146,10 +156,10 @@ def test_conflicts_are_decided_once_all_are_shown(page, db):
     load = write(db, "MATCH (i) SET i.name = 'bad'", load=1)
     db.query("MATCH (i) SET i.name = 'later'")
     show_range(page, db, load)
-    assert page.get_by_role("button", name="Review, the past wins").is_disabled()
+    assert page.get_by_role("button", name="Review, restore earlier values").is_disabled()
     page.get_by_role("button", name="Show all conflicts").click()
     page.get_by_role("heading", name="501 conflicts with later commits", exact=True).wait_for()
-    assert page.get_by_role("button", name="Review, the past wins").is_enabled()
+    assert page.get_by_role("button", name="Review, restore earlier values").is_enabled()
 
 
 @pytest.mark.slow
@@ -158,21 +168,21 @@ def test_a_revert_shows_its_work_its_outcome_and_its_mark(page, db):
     show_range(page, db, load)
     with held(page, "REVERT DATABASE"):
         press(page, "Revert", "Revert")
-        page.locator("#actions .running").get_by_text("Reverting the commits").wait_for()
+        page.locator("#actions .running").get_by_text("Reverting the changes").wait_for()
         for title in ("Revert", "Review in a branch"):
             assert page.get_by_role("button", name=title, exact=True).is_disabled()
         screenshot(page, "reverting")
-    assert outcome(page).startswith("neo4j Reverted the commits after") and load in outcome(page)
-    page.get_by_text("Reverted by").wait_for()
+    assert outcome(page).startswith("neo4j Reverted the changes of")
+    page.get_by_text("Reverted on").wait_for()
     change = "Changed: 1 node (name, price)."
     revert = db.query("CALL rayft.past.states() YIELD bookmark RETURN bookmark LIMIT 1").single()[0]
-    assert rows(page)[:2] == [change, f"{change} Reverted by {revert}"]
+    assert rows(page)[0] == change and rows(page)[1].startswith(f"{change} Reverted on ")
     screenshot(page, "reverted")
 
-    page.get_by_label(load, exact=True).click()
+    box(page, load).click()
     press(page, "Revert", "Revert")
     assert "Nothing has changed" in outcome(page)
-    page.get_by_label(load, exact=True).click()
+    box(page, load).click()
     press(page, "Review in a branch", "Create")
     page.get_by_role("dialog").get_by_text("were already undone").wait_for()
     page.get_by_role("dialog").get_by_role("button", name="Cancel").click()
@@ -181,7 +191,7 @@ def test_a_revert_shows_its_work_its_outcome_and_its_mark(page, db):
     db.query("REVERT DATABASE neo4j BETWEEN $a AND $b", a=load, b=revert)
     page.get_by_role("button", name="Refresh").click()
     page.locator("[data-heading=Operation]").get_by_text("revert").nth(1).wait_for()
-    assert ["Reverted by" in row for row in rows(page)[:3]] == [False, True, False]
+    assert ["Reverted on" in row for row in rows(page)[:3]] == [False, True, False]
 
 
 @pytest.mark.slow
@@ -201,13 +211,13 @@ def test_a_load_is_one_row(page, db):
         "Created: 1 node (Item).",
     ]
     assert layout_faults(page) == []
-    page.get_by_label(last, exact=True).click()
-    page.get_by_text("Changes of 511 states").wait_for()
-    assert page.locator(".past input:checked").count() == 2
+    box(page, last).click()
+    page.get_by_text("Created: 511 nodes.", exact=True).wait_for()
+    assert page.locator(".history input:checked").count() == 2
     screenshot(page, "load")
-    page.get_by_role("button", name="Show 2 states").click()
-    page.get_by_label(small, exact=True).click()
-    page.get_by_text("Changes of 1 state").wait_for()
+    page.get_by_role("button", name="Show its 2 steps").click()
+    box(page, small).click()
+    page.get_by_text("Created: 1 node.", exact=True).wait_for()
 
 
 @pytest.mark.slow
@@ -225,7 +235,7 @@ def test_a_load_that_numbers_its_batches_or_connects_for_each_is_one_row(page, d
         "Created: 12 nodes (Numbered).",
         "Created: 1 node (Item).",
     ]
-    assert page.locator("[data-heading=Metadata]").nth(2).inner_text() == '{load: "x"}'
+    assert page.locator("[data-heading=Origin]").nth(2).inner_text() == "load: x"
 
 
 @pytest.mark.slow
@@ -293,12 +303,12 @@ def test_a_named_load_is_one_row_and_an_unchanged_refresh_has_none(page, db):
     assert [*filter(None, map(str.strip, operations))] == ["refresh", "import"]
     assert "crm" in page.locator("tr", has_text="refresh").inner_text()
     assert "Rayft" not in " ".join(rows(page))
-    assert page.get_by_label(again.after, exact=True).count() == 0
+    assert box(page, again.after).count() == 0
     page.get_by_text("2 conflicts with later commits").wait_for()
 
 
 @pytest.mark.slow
-def test_a_database_without_a_past_says_how_to_keep_one(page, db):
+def test_a_database_without_a_history_says_how_to_keep_one(page, db):
     db.query("ALTER DATABASE neo4j REMOVE OPTION pastRetention")
     show_range(page, db)
     page.get_by_text("SET OPTION pastRetention").wait_for()

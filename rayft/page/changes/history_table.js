@@ -1,13 +1,13 @@
-// The table of a database's past states, with one row for each load, and what each row has changed.
+// The table of a database's history, with one row for each load, and what each row has changed.
 
 import { ask, finished, QueryFailed } from "../client/api.js";
 import { OWN_LABELS } from "../client/catalog.js";
 import { counted, plain, shorten } from "../client/values.js";
 import { fill, h, linkButton } from "../common/dom.js";
 import { tableCard } from "../common/table.js";
-import { valueView } from "../common/value_view.js";
 import { summaryOf } from "./diff_cards.js";
-import { loadsOf, mayGoOn } from "./past_rows.js";
+import { loadsOf, mayGoOn } from "./history_rows.js";
+import { changesText, originLines, timeText } from "./history_words.js";
 
 const COLUMNS = `time, bookmark, previous, nodeChange, relationshipChange, user, operation, commits,
 connection, metadata`;
@@ -31,9 +31,9 @@ const ROWS_AT_FIRST = 20;
 // How many states are read for each row: at first, and if a load has more.
 const STATES_PER_ROW = [25, 1_000];
 const STATES_MAX = 100_000;
-const HEADS = ["State", "Time", "Changes", "User", "Operation", "Metadata", "Commits"];
+const HEADS = ["Time", "Changes", "User", "Operation", "Origin", "Commits"];
 
-export class StateTable {
+export class HistoryTable {
   element = h("div");
 
   #name;
@@ -46,7 +46,7 @@ export class StateTable {
   #changes = new Map(); // the words for the ranges that have been counted, which never change
   #drawings = 0;
 
-  /** `onRange({before, after}, count)` is called when states are ticked, and without a range if none is. */
+  /** `onRange({before, after}, words)` is called when rows are ticked, and without a range if none is. */
   constructor(name, onRange) {
     this.#name = name;
     this.#onRange = onRange;
@@ -60,13 +60,13 @@ export class StateTable {
       this.#isCut = this.#states.length === limit;
       this.#loads = loadsOf(this.#states);
       const isShort = this.#isCut && this.#loads.length <= this.#rowsMax;
-      if (!isShort && !this.#loads.slice(0, this.#rowsMax).some((load) => this.#isPart(load)))
+      if (!isShort && !this.#loads.slice(0, this.#rowsMax).some((load) => this.#isIncomplete(load)))
         break;
     }
     this.#draw();
   }
 
-  #isPart(load) {
+  #isIncomplete(load) {
     return this.#isCut && mayGoOn(load, this.#states.at(-1));
   }
 
@@ -79,13 +79,13 @@ export class StateTable {
     const rows = all.slice(0, this.#rowsMax).map((load) => this.#row(load));
     for (const row of rows) row.box.addEventListener("change", () => this.#tick(rows, row));
     const cells = rows.map((row) => this.#cells(row));
-    const card = tableCard("States", [...HEADS, "Nodes", "Relationships"], cells);
+    const card = tableCard("Commits", [...HEADS, "Nodes", "Relationships"], cells);
     const more = () => {
       this.#rowsMax *= 5;
       return this.read();
     };
     if (this.#isCut || all.length > this.#rowsMax)
-      card.append(h("p", {}, linkButton("Show older states", more)));
+      card.append(h("p", {}, linkButton("Show older commits", more)));
     fill(this.element, card);
     this.#onRange();
     this.#countChanges(rows);
@@ -97,7 +97,7 @@ export class StateTable {
     const { bookmark: oldest, previous: before } = load.at(-1);
     const { first } = this.#placesOf(after);
     const { last } = this.#placesOf(oldest);
-    const box = h("input", { type: "checkbox", "aria-label": after, disabled: before === null });
+    const box = h("input", { type: "checkbox", value: after, disabled: before === null });
     return { load, range: { before, after }, first, last, box, changes: h("div") };
   }
 
@@ -111,6 +111,7 @@ export class StateTable {
     const total = (column) => load.reduce((sum, state) => sum + (state[column] ?? 0), 0);
     const signed = (number) =>
       number ? { number, text: number.toLocaleString(undefined, { signDisplay: "always" }) } : "";
+    const origin = originLines(load, (before, after) => this.#statesBetween(before, after));
     const unfold = () => {
       this.#unfolded.add(bookmark);
       this.#rowsMax += Math.min(load.length - 1, ROWS_AT_FIRST);
@@ -118,20 +119,35 @@ export class StateTable {
     };
     return [
       [
-        h("label", { class: "short" }, box, ` ${bookmark}`),
+        h("label", { class: "short" }, box, ` ${timeText(time)}`),
         load.length > 1 &&
-          h("p", { class: "short" }, linkButton(`Show ${counted(load.length, "state")}`, unfold)),
-        this.#isPart(load) && h("p", { class: "warning" }, "It may have begun earlier."),
+          h(
+            "p",
+            { class: "short" },
+            linkButton(`Show its ${counted(load.length, "step")}`, unfold),
+          ),
+        this.#isIncomplete(load) && h("p", { class: "warning" }, "It may have begun earlier."),
       ],
-      { number: time, text: new Date(time).toLocaleString() },
-      [changes, revertedBy && h("p", { class: "warning" }, `Reverted by ${revertedBy}`)],
+      [changes, revertedBy && h("p", { class: "warning" }, this.#revertedText(revertedBy))],
       user ?? "",
       operation ?? "",
-      metadataView(load) || "",
+      origin.map((line) => h("p", {}, line)),
       total("commits") || "",
       signed(total("nodeChange")),
       signed(total("relationshipChange")),
     ];
+  }
+
+  #revertedText(bookmark) {
+    const revert = this.#states.find((state) => state.bookmark === bookmark);
+    return revert ? `Reverted on ${timeText(revert.time)}` : "Reverted";
+  }
+
+  /** The states after the bookmark `before`, up to `after`; none unless all of them were read. */
+  #statesBetween(before, after) {
+    const newest = this.#placesOf(after).first;
+    const oldest = this.#states.findLastIndex((state) => state.previous === before);
+    return newest < 0 ? [] : this.#states.slice(newest, oldest + 1);
   }
 
   /** Chooses the range from the newest to the oldest ticked row, and ticks all rows within it. */
@@ -145,7 +161,7 @@ export class StateTable {
     for (const row of rows) row.box.checked = first <= row.first && row.last <= last;
     const states = this.#states.slice(first, last + 1);
     const range = ends.length > 0 && { before: states.at(-1).previous, after: states[0].bookmark };
-    return this.#onRange(range, new Set(states.map((state) => state.bookmark)).size);
+    return this.#onRange(range, range && changesText(states));
   }
 
   /** Fills in the column "Changes". One query runs at a time, since each builds two states. */
@@ -197,17 +213,6 @@ async function readStates(database, limit) {
     error instanceof QueryFailed ? read(COLUMNS) : Promise.reject(error),
   );
   return rows.map((row) => stateOf(fields, row));
-}
-
-/** The metadata that all states of a load have, except the id of an import. */
-function metadataView(load) {
-  const isCommon = ([key, { _value }]) =>
-    key !== "rayft.job" &&
-    load.every(({ typed }) => JSON.stringify(typed[key]?._value) === JSON.stringify(_value));
-  const entries = Object.entries(load[0].typed).filter(isCommon);
-  return (
-    entries.length > 0 && valueView({ $type: "Map", _value: Object.fromEntries(entries) }, 120)
-  );
 }
 
 /** A typed row as an object. `typed` has its metadata with the values' types. */

@@ -1,4 +1,4 @@
-// Finds the loads among the rows of rayft.past.states, so that the view "Past" has one row for each.
+// Finds the loads among the rows of rayft.past.states, so that the view "History" has one row for each.
 
 // A longer pause between two commits of a client ends its load.
 const PAUSE_MS_MAX = 5 * 60_000;
