@@ -92,8 +92,9 @@ def _export(
     address: str, database: str | None, options: ExportOptions, output: Terminal
 ) -> dict[str, int]:
     def note_others(query: Query) -> None:
-        for note in () if database else other_databases(query, "exported", "--database"):
-            output.note(f"note: {note}")
+        if not database:
+            for note in other_databases(query, "exported", "--database"):
+                output.note(f"note: {note}")
 
     try:
         with connected(address, waits=True, any_product=bool(options.query)) as db:

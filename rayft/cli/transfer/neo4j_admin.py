@@ -61,7 +61,8 @@ def translated(arguments: Sequence[str]) -> list[str]:
 
     Raises ``click.UsageError``.
     """
-    words, found = list(_expanded(arguments))[::-1], list[str]()
+    words = list(_expanded(arguments))[::-1]
+    found = list[str]()
     while words:
         word = words.pop()
         flag, has_value, value = word.partition("=")

@@ -36,16 +36,18 @@ _ALPHABETS: Final = (string.digits, string.ascii_lowercase, string.ascii_upperca
 
 
 def surprise(samples: Sequence[str], target: Target) -> float:
-    """The evidence from those of a column's values that are ids of the target."""
+    """Return how unlikely it is, in bits, that the sampled values match the target by chance."""
     texts = list(compress(samples, target.has(_hashes(samples)))) or samples
     texts = texts[:_PROBED_VALUES]
     are_numbers = 2 * sum(text.removeprefix("-").isdecimal() for text in texts) > len(texts)
     if not target.columns:  # the neighbours would have to be looked up in the graph
-        return 0 if are_numbers else _TEXT if max(map(len, texts)) < 3 else _LETTER_PREFIX + _TEXT
+        if are_numbers:
+            return 0
+        return _TEXT if max(map(len, texts)) < 3 else _LETTER_PREFIX + _TEXT
     found = target.has(_hashes(_neighbours(texts)))
     hits = np.count_nonzero(found)
-    luck = (hits + 1) / (len(found) + 2)
-    bits = max(len(texts) * -math.log2(luck) - _CROWDED * hits / max(len(found), 1), 0)
+    chance_of_a_fit = (hits + 1) / (len(found) + 2)
+    bits = max(len(texts) * -math.log2(chance_of_a_fit) - _CROWDED * hits / max(len(found), 1), 0)
     if are_numbers:
         if all(len(text) < 5 and int(text) < _LARGE for text in texts if text.isdecimal()):
             return 0
@@ -74,7 +76,7 @@ def _hashes(texts: Iterable[str]) -> IntArray:
 
 
 def _numbers(target: Target) -> list[int]:
-    """The numbers in the target's first ids; empty unless those differ only in a final number."""
+    """Return the numbers at the end of the target's sampled ids, if all have the same prefix."""
     texts = [text for table, name in target.columns for text in table.samples[name]]
     prefixes = {text.rstrip(string.digits) for text in texts}
     digits = [text.removeprefix(prefix) for prefix in list(prefixes)[:1] for text in texts]
@@ -84,13 +86,16 @@ def _numbers(target: Target) -> list[int]:
 
 
 def is_counter(target: Target) -> bool:
-    """Whether a target's ids use a hundredth of their range, perhaps after a prefix as in F001."""
+    """Whether a target's ids are numbers that fill at least 1% of their range, such as F001."""
     numbers = _numbers(target)
     return bool(numbers) and 100 * target.row_count() >= max(numbers) - min(numbers)
 
 
 def _reach(values: IntArray, target: Target) -> tuple[int, int]:
-    """For a counter in ascending order, how many values it has, and the place of the last one."""
+    """Return how many of the target's ids are among the values, and the row of the last one.
+
+    Both are 0 unless the target is a counter in ascending order.
+    """
     numbers = _numbers(target)
     if not is_counter(target) or numbers != sorted(numbers):
         return 0, 0
@@ -100,7 +105,7 @@ def _reach(values: IntArray, target: Target) -> tuple[int, int]:
 
 
 def counts_from_start(values: IntArray, target: Target) -> bool:
-    """Whether values are the first numbers of a counter: from 1, or from where the target's is."""
+    """Whether the values count up with few gaps, from 1 or from the target's first id."""
     count, reach = _reach(values, target)
     numbers = _numbers(target)
     if count and numbers[-1] - numbers[0] <= 2 * len(numbers) and count >= _DENSITY_MIN * reach:
@@ -110,7 +115,7 @@ def counts_from_start(values: IntArray, target: Target) -> bool:
 
 
 def names_earlier_rows(cells: IntArray, keys: IntArray) -> bool:
-    """Whether each of a column's cells that is a key of its own table is that of an earlier row."""
+    """Whether every cell that matches a key of its own table refers to an earlier row."""
     order = np.argsort(keys, kind="stable")
     rows = order[np.searchsorted(keys, cells, sorter=order).clip(max=len(keys) - 1)]
     return bool((rows < np.arange(len(cells)))[keys[rows] == cells].all())

@@ -70,7 +70,8 @@ class Declarations:
             table = draft.profile.table
             relation = table.relation if isinstance(table, SqlTable) else None
             if relation:
-                draft.label, draft.type = relation.label, relation.relationship_type
+                draft.label = relation.label
+                draft.type = relation.relationship_type
                 draft.precedent = relation.precedent
             if relation and relation.label:
                 draft.subject = subject_of_label(relation)
@@ -95,7 +96,8 @@ class Declarations:
         """Choose a key for a table without a primary key: unique columns that cannot be null."""
         if (table := self._tables.get(draft)) is None:
             return ()
-        relation, required = table.relation, {*table.header} - table.nullable_columns
+        relation = table.relation
+        required = {*table.header} - table.nullable_columns
         keys = sorted(
             relation.unique_keys, key=lambda key: (len(key), not names.is_id_like(key[0]))
         )
@@ -114,7 +116,8 @@ class Declarations:
 
     def references(self, draft: MappingDraft, flagged: Container[str] = ()) -> Iterator[Reference]:
         """Yield the foreign keys that a table declares, or that a subscriber has guessed before."""
-        precedent, header = draft.precedent, {*draft.profile.table.header}
+        precedent = draft.precedent
+        header = {*draft.profile.table.header}
         declared = draft.profile.table.foreign_keys or ()
         free = header.difference(*(key.columns for key in declared))
         guessed = [k for k in precedent.foreign_keys if free >= {*k.columns}] if precedent else []
@@ -124,9 +127,10 @@ class Declarations:
                 label, subject, key = target
                 kind = names.reference_type(first if len(key) == 1 else "", subject)
                 yield Reference(foreign.columns, label, key, type=kind)
-        for one in precedent.references if precedent else ():
-            if free >= {*one.columns} and one.columns[0] not in flagged:
-                yield one
+        if precedent:
+            for one in precedent.references:
+                if free >= {*one.columns} and one.columns[0] not in flagged:
+                    yield one
 
     def _target(self, draft: MappingDraft, foreign: ForeignKey) -> _Target | None:
         table = draft.profile.table
@@ -174,19 +178,21 @@ class Declarations:
 
     def keep_columns(self, draft: MappingDraft) -> None:
         """Store the columns of foreign keys by which others find a node, or that its label has."""
-        label, columns = "".join(draft.labels[:1]), draft.profile.columns
+        label = "".join(draft.labels[:1])
+        columns = draft.profile.columns
         used = [one for d in self._drafts for one in (*d.ends, *d.references.values())]
         wanted = {name for one in used if one.label == label for name in one.key}
         table = self._tables.get(draft)
         referred = table.relation.referred_columns if table else set()
-        for reference in draft.references.values() if draft.kind == NODES else ():
-            for name in reference.columns:
-                stored = columns[name].name
-                graph = self._graph if draft.label and not draft.precedent else None
-                if name in referred or stored in wanted:
-                    draft.kept.add(name)
-                elif table and graph and graph.has_beside(label, stored, reference.type):
-                    table.relation.kept_columns.add(name)
+        if draft.kind == NODES:
+            for reference in draft.references.values():
+                for name in reference.columns:
+                    stored = columns[name].name
+                    graph = self._graph if draft.label and not draft.precedent else None
+                    if name in referred or stored in wanted:
+                        draft.kept.add(name)
+                    elif table and graph and graph.has_beside(label, stored, reference.type):
+                        table.relation.kept_columns.add(name)
         draft.kept.update(table.relation.kept_columns if table else ())
 
     def set_types(self, draft: MappingDraft, flagged: Container[str]) -> None:
@@ -214,7 +220,8 @@ class Declarations:
 
     def _former_type(self, draft: MappingDraft, name: str, source: SourceType, kind: str) -> str:
         """The type that keeps a property as an earlier release has stored it; empty if none has."""
-        table, of_nodes = self._tables[draft], draft.kind == NODES
+        table = self._tables[draft]
+        of_nodes = draft.kind == NODES
         owner = draft.label if of_nodes else draft.type
         has_fraction = source.name == DECIMAL and not (source.is_whole or source.has_any_scale)
         if has_fraction or not (owner and self._graph and (source.name, kind) in _FORMER_TYPES):

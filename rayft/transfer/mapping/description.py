@@ -34,7 +34,7 @@ def describe(mapped: MappedTable, *, shows_values: bool = True) -> Iterator[str]
         return
     for values in islice(first_rows(mapped).values(), _ROWS_SHOWN):
         text = shown(values)
-        yield f"    {text[:_LINE_CHARS]}{'...' * (len(text) > _LINE_CHARS)}"
+        yield f"    {text}" if len(text) <= _LINE_CHARS else f"    {text[:_LINE_CHARS]}..."
 
 
 def headline(mapped: MappedTable) -> str:
@@ -73,9 +73,10 @@ def _pattern(mapping: TableMapping) -> str:
 def _nodes(reference: Reference) -> str:
     if not reference.label:
         return f"({', '.join(reference.columns)})"
-    each = "each of " * reference.many
+    each = "each of " if reference.many else ""
     pairs = ", ".join(
         f"{k}: {each}{c}" for k, c in zip(reference.key, reference.columns, strict=True)
     )
     pairs = ", ".join([pairs, *reference.properties])
-    return f"(:{reference.label} {{{pairs}}}{', created if missing' * reference.create})"
+    creation = ", created if missing" if reference.create else ""
+    return f"(:{reference.label} {{{pairs}}}{creation})"

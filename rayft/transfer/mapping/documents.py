@@ -17,6 +17,7 @@ from rayft.transfer.mapping import names
 from rayft.transfer.mapping.drafts import MappingDraft
 from rayft.transfer.mapping.evidence import Evidence, TargetVerdict, judge_foreign_key
 from rayft.transfer.mapping.model import Reference
+from rayft.transfer.mapping.names import NameMatch
 from rayft.transfer.mapping.options import (
     NODES,
     RELATIONSHIPS,
@@ -166,7 +167,7 @@ class Documents:
         """Find the nodes of other tables that a column of text names."""
         evidence = self._of_members(draft, column)
         targets = [t for t in self.with_pools(evidence, self._targets) if not evidence.is_own(t)]
-        targets = [t for t in targets if evidence.is_text or evidence.naming(t) == 3]
+        targets = [t for t in targets if evidence.is_text or evidence.naming(t) == NameMatch.EXACT]
         best = max(
             targets, key=lambda t: (evidence.share(t), names.is_id_like(t.property)), default=None
         )
@@ -205,9 +206,12 @@ class Documents:
             (flag, f"{table.name}.{name}={target}")
             for flag, (name, target) in zip(("from", "to"), ends, strict=True)
         ]
-        flags += [("type-column", f"{table.name}.{kind}")] * bool(kind)
+        if kind:
+            flags.append(("type-column", f"{table.name}.{kind}"))
         lacking = (t for name, t in ends if self._of_members(draft, name).share(t) < 1)
-        return flags + [("create-nodes", True)] * any(target.label for target in lacking)
+        if any(target.label for target in lacking):
+            flags.append(("create-nodes", True))
+        return flags
 
     def _of_members(self, draft: MappingDraft, column: str) -> Evidence:
         return self._evidence(draft, draft.profile.members.get(column, column))
@@ -230,11 +234,12 @@ class Documents:
             return []
         if draft.named.kind or draft.kind == RELATIONSHIPS or self._options.kind_of(table):
             return []
-        for name in draft.id_columns if draft.subject[-1] not in names.EDGE_TABLES else ():
-            if names.words(name) not in _OBJECT_TYPES or not _is_text(draft, name):
-                continue
-            if 1 < len(profile.values(name)) <= TYPES_MAX and profile.has_variants(name):
-                return [("split", flag_value(table, name))]
+        if draft.subject[-1] not in names.EDGE_TABLES:
+            for name in draft.id_columns:
+                if names.words(name) not in _OBJECT_TYPES or not _is_text(draft, name):
+                    continue
+                if 1 < len(profile.values(name)) <= TYPES_MAX and profile.has_variants(name):
+                    return [("split", flag_value(table, name))]
         return []
 
     def _is_undecided(self, draft: MappingDraft) -> bool:
@@ -269,7 +274,7 @@ class Documents:
             start, end = (
                 str(text).removeprefix(f"{name}.").partition("=")[0] for _, text in flags[:2]
             )
-            creating = ", and create the missing nodes" * (("create-nodes", True) in flags)
+            creating = ", and create the missing nodes" if ("create-nodes", True) in flags else ""
             choices = {f"link {start} to {end}{creating}": flags, "keep them as nodes": as_nodes}
             yield "its rows seem to be relationships.", choices
         else:

@@ -1,4 +1,4 @@
-"""The one rule that decides whether a column refers to some nodes. A guess is closed by default.
+"""Decides whether a column is a foreign key, and to which nodes. In doubt, it links nothing.
 
 Each target gets a *weight*, the sum of the evidence for and against it. Its unit is roughly a bit:
 one more doubles the odds. The evidence is of four kinds:
@@ -9,37 +9,54 @@ one more doubles the odds. The evidence is of four kinds:
 * whether the column may be its own table's key, which fits the key of any similar table;
 * whether the other references of the two tables contradict each other in the joined rows.
 
-A column is linked if its best-named target has the weight ``STRONG`` and no rival. Otherwise the
-targets that the values allow, and for which something speaks, are offered to the user.
+A column is linked if its best-named target has the weight ``STRONG`` and a clear lead over the
+others. Otherwise the user is offered the targets that the values allow and that have some evidence.
 ``benchmarks/references.py`` measures the rule.
 """
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.mapping import chance, names
 from rayft.transfer.mapping.drafts import MappingDraft
+from rayft.transfer.mapping.names import NameMatch
 from rayft.transfer.mapping.targets import GraphKeys, Target
 
 STRONG: Final = 6  # the least weight that links a column
-_MARGIN: Final = 2  # the lead that a target needs over a rival
+_MARGIN: Final = 2  # the lead that a target needs over the next best one
 _FIT_MIN: Final = 0.5  # the least fraction of a column's distinct values that a target must have
 _UNNAMED_FIT_MIN: Final = 0.8  # the same, if the column's name does not suggest a reference
 _OFFERED_FIT_MIN: Final = 0.9  # the same for a link that is offered, and that no name suggests
 _OFFERED: Final = 3  # the least weight of such an offer, unless the name is that of some reference
 _LONG_ID_CHARS: Final = 10  # even one such id does not fit by chance
 _TREE_PARENTS_MIN: Final = 8  # fewer values name only earlier rows by chance
+_SAME_SHARE_MIN: Final = 0.95  # two columns agree if this fraction of the joined rows is equal
+_DIFFERENT_SHARE_MAX: Final = 0.6  # they contradict each other if at most this fraction is equal
+_CLOSE_FIT: Final = 0.8  # a target competes if it matches this fraction of the best one's values
 
-# The weight of a name, with and without a word such as "id".
-_NAMES_TABLE: Final = (12, 7.5)  # customer_id, customer
-_NAMES_KEY: Final = (10, 7.5)  # cust_no or sku, if the key has that name
-_ENDS_IN_TABLE: Final = (8, 6.5)  # billing_customer_id, home_team
-_ENDS_IN_KEY: Final = (8, 4)  # billing_cust_no, birth_year
-_ABBREVIATES: Final = (6.5, 0)  # cust_id
-_NAMES_PART: Final = (3.5, 0)  # status_id for order_statuses, outside the table of orders
+# The ranks of targets that a column is not named after. They lie between those of ``NameMatch``.
+_RANK_OWN_TABLE: Final = 0.75  # an id that is partly named after its own table
+_RANK_PARENT: Final = 0.5  # a parent or a manager in the column's own table
+_RANK_ROLE: Final = 0.25  # a table of people, for a column that is named after a role
+
+
+class _NameWeights(NamedTuple):
+    """The weight of a kind of name, depending on whether it has a word such as "id"."""
+
+    with_id_word: float
+    without_id_word: float
+
+
+_NO_WEIGHTS: Final = _NameWeights(0, 0)
+_NAMES_TABLE: Final = _NameWeights(12, 7.5)  # customer_id, customer
+_NAMES_KEY: Final = _NameWeights(10, 7.5)  # cust_no or sku, if the key has that name
+_ENDS_IN_TABLE: Final = _NameWeights(8, 6.5)  # billing_customer_id, home_team
+_ENDS_IN_KEY: Final = _NameWeights(8, 4)  # billing_cust_no, birth_year
+_ABBREVIATES: Final = _NameWeights(6.5, 0)  # cust_id
+_NAMES_PART: Final = _NameWeights(3.5, 0)  # status_id for order_statuses, outside of the orders
 _ROLE: Final = 8  # manager_id, created_by
 _PLACE: Final = 4  # origin, for a table of airports
 _POINTER: Final = 0.5  # thing_id
@@ -109,66 +126,73 @@ class Evidence:
         return self._shares[target]
 
     def is_own(self, target: Target) -> bool:
+        """Whether the target is a column of the same table as the examined column."""
         return any(profile is self.profile for profile, _ in target.columns)
 
-    def naming(self, target: Target) -> int:
-        """Score how clearly the column's name refers to the target, from 0 to 3."""
+    def naming(self, target: Target) -> NameMatch:
+        """Return how well the column's name matches the target's table or its key."""
         return max(self._table_naming(target), self._key_naming(target))
 
-    def _table_naming(self, target: Target) -> int:
+    def _table_naming(self, target: Target) -> NameMatch:
         own = names.words(self.name)
         other = names.words(target.property)
         found = names.likeness(self.name, target.subject)
         # The column may be named after the table and the property, as in ``customer_email``.
         if other and len(own) > len(other) and own[-len(other) :] == other:
             found = max(found, names.likeness("_".join(own[: -len(other)]), target.subject))
-        return 3 if target.is_second_id else found
+        return NameMatch.EXACT if target.is_second_id else found
 
-    def _key_naming(self, target: Target) -> int:
+    def _key_naming(self, target: Target) -> NameMatch:
         if not target.is_key or names.stem(target.property) in _GENERIC:
-            return 0
+            return NameMatch.NONE
         own = names.words(self.name)
         other = names.words(target.property)
-        return 3 if own == other else 2 if own[-len(other) :] == other else 0
+        if own == other:
+            return NameMatch.EXACT
+        return NameMatch.SUFFIX if own[-len(other) :] == other else NameMatch.NONE
 
     # ----------------------------------------------------------------- which targets are possible
 
     def rank(self, target: Target) -> float:
-        """How well the name singles a target out. Only the targets of the best rank are weighed."""
+        """Rank a target by the column's name alone. Only the best-ranked targets are weighed."""
         naming = self.naming(target)
-        if self.is_own(target) and not self._is_role and not (self.has_id_word and naming > 1):
+        is_clear = naming >= NameMatch.SUFFIX
+        if self.is_own(target) and not self._is_role and not (self.has_id_word and is_clear):
             # Neither ``categories.category`` nor ``post_tags.tag_id`` names a row of its own table.
-            return 0.75 if naming and self.has_id_word else 0
-        if naming > 1 or (naming and (self.has_id_word or self.is_text)):
+            return _RANK_OWN_TABLE if naming and self.has_id_word else 0
+        if is_clear or (naming and (self.has_id_word or self.is_text)):
             return naming if self._name_weight(target) > _POINTER or self.is_text else 0
         if self._is_upward and self.is_own(target):
-            return 0.5
-        return 0.25 if self._is_role and names.fills_role(self.name, target.subject) else 0
+            return _RANK_PARENT
+        return _RANK_ROLE if self._is_role and names.fills_role(self.name, target.subject) else 0
 
     def fits(self, target: Target) -> bool:
         """Whether the values allow a reference to the target at all."""
         if (self.profile, self.column) in target.columns or target.is_row_number:
             return False
-        if self.rank(target) < 0.75 and not (target.is_key or (self._is_role and self.is_text)):
+        needs_no_name = target.is_key or (self._is_role and self.is_text)
+        if self.rank(target) < _RANK_OWN_TABLE and not needs_no_name:
             return False
         if self._is_unique_by_chance(target):
             return False
         # A code may repeat its own row's id. So may a parent, but only in the root.
         own = [name for profile, name in target.columns if profile is self.profile]
-        echo = self.profile.equal_share(self.column, own[0]) if own and not self.has_members else 0
-        if echo >= (1 if self._is_role else 0.5):
+        self_reference_share = 0.0
+        if own and not self.has_members:
+            self_reference_share = self.profile.equal_share(self.column, own[0])
+        if self_reference_share >= (1 if self._is_role else 0.5):
             return False
-        is_expected = self.rank(target) >= 0.5 or names.is_pointer(self.name)
+        is_expected = self.rank(target) >= _RANK_PARENT or names.is_pointer(self.name)
         return self.share(target) >= (_FIT_MIN if is_expected else _UNNAMED_FIT_MIN)
 
     def _is_unique_by_chance(self, target: Target) -> bool:
-        """Whether no name speaks for the key of a single row, in which every column is unique."""
+        """Whether the target is unique only because its table has one row, and is no likely id."""
         is_named = self._is_role or self._table_naming(target) or names.is_id_like(target.property)
         is_alike = names.words(self.name) == names.words(target.property)
         return target.row_count() == 1 and is_alike and not is_named
 
     def is_namesake(self, target: Target) -> bool:
-        """Whether the column repeats the values of a unique one that has its name."""
+        """Whether the target is another table's unique column with the same name and values."""
         if self.is_own(target) or names.words(self.name) != names.words(target.property):
             return False
         if self._is_unique_by_chance(target) or self._has_same_columns(target):
@@ -179,7 +203,7 @@ class Evidence:
     def is_named_key(self, target: Target) -> bool:
         """Whether the column is named as the id of another table, whatever its values are."""
         is_other = target.is_key and not self.is_own(target)
-        return is_other and self.has_id_word and self.naming(target) == 3
+        return is_other and self.has_id_word and self.naming(target) == NameMatch.EXACT
 
     def other_ids(self, key: Target) -> Iterator[Target]:
         """Yield the further unique ids of a key's table that have this column's values."""
@@ -192,11 +216,11 @@ class Evidence:
                 yield other
 
     def is_rare_fit(self, target: Target) -> bool:
-        """Whether the values alone speak strongly for a target."""
+        """Whether the values fit the target so unexpectedly that no matching name is needed."""
         return self._surprise(target) >= STRONG and not self._has_same_columns(target)
 
     def is_worth_offering(self, target: Target) -> bool:
-        """Whether anything speaks for a target whose name the column does not have.
+        """Whether to ask the user about a target that the column is not named after.
 
         A small number fits some counter in most imports, which alone is worth no question.
         """
@@ -235,7 +259,10 @@ class Evidence:
         return total + trust * self._surprise(target)
 
     def _surprise(self, target: Target) -> float:
-        """The evidence of the fit itself. One value that few rows have may well be a stray one."""
+        """Return the evidence from how unlikely it is that the values fit by chance.
+
+        A single fitting value in a mostly empty column counts for nothing, unless it is a long id.
+        """
         filled = self.profile.filled_count(self.column)
         is_sparse = 2 * filled <= self.profile.table.row_count
         is_id = (
@@ -249,20 +276,29 @@ class Evidence:
         """The evidence from how far the values reach into a target that is a counter."""
         if self._fits_anyway(target):
             return 0
-        is_named = self.naming(target) != 1 or self._is_role
+        is_named = self.naming(target) != NameMatch.PARTIAL or self._is_role
         count = self.profile.filled_count(self.column)
         return chance.spread(self.values, count, target, is_named=is_named)
 
     def _name_weight(self, target: Target) -> float:
-        form = 0 if self.has_id_word else 1
-        by_table = (0, self._abbreviation(target)[form], _ENDS_IN_TABLE[form], _NAMES_TABLE[form])
-        by_key = (0, 0, _ENDS_IN_KEY[form], _NAMES_KEY[form])
-        weight = max(by_table[self._table_naming(target)], by_key[self._key_naming(target)])
+        """Return the evidence from the column's name, for or against the target."""
+        by_table = {
+            NameMatch.PARTIAL: self._abbreviation(target),
+            NameMatch.SUFFIX: _ENDS_IN_TABLE,
+            NameMatch.EXACT: _NAMES_TABLE,
+        }.get(self._table_naming(target), _NO_WEIGHTS)
+        by_key = {NameMatch.SUFFIX: _ENDS_IN_KEY, NameMatch.EXACT: _NAMES_KEY}.get(
+            self._key_naming(target), _NO_WEIGHTS
+        )
+        if self.has_id_word:
+            weight = max(by_table.with_id_word, by_key.with_id_word)
+        else:
+            weight = max(by_table.without_id_word, by_key.without_id_word)
         if self.is_own(target) and not (self._is_role or self.has_id_word):
             weight = 0
-        is_filled = self._is_upward and self.is_own(target)
-        is_filled |= self._is_role and names.fills_role(self.name, target.subject)
-        if is_filled and not self._describes_role():
+        fills_role = self._is_upward and self.is_own(target)
+        fills_role |= self._is_role and names.fills_role(self.name, target.subject)
+        if fills_role and not self._describes_role():
             weight = max(weight, _ROLE)
         if names.names_place(self.name, target.subject):
             weight = max(weight, _PLACE if self.is_text else 0)
@@ -285,9 +321,9 @@ class Evidence:
 
     def _names_other_table(self, target: Target) -> bool:
         others = (draft.subject for draft in self._others if draft.subject != target.subject)
-        return any(names.likeness(self.name, subject) == 3 for subject in others)
+        return any(names.likeness(self.name, subject) == NameMatch.EXACT for subject in others)
 
-    def _abbreviation(self, target: Target) -> tuple[float, float]:
+    def _abbreviation(self, target: Target) -> _NameWeights:
         """The weights of a name that is only a part of the target's."""
         stem = names.stem(self.name)
         subject = target.subject
@@ -295,14 +331,15 @@ class Evidence:
             # A name that is nearly as long is another word, such as county beside country.
             is_short = 4 * len("".join(stem[-1:])) <= 3 * len("".join(subject))
             is_bare_own = self.is_own(target) and len(stem) == 1
-            return _ABBREVIATES if is_short and not is_bare_own else (0, 0)
+            return _ABBREVIATES if is_short and not is_bare_own else _NO_WEIGHTS
         if stem[-1:] != subject[-1:]:  # ``order_id`` is not the id of an order item
-            return 0, 0
+            return _NO_WEIGHTS
         return _ENDS_IN_KEY if {*subject[:-1]} & {*self._subject} else _NAMES_PART
 
     # ----------------------------------------------------------------- a table's own key
 
     def _may_be_own_key(self, target: Target) -> bool:
+        """Whether the column may identify its own table's rows, instead of being a reference."""
         if self.profile.has_repeats(self.column) or self.has_members:
             return False
         if self.is_own(target):  # a second id of the same rows
@@ -331,7 +368,10 @@ class Evidence:
         return self._has_same_columns(target) or chance.counts_from_start(self.values, target)
 
     def own_key_weight(self, target: Target) -> float:
-        """The evidence that tells a table's own key from that of a one-to-one extension."""
+        """Return the evidence on whether a unique column refers to the target one-to-one.
+
+        A negative weight means that the column is more likely its own table's key.
+        """
         if not self._may_be_own_key(target):
             return 0
         if self.is_own(target):
@@ -362,6 +402,7 @@ class Evidence:
         return own - audits, theirs - audits
 
     def _has_same_columns(self, target: Target) -> bool:
+        """Whether the two tables have so many columns in common that one may be a copy."""
         own, theirs = self._other_columns(target)
         shared = len(own & theirs)
         if shared < 2:
@@ -371,7 +412,8 @@ class Evidence:
     def _repeats_rows(self, target: Target) -> bool:
         """Whether the joined rows have the same value in a further column of the same name."""
         return any(
-            self.profile.joined_equal_share((self.column, name), table, (key, name)) >= 0.95
+            self.profile.joined_equal_share((self.column, name), table, (key, name))
+            >= _SAME_SHARE_MIN
             for table, key in target.columns[:1]
             for name in self._draft.id_columns
             if name not in (self.column, key) and name in table.columns
@@ -379,7 +421,10 @@ class Evidence:
         )
 
     def _agreement(self, target: Target) -> int:
-        """1 if the joined rows agree in a reference that both have, -1 if in none, and else 0."""
+        """Compare the other foreign keys that both tables have, in the rows that would be joined.
+
+        Returns 1 if one of them agrees, -1 if all contradict each other, and otherwise 0.
+        """
         shares = [
             self.profile.joined_equal_share((self.column, name), table, (key, other))
             for table, key in target.columns[:1]
@@ -391,7 +436,9 @@ class Evidence:
         ]
         if not shares:
             return 0
-        return 1 if max(shares) >= 0.95 else -1 if max(shares) <= 0.6 else 0
+        if max(shares) >= _SAME_SHARE_MIN:
+            return 1
+        return -1 if max(shares) <= _DIFFERENT_SHARE_MAX else 0
 
 
 def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
@@ -401,7 +448,7 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVe
     fitting = [target for target in targets if evidence.fits(target)]
     rank = max(map(evidence.rank, fitting), default=0)
     named = [target for target in targets if evidence.is_named_key(target)]
-    if named and rank < 3:
+    if named and rank < NameMatch.EXACT:
         # The values of a large table are known only in part, so there the name decides.
         if len(named) == 1 and not all(profile.is_whole for profile, _ in named[0].columns):
             return TargetVerdict(named[0])
@@ -409,21 +456,21 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVe
             return TargetVerdict(None, others, _NO_KEY)
         some = tuple(target for target in named if evidence.share(target) > 0)
         return TargetVerdict(None, some, "few of its values fit")
-    rivals = _best([target for target in fitting if evidence.rank(target) == rank], evidence)
-    weights = {target: evidence.weight(target) for target in rivals}
-    rivals.sort(key=lambda target: -weights[target])
-    if not rivals:
-        return _beside_keys(evidence, targets)
-    best = rivals[0]
-    is_clear = len(rivals) == 1 or weights[best] >= weights[rivals[1]] + _MARGIN
+    candidates = _best([target for target in fitting if evidence.rank(target) == rank], evidence)
+    weights = {target: evidence.weight(target) for target in candidates}
+    candidates.sort(key=lambda target: -weights[target])
+    if not candidates:
+        return _non_key_candidates(evidence, targets)
+    best = candidates[0]
+    is_clear = len(candidates) == 1 or weights[best] >= weights[candidates[1]] + _MARGIN
     if is_clear and weights[best] + evidence.spread(best) >= STRONG:
         return TargetVerdict(best)
-    is_telling = rank >= 2 or (evidence.has_members and evidence.is_own(best))
-    possible = tuple(one for one in rivals if is_telling or evidence.is_worth_offering(one))
+    is_telling = rank >= NameMatch.SUFFIX or (evidence.has_members and evidence.is_own(best))
+    possible = tuple(one for one in candidates if is_telling or evidence.is_worth_offering(one))
     if rank == 0 and len(possible) > 1:
         totals = {one: weights[one] + evidence.spread(one) for one in possible}
         possible = tuple(one for one in possible if totals[one] > max(totals.values()) - _OFFERED)
-    if not possible and (verdict := _beside_keys(evidence, targets)).candidates:
+    if not possible and (verdict := _non_key_candidates(evidence, targets)).candidates:
         return verdict
     if evidence.own_key_weight(best) < 0:
         return TargetVerdict(None, possible, "it may be an id of its own table's rows")
@@ -431,11 +478,11 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVe
     return TargetVerdict(None, possible, doubt)
 
 
-def _beside_keys(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
-    """Offer the unique columns that are no keys, if their names or their values speak for them."""
+def _non_key_candidates(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
+    """Return the unique columns other than keys that the column's name or values suggest."""
     found = {str(target): target for target in targets if evidence.is_namesake(target)}
     for key in targets:
-        is_named = evidence.naming(key) > 1 and evidence.has_id_word
+        is_named = evidence.naming(key) >= NameMatch.SUFFIX and evidence.has_id_word
         if key.is_key and not evidence.is_own(key) and (key.columns or is_named):
             for other in evidence.other_ids(key):
                 if is_named or evidence.is_rare_fit(other):
@@ -449,7 +496,7 @@ def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
     An end must refer to something, so the only target that fits needs no further evidence.
     """
     keys = [target for target in targets if target.is_key or target.is_second_id]
-    named = [target for target in keys if evidence.naming(target) >= 2]
+    named = [target for target in keys if evidence.naming(target) >= NameMatch.SUFFIX]
     if len(named) == 1 and (evidence.share(named[0]) > 0 or not len(evidence.values)):
         return TargetVerdict(named[0])
     fitting = _best([target for target in keys if evidence.share(target) > 0], evidence)
@@ -466,6 +513,6 @@ def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
 def _best(targets: Sequence[Target], evidence: Evidence) -> list[Target]:
     """The targets that match nearly as many values as the best one, preferring keys."""
     most = max(map(evidence.share, targets), default=0.0)
-    close = [target for target in targets if evidence.share(target) >= 0.8 * most]
+    close = [target for target in targets if evidence.share(target) >= _CLOSE_FIT * most]
     seconds = [target for target in close if target.is_second_id]
     return seconds or [target for target in close if target.is_key] or close

@@ -32,7 +32,8 @@ def extract_nodes(
     ``chosen`` maps the columns of ``--extract`` to their labels, which may be empty. ``taken`` has
     the labels of the import's tables; choosing one of them raises ``FileProblem``.
     """
-    profile, table = draft.profile, draft.profile.table
+    profile = draft.profile
+    table = draft.profile.table
     referring = {name for one in draft.references.values() for name in one.columns}
     ids = [
         name
@@ -59,7 +60,8 @@ def extract_nodes(
                     f"already. Name another label with {option('extract', f'{name}=LABEL')}, or "
                     f"refer to those nodes with {option('reference')}"
                 )
-            key, kind = profile.columns[name].name, names.reference_type(name, names.words(label))
+            key = profile.columns[name].name
+            kind = names.reference_type(name, names.words(label))
             draft.references[name] = Reference(
                 (name,), label, (key,), type=kind, create=True, properties=columns
             )
@@ -77,9 +79,11 @@ def _owner(draft: MappingDraft, column: str, ids: list[str], certain: set[str]) 
     then the one with the fewest distinct values: a customer's city depends on the order id, too,
     but belongs to the customer.
     """
-    profile, ranked = draft.profile, []
+    profile = draft.profile
+    ranked = []
     for name in ids:
-        stem, share = names.stem(name), profile.distinct_share(name)
+        stem = names.stem(name)
+        share = profile.distinct_share(name)
         is_named = bool(stem) and names.words(column)[: len(stem)] == stem
         is_proven = (1 - share) * profile.table.row_count >= _REPEATS_MIN
         is_likely = name != column and (is_named or is_proven) and profile.determines(name, column)

@@ -133,15 +133,18 @@ def with_graph_types(database: JobHandle, table: Table, mapping: TableMapping) -
     columns = dict(mapping.columns)
     is_known = owner in (types.relationship_types if mapping.ends else types.labels)
     block = next(table.blocks(), None) if is_known else None
-    for name, cells in zip(table.header, block.columns, strict=True) if block else ():
-        column = mapping.column(name)
-        kind = types.type_of(owner, column.name, of_nodes=not mapping.ends)
-        # pandas turns integers with gaps into floats, and dates into date-times.
-        is_number = kind in ("long", "double") and isinstance(cells, TypedCells)
-        may_differ = (is_number or kind in ("date", "localdatetime")) and name not in mapping.key
-        if kind not in ("", "string") and (may_differ or TextCells.of(cells)):
-            is_id = name in mapping.key
-            columns[name] = replace(column, type=kind, keeps_misfits=True, is_id=is_id)
+    if block:
+        for name, cells in zip(table.header, block.columns, strict=True):
+            column = mapping.column(name)
+            kind = types.type_of(owner, column.name, of_nodes=not mapping.ends)
+            # pandas turns integers with gaps into floats, and dates into date-times.
+            is_number = kind in ("long", "double") and isinstance(cells, TypedCells)
+            may_differ = (
+                is_number or kind in ("date", "localdatetime")
+            ) and name not in mapping.key
+            if kind not in ("", "string") and (may_differ or TextCells.of(cells)):
+                is_id = name in mapping.key
+                columns[name] = replace(column, type=kind, keeps_misfits=True, is_id=is_id)
     return replace(mapping, columns=columns)
 
 

@@ -90,7 +90,8 @@ def updated_entry(
     elif not saved.start:
         entry.references = _references(entry, proposed, {*added, *linked}, {*gone, *linked})
     if named.names and bool(entry.start) == bool(proposed.start):
-        entry.labels, entry.type = proposed.labels, proposed.type
+        entry.labels = proposed.labels
+        entry.type = proposed.type
     if flagged(*options.id) or f"{table.name}.none".lower() in map(str.lower, options.id):
         entry.key = proposed.key
         taken.update(name for name in proposed.key if not saved.property_of(name))
@@ -103,8 +104,9 @@ def updated_entry(
     if is_pooled and not entry.start and entry.key in ((), proposed.key) and entry.space is None:
         entry.key = proposed.key
         entry.space = proposed.space
-    for reference in entry.all_references if options.create_nodes else ():
-        reference.create = bool(reference.label)
+    if options.create_nodes:
+        for reference in entry.all_references:
+            reference.create = bool(reference.label)
     columns = {name: one for name, one in entry.columns.items() if name not in gone}
     entry.columns = columns | {n: one for n, one in proposed.columns.items() if n in taken}
     # A new foreign key of rows that stay relationships can only be a property.
@@ -157,10 +159,13 @@ def _with_stated_conventions(
         f for flag, f in _CONVENTIONS.items() if getattr(options, flag) != getattr(defaults, flag)
     ]
     stated += ["force_null"] if options.null else []
-    for name, column in entry.columns.items() if stated else ():
-        if name in proposed.columns and not entry.ignores(name):
-            new = _as_map(proposed.columns[name])
-            entry.columns[name] = replace(_as_map(column), **{f: getattr(new, f) for f in stated})
+    if stated:
+        for name, column in entry.columns.items():
+            if name in proposed.columns and not entry.ignores(name):
+                new = _as_map(proposed.columns[name])
+                entry.columns[name] = replace(
+                    _as_map(column), **{f: getattr(new, f) for f in stated}
+                )
     return entry
 
 

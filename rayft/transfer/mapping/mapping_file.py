@@ -100,7 +100,8 @@ class MappingFile:
         }
         files = Files(nested=nested, layouts=layouts, external=external, saved_tables=self.tables)
         for group, entries in self._inputs(paths):
-            first, queries = group[0], {e.table: e.query for e in entries if e.query}
+            first = group[0]
+            queries = {e.table: e.query for e in entries if e.query}
             if len(group) > 1:
                 files.add(group, options)
             elif isinstance(first, SourceAddress) and not first.has_files:
@@ -127,10 +128,11 @@ class MappingFile:
             own = [entry for entry in self.document.tables if entry.files == (str(location),)]
             yield [location], own or self.document.tables
         saved = dict.fromkeys(entry.files for entry in self.document.tables if entry.files)
-        for names in () if given else saved:
-            folder = self._path.parent
-            group = [SourceAddress.parse(n) if is_address(n) else folder / n for n in names]
-            yield group, [entry for entry in self.document.tables if entry.files == names]
+        if not given:
+            for names in saved:
+                folder = self._path.parent
+                group = [SourceAddress.parse(n) if is_address(n) else folder / n for n in names]
+                yield group, [entry for entry in self.document.tables if entry.files == names]
 
     def _tables_of(self, entry: TableEntry, tables: Sequence[Table]) -> list[Table]:
         """The tables with an entry's name. If several match, the entry's files break the tie."""
@@ -243,7 +245,8 @@ class MappingFile:
 
     def _was_removed(self, named: NamedTable, options: MappingOptions) -> bool:
         """Whether a table without an entry was left out on purpose, and no flag asks for it now."""
-        table, asked = named.table, {name.lower() for name in options.table}
+        table = named.table
+        asked = {name.lower() for name in options.table}
         is_asked = named.kind or asked & {table.name.lower(), table.part.lower()}
         has_query = any(entry.query and entry.table == table.name for entry in self.document.tables)
         return has_query or (table.name in self.document.seen_tables and not is_asked)
@@ -274,7 +277,9 @@ class MappingFile:
             exported = table.exported_types.get(name, given.type)
             kind = exported if JSON in (exported, given.type) else given.type
             is_sheet = table.is_typed_in and not table.is_text
-            nulls = frozenset([*given.nulls, *["#N/A"] * (is_sheet and kind != "string")])
+            nulls = frozenset(given.nulls)
+            if is_sheet and kind != "string":
+                nulls |= {"#N/A"}
             reading = TextConventions(
                 given.array_delimiter,
                 given.dates,
@@ -298,15 +303,17 @@ class MappingFile:
         if table.is_typed_in:
             columns |= _with_conventions(columns, entry, table)
         # The key of a numbered table is generated, and is not a column of its file.
-        for name in table.primary_key if table.is_numbered else ():
-            columns.setdefault(name, ImportColumn(""))
+        if table.is_numbered:
+            for name in table.primary_key:
+                columns.setdefault(name, ImportColumn(""))
         # A query names its columns itself.
-        for name in () if entry.query else (*table.header, *table.unread):
-            if not (name in columns or name in entry.columns or name in entry.used_columns):
-                columns |= {name: ImportColumn("", type=NATIVE)} if name in table.header else {}
-                self.unlisted[f"{table.name}.{name}"] = (
-                    f"{table.origin}: {self._path} lacks the column {name!r}. {_SAVE_AGAIN}"
-                )
+        if not entry.query:
+            for name in (*table.header, *table.unread):
+                if not (name in columns or name in entry.columns or name in entry.used_columns):
+                    columns |= {name: ImportColumn("", type=NATIVE)} if name in table.header else {}
+                    self.unlisted[f"{table.name}.{name}"] = (
+                        f"{table.origin}: {self._path} lacks the column {name!r}. {_SAVE_AGAIN}"
+                    )
         shape = msgspec.to_builtins(msgspec.structs.replace(entry, columns={}))
         mapping = replace(msgspec.convert(shape, TableMapping), columns=columns)
         mapping.validate(table.origin, table.header)
@@ -387,7 +394,8 @@ def save_mapping(
     if earlier is None:
         path.write_text(_text(document), "utf-8")
         return
-    before, old = _text(earlier.document), path.read_bytes()
+    before = _text(earlier.document)
+    old = path.read_bytes()
     text = _text(earlier.updated(document, [named for named, _ in tables], options))
     if text != before:
         if re.search(rb"(?m)(^|\s)#", old):

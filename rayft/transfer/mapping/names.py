@@ -8,6 +8,7 @@
 import re
 from collections import Counter
 from collections.abc import Container, Hashable, Sequence
+from enum import IntEnum
 from functools import cache, lru_cache
 from typing import Final
 
@@ -16,6 +17,15 @@ from rayft.transfer.mapping.singular import singular
 Words = tuple[str, ...]
 
 _NAMES_CACHED: Final = 4_096  # each column is compared with each table, several times
+
+
+class NameMatch(IntEnum):
+    """How well a column's name matches a table's name. The examples are for ``customers``."""
+
+    NONE = 0
+    PARTIAL = 1  # an abbreviation or a part of the name, as in ``cust_id``
+    SUFFIX = 2  # the name at the end of a longer one, as in ``billing_customer_id``
+    EXACT = 3  # ``customer_id``
 
 
 def _set(text: str) -> frozenset[str]:
@@ -167,7 +177,7 @@ def is_amount(column: str) -> bool:
 
 
 def measures(column: str) -> bool:
-    """Whether a column's name ends in a quality, so that ``lead_time`` names no lead."""
+    """Whether a column's name ends in a measured quantity, as ``lead_time`` does."""
     return not _MEASURES.isdisjoint(stem(column)[-1:])
 
 
@@ -184,28 +194,26 @@ def is_pointer(column: str) -> bool:
 
 
 @lru_cache(_NAMES_CACHED)
-def likeness(column: str, subject: Words) -> int:
-    """Score how well a column's name matches a table's name.
-
-    For a table of customers, the score is 3 for an exact match (``customer_id``), 2 for a match at
-    the end (``billing_customer_id``), 1 for an abbreviation (``cust_id``), and otherwise 0.
-    """
+def likeness(column: str, subject: Words) -> NameMatch:
+    """Return how well a column's name matches the subject of a table."""
     parts = stem(column)
     if parts[-1:] == ("via",):
         parts = parts[:-1]
     if not parts:
-        return 0
-    own, other = "".join(parts), "".join(subject)
+        return NameMatch.NONE
+    own = "".join(parts)
+    other = "".join(subject)
     if own == other or words(own) == (other,) or other in (f"{own}n", f"{own}en", f"{own}e"):
-        return 3
+        return NameMatch.EXACT
     if any("".join(parts[start:]) == other for start in range(1, len(parts))):
-        return 2
+        return NameMatch.SUFFIX
     last = parts[-1]
     is_short = len(last) > 2 and re.match(".*".join(map(re.escape, last)), other) is not None
     # ``line_id`` may refer to the table ``product_lines``, but ``line_no`` is only a counter.
     is_ending = parts == subject[-len(parts) :] and (is_pointer(column) or not is_id_like(column))
     is_initials = len(subject) > 1 and own == "".join(word[0] for word in subject)
-    return int(is_ending or is_initials or (is_short and last[:2] == other[:2]))
+    is_abbreviation = is_short and last[:2] == other[:2]
+    return NameMatch.PARTIAL if is_ending or is_initials or is_abbreviation else NameMatch.NONE
 
 
 def _is_person(subject: Words) -> bool:
@@ -237,7 +245,7 @@ def ends_in_role(column: str) -> bool:
 
 
 def ends_in_relation(column: str) -> bool:
-    """Whether a column is named as another row of its table is, such as a mother or a sequel."""
+    """Whether a column's name ends in a relation between rows, such as mother or sequel."""
     return not (_RELATIONS | _RELATIVES | _UPWARD).isdisjoint(stem(column)[-1:])
 
 
@@ -269,7 +277,7 @@ def relates_rows(column: str, subject: Words) -> bool:
 
 
 def is_of_other_system(column: str, own_words: Words) -> bool:
-    """Whether a word of a column's name, other than ``own_words``, is one such as "legacy"."""
+    """Whether a column's name mentions another system, such as "legacy", outside ``own_words``."""
     return bool(_OTHER_SYSTEMS.intersection(spelled(column)) - set(own_words))
 
 

@@ -42,7 +42,8 @@ def reshaped(
     unused = [("unnest", text) for text in waiting]
     for text in dict.fromkeys(options.split):
         new = [new for one in found for new in _split(one, text, found)]
-        unused += [("split", text)] * (new == found)
+        if new == found:
+            unused.append(("split", text))
         found = new
     return found, unused
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from rayft.client.job_handle import JobHandle
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.graph_types import GraphTypes
+from rayft.transfer.mapping.names import NameMatch
 from rayft.transfer.mapping.options import MappingOptions, NamedTable
 from rayft.transfer.tables.table import Table
 from rayft.transfer.tables.workbook_tables import SHEET_COLUMN, JoinedSheets, Sheet, series_names
@@ -62,7 +63,7 @@ def with_joined_sheets(
     taken = {table.name.lower() for table in opened}
     has_label = {named.table for named in tables if named.names}
     for (_, stored_name), sheets in series.items():
-        name = stored_name + "_" * (stored_name.lower() in taken)
+        name = f"{stored_name}_" if stored_name.lower() in taken else stored_name
         taken.add(name.lower())
         replaced |= dict.fromkeys(sheets)
         replaced[sheets[0]] = JoinedSheets(name, sheets)
@@ -125,7 +126,8 @@ def _is_referred_to(sheet: Sheet, subject: names.Words, tables: Sequence[Table])
     """Whether another table has a column such as ``genre_id`` or ``genre`` for ``Genres``."""
     others = (table for table in tables if _shape(table) != _shape(sheet))
     return any(
-        names.likeness(column, subject) > 1 and names.spelled(column) != names.spelled(sheet.name)
+        names.likeness(column, subject) >= NameMatch.SUFFIX
+        and names.spelled(column) != names.spelled(sheet.name)
         for table in others
         for column in table.header
         if names.is_id_like(column) or names.words(column) == names.words(sheet.name)
@@ -139,7 +141,7 @@ def _series_name(sheets: Sequence[Sheet], taken: set[str]) -> str:
     name = of_sheet if is_common and of_sheet and not sheets[0].is_unnamed else of_file
     if name.lower() in taken - {one.name.lower() for one in sheets}:
         name = f"{name} {sheets[0].name}"
-    return name + "_" * (name.lower() in taken)
+    return f"{name}_" if name.lower() in taken else name
 
 
 def _graph_names(name: str, subject: names.Words) -> set[str]:

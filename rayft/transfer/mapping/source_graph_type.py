@@ -87,7 +87,8 @@ def source_graph_type(
 
 
 def _elements(mapped: MappedTable, has_dangling: bool) -> Iterator[_Element]:
-    table, mapping = mapped.table, mapped.mapping
+    table = mapped.table
+    mapping = mapped.mapping
     assert isinstance(table, SqlTable)
     own = {mapping.column(n).name: _property(mapped, n) for n in mapping.own_columns(table.header)}
     for one in (*mapping.ends, *mapping.references):
@@ -118,18 +119,23 @@ def _may_lack_node(table: SqlTable, reference: Reference) -> bool:
 
 
 def _property(mapped: MappedTable, name: str) -> _Property:
-    table, column = mapped.table, mapped.mapping.column(name)
+    table = mapped.table
+    column = mapped.mapping.column(name)
     assert isinstance(table, SqlTable)
     _, _, source, is_required = table.selected[table.header.index(name)]
     if column.type == "string":
         return _Property("STRING", is_required and not column.reading.nulls)
-    seen, kind = table.value_types(name), column.type
+    seen = table.value_types(name)
+    kind = column.type
     # JSON's null, an empty point and the date 0000-00-00 are missing values, despite NOT NULL.
     is_nested_json = source.name == JSON and not source.is_array and table.allows_nested
     is_required &= not (is_nested_json or NoneType in seen or column.reading.nulls)
     if kind == NATIVE:
         kind = "string" if source.name == JSON and not table.allows_nested else source.name
-        kind = ("long" if source.is_whole else kind) + "[]" * source.is_array
+        if source.is_whole:
+            kind = "long"
+        if source.is_array:
+            kind += "[]"
     text = _CYPHER_TYPES.get(kind.removesuffix("[]"), "")
     text = f"LIST<{text} NOT NULL>" if text and kind.endswith("[]") else text
     if source.is_array and text.startswith("LIST"):
@@ -145,7 +151,8 @@ def _rules(
     alike: Sequence[_Element], present: Sequence[ConstraintInfo]
 ) -> Iterator[ConstraintInfo]:
     """Yield the constraints of one label or type, which hold for all the elements ``alike``."""
-    entity, name = alike[0].entity, alike[0].name
+    entity = alike[0].entity
+    name = alike[0].name
     yield dependent_constraint(DECLARED, entity, name)
     labels = frozenset.intersection(*(one.labels for one in alike))
     declared = [one for one in present if (one.entity, one.label) == (entity, name)]
@@ -169,7 +176,8 @@ def _missing_keys(
     used = {one.name for one in present}
     for mapped in tables:
         mapping = mapped.mapping
-        label, key = "".join(mapping.labels[:1]), mapping.key_properties
+        label = "".join(mapping.labels[:1])
+        key = mapping.key_properties
         name = key_constraint_name(label, mapped.table.source_table or mapped.table.name)
         if mapping.unique and label and key and (label, key) not in known and name not in used:
             known.add((label, key))

@@ -40,7 +40,8 @@ _UNREADABLE: Final = (GraphError, MissingPackageError, ValueError, OverflowError
 # Matches an INT64 schema element in a Parquet footer (Thrift compact protocol), and captures the
 # length of its name. ``_SERIAL`` and ``_INT_64`` encode the converted type after the name.
 _INTEGER_COLUMN: Final = re.compile(rb"\x15\x04\x25[\x00\x02]\x18([\x01-\x7f])")
-_SERIAL, _INT_64 = b"\x25\x2c", b"\x25\x24"
+_SERIAL = b"\x25\x2c"
+_INT_64 = b"\x25\x24"
 _FOOTER_BYTES_MAX: Final = 2**28
 _READ_BYTES: Final = 2**16  # at a time, for each column
 
@@ -123,7 +124,8 @@ class ParquetTable(Table):
         """Yield all rows in blocks, with their numbers in each file in place of line numbers."""
         for path in self.paths:
             with self._opened(path) as file:
-                done, ranges = 0, _range_index(file)
+                done = 0
+                ranges = _range_index(file)
                 types = leaf_types(file)
                 variants = Variants(file)
                 for table, in_nanos in self._tables(path, file, variants):

@@ -86,7 +86,8 @@ def _regular_block(
     if width < 2 or not delimiter.isascii() or delimiter in '"\r\n\0':
         return None
     # The empty line keeps Arrow from dropping a byte order mark within the file.
-    data = b"\n%b%b" % (text.encode("utf-8", "surrogatepass"), b"\n" * (text[-1] != "\n"))
+    line_end = b"" if text[-1] == "\n" else b"\n"
+    data = b"\n%b%b" % (text.encode("utf-8", "surrogatepass"), line_end)
     codes = np.frombuffer(data, np.uint8)
     quotes = np.flatnonzero(codes == _QUOTE) if '"' in text else np.arange(0)
     if not _are_regular(codes, quotes, delimiter):

@@ -401,7 +401,8 @@ def parse_header(
     Raises:
         FileProblem: a type is unknown, or two columns have one name.
     """
-    columns, escaped = [], ESCAPED in cells
+    columns = []
+    escaped = ESCAPED in cells
     exact = exact or escaped
     for cell in cells:
         text = (cell or "") if exact else (cell or "").strip()
@@ -425,7 +426,10 @@ def seems_typed(name: str) -> bool:
 def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
     match = _HEADER.fullmatch(text)
     assert match is not None, "it matches everything"
-    name, kind, space, options = match["name"], match["type"], match["space"], match["options"]
+    name = match["name"]
+    kind = match["type"]
+    space = match["space"]
+    options = match["options"]
     if kind is None:
         return ImportColumn(text, "" if text else "IGNORE", "string", reading=reading)
     if kind.upper() in ROLES:

@@ -142,17 +142,22 @@ def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: b
     escaped, has_nulls = _backslashes(file, delimiter) if file.has_backslashes else (set(), False)
     can_escape = bool(escaped - {"N"}) and escaped <= _ESCAPABLE | {delimiter}
     quoted, unquoted = (_MYSQL, _TEXT) if can_escape and has_nulls else (_CSV, _PLAIN)
-    candidates = [quoted, _CSV] + [_MYSQL] * (can_escape and '"' in escaped)
+    candidates = [quoted, _CSV]
+    if can_escape and '"' in escaped:
+        candidates.append(_MYSQL)
     if not file.has_quotes:
         candidates = [_TEXT if quoted is _MYSQL else _CSV]
     elif delimiter in "\t|" and not is_header_quoted and width > 1:
         # A tab-separated file with \N is probably PostgreSQL's text format, so the unquoted dialect
         # wins a tie.
         candidates.insert(0 if has_nulls and delimiter == "\t" else len(candidates), unquoted)
-    best, fewest = candidates[0], 2**63
-    for dialect in dict.fromkeys(candidates) if len(set(candidates)) > 1 else ():
-        if fewest and (faults := _faults(dialect, file, delimiter, width)) < fewest:
-            best, fewest = dialect, faults
+    best = candidates[0]
+    fewest = 2**63
+    if len(set(candidates)) > 1:
+        for dialect in dict.fromkeys(candidates):
+            if fewest and (faults := _faults(dialect, file, delimiter, width)) < fewest:
+                best = dialect
+                fewest = faults
     if can_escape and delimiter == "\t" and not best.has_escapes:
         return replace(
             best, note=r"\n and the like stay two characters, as the dialect is not text"

@@ -46,7 +46,7 @@ class CsvLayout:
     @property
     def has_graph_header(self) -> bool:
         """Whether the header is for ``neo4j-admin`` or Neptune, whose files are plain CSV."""
-        return _names_graph(self.header)
+        return _has_graph_column(self.header)
 
 
 def find_layout(
@@ -66,7 +66,7 @@ def find_layout(
     skipped = max(named.start - 1, 0)
     sample[:skipped] = ["\n"] * skipped
     delimiter = delimiter or max(DELIMITERS, key=lambda one: _regularity(sample, one))
-    found = _sampled(sample, delimiter)
+    found = _sample_records(sample, delimiter)
     if not (found or named):
         return CsvLayout(delimiter)
     rows = [cells for _, cells in found]
@@ -75,14 +75,14 @@ def find_layout(
     below = [row for line, row in found if line >= header.lines.stop and row != header.names]
     layout = CsvLayout(delimiter, header, has_numbers([header.names, *below]))
     if is_guessed and delimiter in _WITHIN_CELLS and len(rows[0]) == 1:
-        return _as_one_column(layout, _sampled(sample, ","), below)
+        return _as_one_column(layout, _sample_records(sample, ","), below)
     return layout
 
 
 def _guessed_header(rows: Sequence[Cells], lines: Sequence[int]) -> Header:
     header = find_header(rows, lines)
     for place, (line, cells) in enumerate(zip(lines, rows, strict=True)):
-        is_declared = _names_graph(cells) or any(map(is_types_header, cells))
+        is_declared = _has_graph_column(cells) or any(map(is_types_header, cells))
         if is_declared and line < header.lines.stop:
             return declared_header(rows, lines, place)
     return header
@@ -108,11 +108,13 @@ def _as_one_column(
     return replace(layout, found=replace(header, above=str(first[0]), other_lines=column.lines))
 
 
-def _names_graph(cells: Sequence[str | None]) -> bool:
+def _has_graph_column(cells: Sequence[str | None]) -> bool:
+    """Whether a row has a column of neo4j-admin or Neptune, such as ``:ID`` or ``~id``."""
     return any(_GRAPH_COLUMN.search(cell or "") for cell in cells)
 
 
-def _sampled(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
+def _sample_records(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
+    """Parse the first non-empty records of some lines, and return each with its line number."""
     found: list[tuple[int, Cells]] = []
     try:
         for records in read_records(["".join(sample)], delimiter, lenient=True):
@@ -129,5 +131,7 @@ def _regularity(sample: Sequence[str], delimiter: str) -> tuple[int, int]:
 
     Returns (number of records, cells per record) for the most common width above one.
     """
-    widths = Counter(len(cells) for _, cells in _sampled(sample, delimiter) if len(cells) > 1)
+    widths = Counter(
+        len(cells) for _, cells in _sample_records(sample, delimiter) if len(cells) > 1
+    )
     return max(((count, width) for width, count in widths.items()), default=(0, 0))

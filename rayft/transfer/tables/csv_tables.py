@@ -66,7 +66,7 @@ class CsvTable(Table):
         self._named_lines = header_lines
         self.has_named_header = bool(header_lines)
         self._spool = spool or SpoolFile()
-        self._cuts = ignore_extra_columns
+        self._ignores_extra_columns = ignore_extra_columns
         self.files = [TextFile(path, encoding(path)) for path in paths]
         layout, sample = _layout_of(self.files[0], delimiter, dialect, header_lines)
         self._layout = layout
@@ -121,7 +121,7 @@ class CsvTable(Table):
         self.dialect = names.pop() if is_decided and len(names) == 1 else ""
 
     def _own_layout(self, file: TextFile, delimiter: str, dialect: str) -> CsvLayout:
-        """The layout of a later file of the group. Without a header, it is that of the first."""
+        """Return the layout of a later file, or that of the first file if it has no header."""
         own, _ = _layout_of(file, delimiter, dialect, self._named_lines)
         names = _folded(self._layout.header)
         found = _folded(own.header)
@@ -143,7 +143,7 @@ class CsvTable(Table):
         return replace(self._layout, found=Header(self._layout.header))
 
     def _declare(self, types: dict[str, str]) -> None:
-        """Read the file as a query's export, in which nothing was typed by hand."""
+        """Use the column types that an exported file declares, instead of guessing them."""
         self.is_typed_in = False
         # Blanks belong to a name only if the export has written them.
         self.raw_header = [
@@ -178,7 +178,7 @@ class CsvTable(Table):
         trims = is_gremlin_header(own.header)  # Neptune's format ignores spaces outside quotes
         partition = partition_of(file.path)
         for block in dialect.blocks(
-            file, own.delimiter, len(names), self._cuts, trims, self._protected
+            file, own.delimiter, len(names), self._ignores_extra_columns, trims, self._protected
         ):
             block.file = str(file.path)
             block = self._below_header(block, own)
@@ -203,21 +203,24 @@ class CsvTable(Table):
     def _below_header(self, block: TableBlock, layout: CsvLayout) -> TableBlock:
         """Drop the header, and its repetitions in files that were joined."""
         kept = block.lines > layout.header_line
-        for row in () if self.has_named_header else _header_rows(block, layout):
-            is_file_start = (block.columns[0][row] or "").startswith("\ufeff")
-            if kept[row] and self.may_have_header_as_row and not is_file_start:
-                name = f"{self.name}:headers"
-                text = f"line {block.lines[row]} equals the header, as in files that were joined"
-                self.omissions.setdefault(name, text)
-                self.alternatives[name] = "it is a row of data", self.header_lines
-            kept[row] = False
+        if not self.has_named_header:
+            for row in _header_rows(block, layout):
+                is_file_start = (block.columns[0][row] or "").startswith("\ufeff")
+                if kept[row] and self.may_have_header_as_row and not is_file_start:
+                    name = f"{self.name}:headers"
+                    text = (
+                        f"line {block.lines[row]} equals the header, as in files that were joined"
+                    )
+                    self.omissions.setdefault(name, text)
+                    self.alternatives[name] = "it is a row of data", self.header_lines
+                kept[row] = False
         return block if kept.all() else take_records(block, kept)
 
 
 def _layout_of(
     file: TextFile, delimiter: str, dialect: str, header_lines: range
 ) -> tuple[CsvLayout, list[str]]:
-    """A file's layout, and the lines from which it is guessed."""
+    """Guess a file's layout, and return it with the sample of lines that was read."""
     with file.open() as text:
         sample = list(islice(text, _SAMPLE_LINES))
     swapped = DIALECTS[dialect or "csv"].swapped
@@ -227,24 +230,27 @@ def _layout_of(
 
 
 def _folded(header: Sequence[str | None]) -> list[str]:
+    """Normalize the names of a header for comparison: no blanks around them, and lower case."""
     return [(cell or "").strip("\ufeff \t").casefold() for cell in header]
 
 
 def _header_rows(block: TableBlock, layout: CsvLayout) -> Iterator[int]:
-    """Yield the rows that equal the header. Raises ``FileProblem`` if one has another order."""
+    """Yield the rows that repeat the header. Raises ``FileProblem`` if one reorders its names."""
     names = [cell and cell.strip() for cell in layout.header]
     firsts = frozenset(mark + name for name in names if name for mark in ("", "\ufeff"))
     suspects = (TextCells.of(block.columns[0]) or TextCells.picked(block.columns[0])).among(firsts)
-    for row in suspects.nonzero()[0].tolist() if len(names) > 1 else ():
-        found = [(cells[row] or "").strip("\ufeff \t") or None for cells in block.columns]
-        if found != names and {*found} == {*names}:
-            origin = Origin(block.file, block.lines.item(row))
-            raise FileProblem(f"{origin}: this header has another order. Split the file here")
-        if found == names:
-            yield row
+    if len(names) > 1:
+        for row in suspects.nonzero()[0].tolist():
+            found = [(cells[row] or "").strip("\ufeff \t") or None for cells in block.columns]
+            if found != names and {*found} == {*names}:
+                origin = Origin(block.file, block.lines.item(row))
+                raise FileProblem(f"{origin}: this header has another order. Split the file here")
+            if found == names:
+                yield row
 
 
 def _unguarded_cells(cells: Sequence[Any]) -> Sequence[Any]:
+    """Remove the apostrophes by which an export keeps spreadsheets from running formulas."""
     if ord("'") not in in_utf8(cells)[1]:
         return cells
     # The guard may hide a blank at the start of the text.
@@ -255,13 +261,15 @@ def _without_frame(block: TableBlock, header_line: int, line_count: int) -> Tabl
     """Drop the line of dashes below the header, and the row count, that SQL shells print."""
     count = len(block.lines)
     kept = np.ones(count, np.bool_)
-    for row in {0, count - 1} if count else ():
-        if header_line + 1 < block.lines[row] < line_count - 3:
-            continue
-        line, text = block.lines[row], "".join(cells[row] or "" for cells in block.columns).strip()
-        is_rule = line == header_line + 1 and not text.strip("-+ ")
-        is_rule = is_rule and any("--" in (cells[row] or "") for cells in block.columns)
-        kept[row] = not (is_rule or (line >= line_count - 3 and _LAST_LINE.fullmatch(text)))
+    if count:
+        for row in {0, count - 1}:
+            if header_line + 1 < block.lines[row] < line_count - 3:
+                continue
+            line = block.lines[row]
+            text = "".join(cells[row] or "" for cells in block.columns).strip()
+            is_rule = line == header_line + 1 and not text.strip("-+ ")
+            is_rule = is_rule and any("--" in (cells[row] or "") for cells in block.columns)
+            kept[row] = not (is_rule or (line >= line_count - 3 and _LAST_LINE.fullmatch(text)))
     return block if kept.all() else take_records(block, kept)
 
 

@@ -71,10 +71,11 @@ def _sums(table: Table, last: TableBlock) -> set[int]:
     sums = dict.fromkeys(totals, 0.0)
     counts = dict.fromkeys(totals, 0)
     for block in table.blocks():
-        for place, reading in totals if block.file == last.file else ():
-            numbers = [_number(cell, reading) for cell in block.columns[place]]
-            sums[place, reading] += sum(filter(None, numbers))
-            counts[place, reading] += len(numbers) - numbers.count(None)
+        if block.file == last.file:
+            for place, reading in totals:
+                numbers = [_number(cell, reading) for cell in block.columns[place]]
+                sums[place, reading] += sum(filter(None, numbers))
+                counts[place, reading] += len(numbers) - numbers.count(None)
     found = set()
     for key, total in totals.items():  # the sums and counts include the last row itself
         # A spreadsheet sums exact values, and may save fractions rounded.

@@ -35,7 +35,7 @@ class Header:
     other_lines: range = range(0)  # another header, which would keep the row ``above``
 
     def describe(self, table: Table) -> None:
-        """Tell a table where its header is, and what is left out above it."""
+        """Record in a table where its header is, and which rows above it would be left out."""
         table.header_lines = table.header_lines or self.lines
         table.has_guessed_header |= self.is_guessed
         if self.above:
@@ -47,7 +47,7 @@ class Header:
 
 
 def named_header(rows: Rows, lines: Sequence[int], named: range, origin: str) -> Header:
-    """The header in the lines that the user has named. Raises ``FileProblem`` if they are empty."""
+    """Return the header in the lines ``named``. Raises ``FileProblem`` if they are empty."""
     found = [row for line, row in zip(lines, rows, strict=True) if line in named]
     if not found:
         raise FileProblem(
@@ -57,17 +57,18 @@ def named_header(rows: Rows, lines: Sequence[int], named: range, origin: str) ->
 
 
 def declared_header(rows: Rows, lines: Sequence[int], place: int) -> Header:
-    """The header ``rows[place]``, whose cells show that it is one."""
+    """Return ``rows[place]`` as the header, for a format whose header can be recognized."""
     own = range(lines[place], lines[place] + 1)
     return Header(rows[place], own, _above_header(rows, lines, place))
 
 
 def find_header(rows: Rows, lines: Sequence[int]) -> Header:
-    """Guess the header of a table from its first rows that are not empty, and their lines."""
+    """Guess a table's header from its first non-empty rows and their line numbers."""
     used = sorted({n for row in rows for n, cell in enumerate(row) if cell is not None})
     place = _header_place([[row[n] for n in used if n < len(row)] for row in rows])
     cells = [[row[n] if n < len(row) else None for n in used] for row in rows]
-    place -= _is_data_below_header(cells, place)
+    if _is_data_below_header(cells, place):
+        place -= 1
     last = place + _count_units(cells, place)
     first = place
     names = [name for name in cells[place] if name is not None]
@@ -81,7 +82,8 @@ def find_header(rows: Rows, lines: Sequence[int]) -> Header:
     above = _above_header(rest, [*lines[: first + 1], *lines[last + 1 :]], first)
     has_groups = _has_groups(cells, lines, first - 1)
     other = range(lines[first] - 1, lines[last] + 1) if has_groups else range(0)
-    return Header(header, range(lines[first], lines[last] + 1), above, last > 0, other)
+    header_lines = range(lines[first], lines[last] + 1)
+    return Header(header, header_lines, above, is_guessed=last > 0, other_lines=other)
 
 
 def _is_number(cell: Any) -> bool:
@@ -91,7 +93,10 @@ def _is_number(cell: Any) -> bool:
 
 
 def _is_data_below_header(rows: Rows, place: int) -> bool:
-    """Whether a row has numbers, below two rows of words that name its columns only together."""
+    """Whether ``rows[place]`` is the first row of data below a header of two rows.
+
+    It is if it has numbers, the two rows above have none, and together they name all its columns.
+    """
     if place < 2 or not any(map(_is_number, rows[place])):
         return False
     groups, names, cells = rows[place - 2 : place + 1]
@@ -101,7 +106,7 @@ def _is_data_below_header(rows: Rows, place: int) -> bool:
 
 
 def _count_units(rows: Rows, place: int) -> int:
-    """Count the rows below the names that have words above numbers, and no name of their own."""
+    """Count the rows of units, such as "kg", between the names in ``rows[place]`` and the data."""
     header, *below = rows[place:]
     count = next((n for n, row in enumerate(below) if any(map(_is_number, row))), 0)
     if not 0 < count <= _JOINED_MAX or any(row[0] is None for row in below[count:]):
@@ -117,14 +122,17 @@ def _count_units(rows: Rows, place: int) -> int:
 
 
 def _has_groups(rows: Rows, lines: Sequence[int], place: int) -> bool:
-    """Whether a row stands directly above the next one, and has more than a title."""
+    """Whether ``rows[place]`` may hold the titles of groups of columns for the row below it."""
     if place < 0 or lines[place] + 1 != lines[place + 1] or str(rows[place][0]).startswith("#"):
         return False
     return any(cell is not None for cell in rows[place][1:])
 
 
 def _joined(rows: Rows) -> Sequence[Any]:
-    """Join the rows of a header. A title holds for the named columns up to the next title."""
+    """Join the rows of a header into one name for each column.
+
+    The title of a group applies to all named columns up to the next title.
+    """
     if len(rows) == 1:
         return rows[0]
     names: list[str | None] = []
@@ -142,7 +150,7 @@ def _joined(rows: Rows) -> Sequence[Any]:
 
 
 def _header_place(rows: Rows) -> int:
-    """Find the header among the first rows: the first one about as wide as those below it."""
+    """Return the index of the header: the first row that is about as wide as those below it."""
     rows = rows[:SAMPLE_ROWS]
     filled = [[n for n, cell in enumerate(row) if cell is not None] for row in rows]
     first = next((n for n, places in enumerate(filled) if len(places) > 1), 0)
@@ -165,7 +173,10 @@ def has_numbers(rows: Rows) -> bool:
 
 
 def _above_header(rows: Rows, lines: Sequence[int], place: int) -> str:
-    """Show the first row above the header ``rows[place]`` that is no plain title, if any."""
+    """Return the text of the first row above the header that may be data, or "" if none is.
+
+    The header is ``rows[place]``. Comments, sentences and titles of groups are not data.
+    """
     has_digits = [bool(re.search(r"\d", "".join(map(str, row)))) for row in rows[: place + 2]]
     # Several rows may be the start of a column, beside which only later rows have remarks.
     is_marked = lines[place] - lines[place - 1] > 1 or has_numbers(rows[place:])

@@ -167,7 +167,8 @@ class JsonTable(Table):
 
 def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
     """Read the tables of a JSON or JSON Lines file. Raises ``FileProblem`` if it has none."""
-    path, name = file.path, table_name(file.path)
+    path = file.path
+    name = table_name(file.path)
 
     def table_of(name: str, origin: str, rows: list[Any]) -> JsonTable:
         return JsonTable(name, origin, path, partial(enumerate, rows, 1), nested, spool)
@@ -234,7 +235,9 @@ def _from_split(document: Any) -> Any:
     """
     if not isinstance(document, dict) or document.keys() - {"index"} != {"columns", "data"}:
         return document
-    names, rows, index = document["columns"], document["data"], document.get("index")
+    names = document["columns"]
+    rows = document["data"]
+    index = document.get("index")
     if not (isinstance(names, list) and isinstance(rows, list)) or not all(
         isinstance(row, list) and len(row) == len(names) for row in rows
     ):

@@ -156,7 +156,8 @@ class ParquetWriter:
         return arrow.Table.from_arrays(columns, schema=file.schema)
 
     def _schema(self, file: _ExportedParquetFile) -> Any:
-        text, whole = arrow.string(), arrow.int64()
+        text = arrow.string()
+        whole = arrow.int64()
         ids = {":ID": whole, ":LABEL": arrow.list_(text), ":START_ID": whole, ":END_ID": whole}
         fields: list[tuple[str, Any]] = [(name, ids.get(name, text)) for name in file.ids]
         natives = {"string": text, "long": whole, "double": arrow.float64()}

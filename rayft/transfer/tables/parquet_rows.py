@@ -52,7 +52,8 @@ def _spool(
     from rayft.frames.arrow_tables import ArrowColumns
     from rayft.frames.arrow_types import mixed_paths, storage_type
 
-    columns, sizes = ArrowColumns(names), []
+    columns = ArrowColumns(names)
+    sizes = []
     remaining = iter(batches)
     while True:
         while columns.rows < ROWS and (batch := next(remaining, None)):

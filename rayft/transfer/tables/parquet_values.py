@@ -51,7 +51,8 @@ def column_cells(array: Any, in_nanos: Any, types: Iterator[str]) -> Sequence[An
         return array_cells(array)
     if own == [INT96] and _is_timestamp(array) and not _further_nanos(array, in_nanos).any():
         return array_cells(array)
-    kinds, finer = iter(own), iter(_leaves(in_nanos))
+    kinds = iter(own)
+    finer = iter(_leaves(in_nanos))
 
     def values(leaf: Any) -> list[Any]:
         kind, *_ = [next(kinds) for _ in range(_leaf_count(leaf.type))]
@@ -83,7 +84,8 @@ def _leaves(array: Any) -> list[Any]:
 
 def _leaf_values(leaf: Any, in_nanos: Any, kind: str) -> list[Any]:
     if kind == INT96 and _is_timestamp(leaf):
-        micros, nanos = leaf.view("int64").to_pylist(), _further_nanos(leaf, in_nanos).tolist()
+        micros = leaf.view("int64").to_pylist()
+        nanos = _further_nanos(leaf, in_nanos).tolist()
         counts = [m if m is None else 1000 * m + n for m, n in zip(micros, nanos, strict=True)]
         return moments(counts, "ns", leaf.type.tz or "")
     values = array_values(leaf.storage if is_of_ray(leaf.type) else leaf)

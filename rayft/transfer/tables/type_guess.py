@@ -377,7 +377,8 @@ class TypeGuess:
         return of_texts if (natives, of_texts) == ({datetime.date}, "date") else ""
 
     def _note(self, column: ImportColumn, is_typed: bool) -> str:
-        name, nulls = column.name, column.reading.nulls
+        name = column.name
+        nulls = column.reading.nulls
         if not is_typed and self._seen:
             if self._natives:
                 return f"{name!r} mixes text with other values; each keeps its type"
@@ -399,7 +400,7 @@ class TypeGuess:
                 "missing value"
             )
         if nulls - {""}:
-            where = " without quotes" * (self._table.is_text and column.type == "string")
+            where = " without quotes" if self._table.is_text and column.type == "string" else ""
             listed = _listed(nulls - {""})
             return (
                 f"in {name!r}, {listed}{where} is a missing value; {option('null')} overrides this"

@@ -138,7 +138,8 @@ class Corrector:
         """Yield the date of a serial number below 1, unless calamine's time of day is right."""
         if serial >= 0 and self._epoch.year < 1900:
             # Programs disagree on day 0. With a fraction, it is their way to store a time.
-            yield from [Unknown.dates] * (serial == 0)
+            if serial == 0:
+                yield Unknown.dates
             return
         try:
             moment = self._epoch + timedelta(milliseconds=round(serial * 86_400_000))
@@ -188,21 +189,24 @@ def _open_document(xml: bytes) -> dict[str, list[tuple[int, int, Any]]]:
     found: dict[str, list[tuple[int, int, Any]]] = {}
     sheet: list[tuple[int, int, Any]] = []
     row = 0
-    for _, element in iterparse(io.BytesIO(xml)) if _OF_OPEN_DOCUMENT.search(xml) else ():  # noqa: S314
-        if element.tag == f"{_TABLE}table":
-            found[element.get(f"{_TABLE}name", "")] = sheet
-            sheet = []
-            row = 0
-        elif element.tag == f"{_TABLE}table-row":
-            rows = range(row, row + int(element.get(f"{_TABLE}number-rows-repeated", 1)))
-            column = 0
-            for cell in element:
-                count = int(cell.get(f"{_TABLE}number-columns-repeated", 1))
-                if (value := _shown_value(cell)) is not None:
-                    sheet += ((r, c, value) for r in rows for c in range(column, column + count))
-                column += count
-            row = rows.stop
-            element.clear()
+    if _OF_OPEN_DOCUMENT.search(xml):
+        for _, element in iterparse(io.BytesIO(xml)):  # noqa: S314
+            if element.tag == f"{_TABLE}table":
+                found[element.get(f"{_TABLE}name", "")] = sheet
+                sheet = []
+                row = 0
+            elif element.tag == f"{_TABLE}table-row":
+                rows = range(row, row + int(element.get(f"{_TABLE}number-rows-repeated", 1)))
+                column = 0
+                for cell in element:
+                    count = int(cell.get(f"{_TABLE}number-columns-repeated", 1))
+                    if (value := _shown_value(cell)) is not None:
+                        sheet += (
+                            (r, c, value) for r in rows for c in range(column, column + count)
+                        )
+                    column += count
+                row = rows.stop
+                element.clear()
     return found
 
 

@@ -228,9 +228,10 @@ def _rows(book: Any, name: str, corrector: Corrector) -> tuple[_Rows, set[Unknow
     cells = sheet.to_python(skip_empty_area=False, preserve_errors=True)
     unknown = corrector.correct(name, cells)
     for (top, left), (bottom, right) in merged:
-        for row in cells[top + 1 : bottom + 1] if left == right else ():
-            if left < len(row) and any(cell != "" for cell in row):
-                row[left] = cells[top][left]
+        if left == right:
+            for row in cells[top + 1 : bottom + 1]:
+                if left < len(row) and any(cell != "" for cell in row):
+                    row[left] = cells[top][left]
     rows = ((number, list(map(_cell, row))) for number, row in enumerate(cells, 1))
     return [(number, row) for number, row in rows if any(map(_is_filled, row))], unknown
 
