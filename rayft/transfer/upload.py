@@ -164,8 +164,10 @@ def _preview(target: JobHandle, path: Path, options: ImportOptions) -> dict[str,
         preview = plan_as_json(plan)
         if not any(_is_in_graph(target, table.mapping) for table in plan.tables):
             return preview
+    # The refresh itself asks before it removes too much, or leaves relationships out.
+    counting = replace(options, refresh=True, max_removed=1.0, skip_missing_nodes=True)
     try:
-        with _planned(target, path, replace(options, refresh=True)) as (job, plan):
+        with _planned(target, path, counting) as (job, plan):
             preview["changes"] = changes_as_json(job.refresh(plan))
     except OpenQuestions as error:
         preview["unknown_changes"] = " ".join(question.text for question in error.questions)

@@ -59,7 +59,7 @@ def changes_as_json(summary: RefreshSummary) -> dict[str, Any]:
         }
         for name, counts in named.items()
     ]
-    return {"rows": rows, "detached": summary.detached, "has_problems": bool(summary.problems)}
+    return {"rows": rows, "detached": summary.detached, "problems": list(summary.problems)}
 
 
 def _label(mapped: MappedTable) -> str:

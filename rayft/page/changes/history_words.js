@@ -4,15 +4,15 @@ import { plain, shorten, text } from "../client/values.js";
 
 const OWN_PREFIX = "rayft."; // of the metadata that Rayft sets itself
 const VALUE_CHARS_MAX = 120;
+const TIME_FORMAT = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 /** A time in milliseconds, in the user's own format and time zone. */
-export const timeText = (time) =>
-  new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
+export const timeText = (time) => TIME_FORMAT.format(time);
 
 /** Names the changes of some states, the newest first, as in "the changes of Jan 9, 2027, 10:15". */
 export function changesText(states) {
-  const [first, last] = [states.at(-1), states[0]].map((state) => timeText(state.time));
-  return first === last ? `the changes of ${first}` : `the changes from ${first} to ${last}`;
+  const ends = [states[0].time, states.at(-1).time];
+  return `the changes of ${TIME_FORMAT.formatRange(Math.min(...ends), Math.max(...ends))}`;
 }
 
 /**

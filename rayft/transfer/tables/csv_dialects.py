@@ -160,7 +160,7 @@ def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: b
                 fewest = faults
     if can_escape and delimiter == "\t" and not best.has_escapes:
         return replace(
-            best, note=r"\n and the like stay two characters, as the dialect is not text"
+            best, note=r"\n and the like stay two characters, which the dialect text would convert"
         )
     return best
 

@@ -1,7 +1,6 @@
 """The web UI's history, in a headless Chromium: commits, their changes, and reverts."""
 
 import json
-import re
 from urllib.request import Request, urlopen
 
 import pytest
@@ -75,7 +74,7 @@ def test_a_load_is_found_shown_and_reverted(page, db):
     last = write(db, "MATCH (i {name: 'old'}) DELETE i", load="<b>")
     write(db, "CREATE (:Item {name: 'good'})")
     show_range(page, db, first, last)
-    page.get_by_role("heading", name=re.compile("Changes (of|from) ")).wait_for()
+    page.get_by_role("heading", name="Changes of ").wait_for()
     for words in (
         "load: <b>",
         "Created: 3 nodes, 1 relationship. Deleted: 1 node.",
@@ -133,7 +132,8 @@ def rows(page):
     cells = page.locator("[data-heading=Changes]")
     cells.first.wait_for()
     cells.get_by_text("…", exact=True).last.wait_for(state="detached")
-    return [" ".join(text.split()) for text in cells.all_inner_texts() if text.strip()]
+    texts = (" ".join(text.split()) for text in cells.all_inner_texts())
+    return [text for text in texts if text != "The history begins here."]
 
 
 @pytest.mark.parametrize("winner", ["restore earlier", "keep later"])

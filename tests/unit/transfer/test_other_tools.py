@@ -59,7 +59,10 @@ def test_dialects(command: Command, name: str, monkeypatch: pytest.MonkeyPatch) 
 def test_a_dialect_that_is_named_is_saved(command: Command) -> None:
     command.write({"t.tsv": "id\tx\n1\ta\\nb\n"})
     command("t.tsv")
-    assert command.nodes()[0]["x"] == "a\\nb" and "--dialect text" in command.said
+    assert (
+        command.nodes()[0]["x"] == "a\\nb"
+        and "dialect text would convert; --dialect" in command.said
+    )
     command("t.tsv --dialect text --save-mapping t.yaml")
     command("--mapping t.yaml")
     assert command.nodes() == [{"id": 1, "x": "a\nb"}]

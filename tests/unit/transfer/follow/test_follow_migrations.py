@@ -297,7 +297,7 @@ def test_what_a_mapping_lacks_stops_the_first_import_and_is_set_aside_later(db, 
     assert rows(db, "MATCH (n) RETURN count(n)") == [[0]]
     with db.follow(source.address, mapping="m.yaml", leave_out="items.size") as follower:
         source.run("CREATE TABLE news (id int PRIMARY KEY); INSERT INTO items VALUES (2)")
-        with pytest.warns(UserWarning, match="--leave-out news"):
+        with pytest.warns(UserWarning, match="leave_out='news'"):
             assert follower.catch_up() == 1
         assert rows(db, "MATCH (n:Item) RETURN n.id, n.size") == [[1, None], [2, None]]
     with db.follow(source.address, mapping="m.yaml", leave_out=["items.size", "news"]) as follower:

@@ -171,7 +171,7 @@ def test_sheets_are_tables(command: Command) -> None:
         films.append(row)
     book.save("all.xlsx")
     command("--nodes Person=all.xlsx", status=1)
-    assert "People, Films: choose with --table" in command.said
+    assert "the table Films: add --table Films" in command.said
     command("--nodes Person=all.xlsx --table people")
     command("all.xlsx")
     ada = {"ID": 1, "name": "Ada", "born": Date(1990, 1, 2), "pay": 2.0}
