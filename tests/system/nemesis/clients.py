@@ -35,12 +35,17 @@ from typing import Any, LiteralString, cast
 import neo4j
 from neo4j.exceptions import DriverError, IncompleteCommit, Neo4jError
 
+import rayft
 from tests.support.checkers.history import Operation, Outcome
 from tests.system.cluster.running import connect
 
 # Two servers were lost under the statement, and it was not sent a third time.
 LOST_TWICE = "Neo.DatabaseError.Statement.ExecutionFailed"
 OUTCOME_UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
+TIMED_OUT = (
+    "Neo.ClientError.Transaction.TransactionTimedOut",
+    "Neo.ClientError.Transaction.TransactionTimedOutClientConfiguration",
+)
 SCHEMES = ("bolt", "neo4j")  # without and with routing
 CONNECTION_SECONDS = 5.0
 RETRY_SECONDS = 15.0  # of managed transactions
@@ -114,7 +119,9 @@ class Recorder:
             self.history.append(operation)
 
     def note(self, error: BaseException, unexpected: bool) -> None:
-        code = error.code if isinstance(error, Neo4jError) else type(error).__name__
+        code = (
+            error.code if isinstance(error, Neo4jError | rayft.QueryError) else type(error).__name__
+        )
         with self._lock:
             self.errors[str(code)] += 1
             if unexpected:
@@ -166,7 +173,7 @@ class Client:
             _, unexpected = _judged(wrapped.__cause__)
             self._recorder.note(wrapped.__cause__, unexpected)
             outcome = Outcome.FAILED
-        except (Neo4jError, DriverError, OSError) as error:
+        except (Neo4jError, DriverError, OSError, rayft.RayftError) as error:
             outcome, unexpected = _judged(error)
             self._recorder.note(error, unexpected)
         completed = time.monotonic_ns()
@@ -254,6 +261,12 @@ def _abandon(transaction: neo4j.Transaction) -> None:
 
 def _judged(error: BaseException) -> tuple[Outcome, bool]:
     """The outcome of an autocommit write or a COMMIT; whether the error is a finding by itself."""
+    if isinstance(error, rayft.QueryError):  # the handle states the outcome itself
+        outcome = Outcome.UNKNOWN if error.outcome == "unknown" else Outcome.FAILED
+        is_expected = error.retryable or error.code in (LOST_TWICE, OUTCOME_UNKNOWN, *TIMED_OUT)
+        return outcome, not is_expected
+    if isinstance(error, rayft.RayftError):
+        return Outcome.FAILED, not isinstance(error, rayft.NotReachable)
     if not isinstance(error, Neo4jError):
         unsent = isinstance(error, DriverError) and str(error).startswith(_NOTHING_WAS_SENT)
         return (Outcome.FAILED if unsent else Outcome.UNKNOWN), False

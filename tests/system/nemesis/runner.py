@@ -28,6 +28,7 @@ from .clients import Client, Doors, Recorder
 from .databases import Databases, within
 from .deployment import Deployment
 from .faults import HAPPENED_MIN, Nemesis
+from .replicas import Replicas
 from .workloads import Append, Bank, Register, Set, Upsert, Workload, clients_of, new_rng
 
 CLIENTS = 6
@@ -40,7 +41,8 @@ PATIENCE_SECONDS = 180.0  # beyond the time given, until enough faults have happ
 FINDINGS_MAX = 20  # of the logs
 #: By name, in the order in which they run.
 WORKLOADS: dict[str, type[Workload]] = {
-    workload.name: workload for workload in (Append, Register, Bank, Set, Upsert, Databases)
+    workload.name: workload
+    for workload in (Append, Register, Bank, Set, Upsert, Databases, Replicas)
 }
 
 
@@ -128,7 +130,8 @@ def _run(
         Client(index, doors, recorder, new_rng(plan.seed, nemesis.name, workload.name, index))
         for index in range(CLIENTS)
     ]
-    with _working(workload, clients):
+    addresses = {server: deployment.address(server) for server in deployment.members}
+    with workload.connected(addresses), _working(workload, clients):
         _harm(nemesis, plan)
         deployment.wait_until_whole(HEAL_SECONDS)
         _wait_for_progress(clients, recorder)

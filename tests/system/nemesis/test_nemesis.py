@@ -12,6 +12,7 @@ import pytest
 from tests.system.nemesis.databases import Databases
 from tests.system.nemesis.deployment import Deployment
 from tests.system.nemesis.faults import Impossible, IsolateLeader, KillLeader, Nemesis, Pause
+from tests.system.nemesis.replicas import Replicas
 from tests.system.nemesis.runner import Plan, run_pair
 from tests.system.nemesis.workloads import Append, Bank, Register, Workload
 
@@ -63,3 +64,14 @@ def test_registers_while_servers_are_paused(cluster: Deployment, tmp_path: Path)
 
 def test_a_bank_while_leaders_are_cut_off(hosts: Deployment, tmp_path: Path) -> None:
     check(hosts, IsolateLeader, Bank(), tmp_path)
+
+
+@pytest.mark.parametrize("nemesis", [KillLeader, Pause])
+def test_replicas_while_servers_fail(
+    cluster: Deployment, nemesis: type[Nemesis], tmp_path: Path
+) -> None:
+    check(cluster, nemesis, Replicas(), tmp_path)
+
+
+def test_replicas_while_leaders_are_cut_off(hosts: Deployment, tmp_path: Path) -> None:
+    check(hosts, IsolateLeader, Replicas(), tmp_path)

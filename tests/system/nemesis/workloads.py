@@ -20,7 +20,8 @@ set        unique elements added; reads of all, and  set, and long fork over loc
 upsert     MERGE under a uniqueness constraint       upsert
 =========  ========================================  ==============================================
 
-``databases.py`` runs some of these side by side, each in a database of its own.
+``databases.py`` runs some of these side by side, each in a database of its own. ``replicas.py``
+reads from embedded replicas and from caches.
 """
 
 import itertools
@@ -29,6 +30,7 @@ import threading
 import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Any, ClassVar
@@ -59,6 +61,10 @@ class Workload(ABC):
     @abstractmethod
     def setup(self, run: Ask) -> None:
         """Make the graph. The database is empty; nothing else runs."""
+
+    def connected(self, addresses: Mapping[int, str]) -> AbstractContextManager[None]:
+        """Hold what the steps need besides drivers, given the address of each server's gateway."""
+        return nullcontext()
 
     @abstractmethod
     def step(self, client: Client) -> None:
@@ -303,17 +309,17 @@ class Bank(Workload):
     def step(self, client: Client) -> None:
         kind = client.rng.random()
         if kind < 0.3:
-            client.read("read", None, lambda: tupled(client.run(_BALANCES)))
+            client.read("read", None, lambda: tupled(client.run(BALANCES)))
         elif kind < 0.5:
             client.read("local-read", None, lambda: tupled(self._locally(client)))
         else:
-            self._transfer(client)
+            self.transfer(client)
 
     @staticmethod
     def _locally(client: Client) -> list[list[Any]]:
-        return client.run_locally(_BALANCES, neo4j.Bookmarks())[0]
+        return client.run_locally(BALANCES, neo4j.Bookmarks())[0]
 
-    def _transfer(self, client: Client) -> None:
+    def transfer(self, client: Client) -> None:
         source, target = client.rng.sample(range(self.ACCOUNTS), 2)
         amount = client.rng.randint(1, 20)
         named = {"source": source, "target": target, "amount": amount}
@@ -341,14 +347,14 @@ class Bank(Workload):
         client.write("transfer", (source, target, amount), how)
 
     def final(self, client: Client, ask: Ask) -> None:
-        client.read("read", None, lambda: tupled(ask(_BALANCES)))
+        client.read("read", None, lambda: tupled(ask(BALANCES)))
 
     def check(self, history: Sequence[Operation]) -> Verdict:
         initial = dict.fromkeys(range(self.ACCOUNTS), self.BALANCE)
         return check_bank(history, initial)
 
 
-_BALANCES = "MATCH (a:Account) RETURN a.id, a.balance ORDER BY a.id"
+BALANCES = "MATCH (a:Account) RETURN a.id, a.balance ORDER BY a.id"
 
 
 class Set(Workload):
