@@ -45,6 +45,7 @@ WITH_SERVERS = {
     "breadth",
     "bulk_import",
     "databases",
+    "embedded_replicas",
     "embeddings",
     "expiry",
     "failover",
@@ -75,7 +76,7 @@ WITH_SERVERS = {
 # The first needs its full size to find rows for each user, and the second starts processes.
 TOO_LARGE = {"restricted", "stored"}
 PARTS = {"bolt_client", "engine_peers", "engine_workload", "local_cluster", "shop"}
-PARTS |= {"bank_workload", "secured_shop", "social_network"}
+PARTS |= {"bank_workload", "permission_tenant", "secured_shop", "social_network"}
 # It prints counts and no times, and test_evidence.py runs its parts.
 COUNTING = {"references"}
 
