@@ -222,5 +222,4 @@ ELSEWHERE = {
     ("maintenance.md", "upgrade"): (1, "tests/system/hosts/test_maintenance.py"),
     ("maintenance.md", "unite"): (1, "tests/system/hosts/test_maintenance.py"),
     ("maintenance.md", "yours"): (2, "tests/system/hosts/test_maintenance.py"),
-    ("web-service.md", "service"): (2, "tests/project/manual/test_integrations.py"),
 }

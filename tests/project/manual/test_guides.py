@@ -84,6 +84,9 @@ def test_a_guide_works(
         ports |= {7690: int(second.serve().rpartition(":")[2]), 7004: free_ports(1)}
         if name == "schema.md":
             ports[5432] = _start_postgresql(stack, monkeypatch)
+        elif name == "permissions.md":
+            pytest.importorskip("fastapi")
+            ports[7080] = free_ports(1)
         for example in examples(f"guides/{name}", ports):
             if (name, example.kind) not in ELSEWHERE:
                 WAYS[example.kind](reader, example)
@@ -127,5 +130,7 @@ def _check(name: str, db: rayft.Database, second: rayft.Database) -> None:
         assert list(second.query(query).single()) == [["User"], 1815, {"name": "Charles"}]
     elif name == "import-export.md":
         assert db.query("MATCH ()-[r]->() RETURN count(r)").single()[0] == 3
+    elif name == "permissions.md":  # Eve's transaction was rolled back
+        assert db.query("MATCH (u:User) RETURN count(u)").single()[0] == 2
     elif name == "membership.md":
         assert {row["id"] for row in db.servers() if row["role"] != "removed"} == {1, 3, 4}

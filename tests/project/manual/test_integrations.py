@@ -1,13 +1,10 @@
-"""The guides to a web service, LangChain, MCP, GDS and KubeRay work as they are written."""
+"""The guides to LangChain, MCP, GDS and KubeRay work as they are written."""
 
 import json
 import os
 import subprocess
 import sys
-import urllib.error
-import urllib.request
 from collections.abc import Iterator
-from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -18,7 +15,7 @@ from rayft.cli.stop_command import stop
 from rayft.cli.subcommand import PROGRAM
 from tests.project.manual.examples import examples
 from tests.servers.gateway.running import GatewayProcess
-from tests.system.cluster.running import eventually, free_ports, new_place
+from tests.system.cluster.running import new_place
 
 pytestmark = pytest.mark.extended(needs="other programs")
 
@@ -72,32 +69,6 @@ def output_of(environment: Path, *arguments: str) -> str:
     )
     assert ended.returncode == 0, ended.stdout + ended.stderr
     return ended.stdout
-
-
-def test_the_web_service() -> None:
-    pytest.importorskip("fastapi")
-    program, command = examples("guides/web-service.md", {7687: 7687})
-    port = free_ports(1)
-
-    def ask(path: str, method: str = "GET") -> list[dict[str, str]]:
-        request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", method=method)
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return json.load(answer)
-
-    with new_place() as place:
-        (place.path / "app.py").write_text(program.code)
-        service = place.run_program([sys.executable, "-m", *command.code.split(), f"--port={port}"])
-        eventually(lambda: service.output.count("startup complete") == 2, "both workers start")
-        for _ in range(5):
-            ask("/people/Ada", "PUT")
-        with pytest.raises(urllib.error.HTTPError, match="404") as refused:
-            ask("/people/Nobody/guests/Eve", "PUT")
-        refused.value.close()
-        (ada,) = ask("/people")
-        ask("/people/Ada/guests/Bob", "PUT")
-        assert len(ask("/people")) == 2
-        assert ada["name"] == "Ada" and datetime.fromisoformat(ada["since"]).tzinfo
-        service.stop()
 
 
 @pytest.mark.slow
