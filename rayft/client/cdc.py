@@ -22,6 +22,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from rayft.actors.base.limits import CHANGE_WAIT_SECONDS_MAX
 from rayft.bolt import status as codes
 from rayft.client.commit_feed import CommitFeed, Heartbeat, now
 from rayft.client.errors import NotReachable, QueryError
@@ -104,7 +105,7 @@ class Changes:
         self._feed = CommitFeed(db)
         self._selectors = selectors
         self._wait = wait
-        self._heartbeat_seconds = heartbeat
+        self._heartbeat_seconds = min(heartbeat, CHANGE_WAIT_SECONDS_MAX)
         self._on_progress = on_progress
         self._closed = threading.Event()
         self.progress = None

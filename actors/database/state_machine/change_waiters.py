@@ -27,18 +27,14 @@ from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import AwaitChanges
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.reading import PendingReads
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt.packer import pack
 from rayft.graph.errors import GraphError
-from rayft.graph.library.procedures.cdc_procedures import (
-    is_cheap_to_read,
-    newest_identifier,
-    records_after,
-)
+from rayft.graph.library.procedures.cdc_procedures import newest_identifier
 
 if TYPE_CHECKING:
     from rayft.actors.database.state_machine.embedded_replicas import feed as feeds
@@ -187,7 +183,7 @@ class ChangeWaiters:
 
     @any_thread
     def answer(self, context: RequestContext, view: View, waited: float = 0.0) -> None:
-        """Reply with what ``view`` has after a request's position.
+        """Reply with the newest position in ``view``, or with the commits that a replica lacks.
 
         ``waited`` is the number of seconds from the request's arrival until its read began.
         """
@@ -195,22 +191,9 @@ class ChangeWaiters:
         if request.replica:
             self._host.submit(lambda: self._feed().answer(context, waited))
             return
-        make_reply = partial(_reply, view, waited)
-        if not request.bytes_max or is_cheap_to_read(view.root, request.since):
-            self._responder.reply(context, make_reply(context))
+        try:
+            found = {"newest": newest_identifier(view.root), "waited": waited}
+        except GraphError as error:
+            self._responder.fail(context, error)
         else:
-            self._executor.scheduler.long(make_reply, context)
-
-
-def _reply(view: View, waited: float, context: RequestContext) -> Reply:
-    request = context.request_as(AwaitChanges)
-    try:
-        newest = newest_identifier(view.root)
-        position = request.since or newest
-        records: list[bytes] = []
-        if request.bytes_max and position != newest:
-            position, records = records_after(view.root, position, request.bytes_max)
-    except GraphError as error:
-        return context.error_reply(error)
-    found = {"id": position, "newest": newest, "records": records, "waited": waited}
-    return context.reply(Status.DONE, view.index, pack(found))
+            self._responder.reply(context, context.reply(Status.DONE, view.index, pack(found)))

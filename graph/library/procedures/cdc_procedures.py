@@ -173,47 +173,13 @@ def _events(logged: LoggedTransaction, whole: bool) -> Iterator[dict[str, Any]]:
 
 def _records(call: Call, arguments: Row) -> Iterator[Chunk]:
     root = call.root
-    for transaction, data in _transactions(root, _transaction_before(root, arguments[0] or "")):
+    _check_enabled(root)
+    number, place = _position(root, arguments[0] or "")
+    if place != _AFTER_ALL:
+        raise _invalid(arguments[0], "it names a change in the middle of a transaction")
+    for transaction, data in _transactions(root, number):
         call.budget.check()
         yield chunk_of(_RECORD, [(identifier(root, transaction), data)])
-
-
-def _transaction_before(root: GraphReads, text: str) -> int:
-    """The number of the transaction whose end an identifier names. Raises ``GraphError``."""
-    _check_enabled(root)
-    number, place = _position(root, text)
-    if place != _AFTER_ALL:
-        raise _invalid(text, "it names a change in the middle of a transaction")
-    return number
-
-
-def records_after(root: GraphReads, since: str, bytes_max: int) -> tuple[str, list[bytes]]:
-    """Return a position, and the encoded transactions from ``since`` up to that position.
-
-    They have at most ``bytes_max`` bytes together, so there are none if the first one is larger.
-    Raises ``GraphError`` if ``since`` is invalid or too old.
-    """
-    position = since
-    last = _transaction_before(root, since)
-    records: list[bytes] = []
-    for _, data in _transactions(root, last):
-        bytes_max -= len(data)
-        if bytes_max < 0:
-            break
-        records.append(data)
-    if records:
-        position = identifier(root, last + len(records))
-    return position, records
-
-
-def is_cheap_to_read(root: GraphReads, since: str) -> bool:
-    """Whether ``records_after`` would only fail, or return transactions as they are in memory."""
-    try:
-        first = _transaction_before(root, since) + 1
-    except GraphError:
-        return True
-    log = root.changes
-    return first >= max(log.next - len(log.newest), log.old_end)
 
 
 def _status(root: GraphReads, arguments: Row) -> list[Row]:

@@ -393,15 +393,9 @@ TOOL_PROCEDURES: Procedures = by_name(
     ),
     of_gateways(
         "rayft.changes.wait",
-        (("from", "string"), ("seconds", "number"), ("bytesMax", "integer")),
-        (
-            *_text("id", "newest"),
-            ("records", "list of any"),
-            ("bookmark", "string"),
-            ("waited", "float"),
-        ),
+        (("from", "string"), ("seconds", "number")),
+        (*_text("newest", "bookmark"), ("waited", "float")),
         "Waits for a change after an identifier, and returns the newest identifier.",
-        defaults=(0,),
     ),
     of_gateways(
         "rayft.cluster.events",

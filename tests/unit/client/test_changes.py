@@ -151,7 +151,7 @@ def test_a_leader_of_the_last_release_is_polled(monkeypatch: pytest.MonkeyPatch)
         db.query("CREATE (:B)")
         assert [change["event"]["labels"] for change in changes] == [["A"], ["B"]]
         assert changes.progress is not None and changes.progress.bookmark == db.bookmark
-        polled = CommitFeed(db).wait(start, 1, 1000)
+        polled = CommitFeed(db).wait(start, 1)
         monkeypatch.undo()
-        pushed = CommitFeed(db).wait(start, 1, 1000)
-        assert polled._replace(as_of=0) == pushed._replace(as_of=0) and len(pushed.records) == 2
+        pushed = CommitFeed(db).wait(start, 1)
+        assert polled._replace(as_of=0) == pushed._replace(as_of=0)

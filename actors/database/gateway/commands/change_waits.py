@@ -11,7 +11,7 @@ from rayft.actors.database.rpc.requests import AwaitChanges
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
-WAIT_COLUMNS: Final = ("id", "newest", "records", "bookmark", "waited")
+WAIT_COLUMNS: Final = ("newest", "bookmark", "waited")
 
 
 def wait_ms_of(seconds: float) -> int:
@@ -19,20 +19,16 @@ def wait_ms_of(seconds: float) -> int:
     return ceil(1000 * min(seconds, limits.CHANGE_WAIT_SECONDS_MAX))
 
 
-async def wait_for_changes(
-    context: CommandContext, since: str, seconds: float, bytes_max: int | None = None
-) -> list[list[Any]]:
+async def wait_for_changes(context: CommandContext, since: str, seconds: float) -> list[list[Any]]:
     """Wait for a commit after the change identifier ``since``, and return one row."""
-    bytes_max = bytes_max or 0
-    if not (seconds >= 0 and bytes_max >= 0):
+    if not seconds >= 0:
         raise GraphError(
-            "The seconds and the bytes of rayft.changes.wait must be 0 or more. Nothing was done.",
+            "The seconds of rayft.changes.wait must be 0 or more. Nothing was done.",
             code=codes.STATEMENT_ARGUMENT_ERROR,
         )
     request = AwaitChanges(
         since=since,
         wait_ms=wait_ms_of(seconds),
-        bytes_max=min(bytes_max, limits.CHANGE_RECORDS_BYTES_MAX),
         timeout_ms=context.step.timeout_ms,
     )
     reply = await context.caller.await_changes(request)

@@ -54,7 +54,6 @@ type Rows = list[list[Any]]
 _TYPES: Final[Mapping[str, Any]] = {
     "boolean": bool,
     "byte array": bytes | bytearray,
-    "integer": int,
     "list": list | tuple,
     "map": dict,
     "number": int | float,
@@ -260,9 +259,8 @@ PROCEDURES: Final[Mapping[str, _GatewayProcedure]] = {
     ),
     "rayft.changes.wait": _GatewayProcedure(
         wait_for_changes,
-        {"from": "string", "seconds": "number", "bytesMax": "integer"},
+        {"from": "string", "seconds": "number"},
         WAIT_COLUMNS,
-        optional=1,
     ),
     "rayft.cluster.replicas": _GatewayProcedure(
         embedded_replicas.list_replicas, {}, embedded_replicas.REPLICA_COLUMNS

@@ -14,7 +14,7 @@ from rayft.actors.database.state_machine.events import ReadRequest
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
-from rayft.graph.library.procedures.cdc_procedures import DISABLED, INVALID
+from rayft.graph.library.procedures.cdc_procedures import DISABLED
 
 
 def submit(machines: Machines, kind: Any, **fields: Any) -> Request:
@@ -71,15 +71,15 @@ def confirmations(machines: Machines) -> list[int]:
 
 
 def test_a_commit_wakes_only_the_waiters_of_its_database(machines: Machines) -> None:
-    own = park(machines, bytes_max=1000)
+    own = park(machines)
     other = park(machines, database="other")
     assert not list(machines.leader.executor.transactions.all()), "they hold no snapshot"
     write = machines.write("CREATE (:A)")
     replies = replies_after(machines, 0.25)
     assert replies.keys() == {write.id, own.id}
     answer = value(replies[own.id])
-    assert answer["id"] == answer["newest"] != own.since
-    assert (len(answer["records"]), answer["waited"]) == (1, 0.25)
+    assert answer["newest"] != own.since
+    assert answer["waited"] == 0.25
     assert replies[own.id].index == replies[write.id].index
     change = encode_change(CreateDatabase("third"))
     submit(machines, requests.ChangeDatabases, change=change)
@@ -90,7 +90,7 @@ def test_a_reader_that_is_behind_does_not_wait(machines: Machines) -> None:
     since = value(ask(machines))["newest"]
     assert machines.done(machines.write("CREATE (:A)")) == [Status.DONE]
     answer = value(ask(machines, since=since, wait_ms=1000))
-    assert answer["id"] == since != answer["newest"] and answer["records"] == []
+    assert answer["newest"] != since
 
 
 def test_heartbeats_share_one_confirmation(machines: Machines) -> None:
@@ -131,24 +131,6 @@ def test_waiters_learn_at_once_that_their_stream_has_ended(machines: Machines) -
     assert replies_after(machines)[own.id].head.decode() == DISABLED
     submit(machines, requests.ChangeDatabases, change=encode_change(DropDatabase("other")))
     assert replies_after(machines)[other.id].head.decode() == codes.DATABASE_NOT_FOUND
-
-
-def test_records_come_in_order_and_within_their_limit(machines: Machines) -> None:
-    start = value(ask(machines))["newest"]
-    for number in range(150):  # most of them end up in compressed segments
-        assert machines.done(machines.write(f"CREATE (:A {{n: {number}}})")) == [Status.DONE]
-    logged = [data for _, data in machines.leader.database.view().changes.transactions(0)]
-    position = start
-    received: list[bytes] = []
-    for _ in logged:
-        answer = value(ask(machines, since=position, bytes_max=1000))
-        assert sum(map(len, answer["records"])) <= 1000
-        received += answer["records"]
-        position = answer["id"]
-    assert received == logged and len(logged) == 150 and position == answer["newest"]
-    too_small = value(ask(machines, since=start, bytes_max=1))
-    assert (too_small["id"], too_small["records"]) == (start, [])
-    assert ask(machines, since="wrong", bytes_max=1).head.decode() == INVALID
 
 
 def test_the_number_of_waiters_is_limited(
