@@ -150,38 +150,46 @@ class RaftCore:
         state = self._state
         log, config, leadership = state.log, state.config, state.leadership
         # Membership changes and handovers advance by one step for each Ready.
-        goes_on = leadership is not None and (leadership.errands or leadership.handover is not None)
+        has_more_steps = leadership is not None and (
+            leadership.has_membership_work or leadership.handover is not None
+        )
         if leadership is not None:
             leader.prepare(state, leadership)
         entries = log.take_unwritten()
         committed: tuple[Entry, ...] = ()
         if log.delivered_index < log.commit_index and state.installing is None:
             committed = log.take_committed(config.committed_bytes_max, config.unapplied_bytes_max)
-        if not goes_on and not (committed and log.delivered_index < log.commit_index):
+        if not has_more_steps and not (committed and log.delivered_index < log.commit_index):
             self._done_steps = self.steps
-        changed = (state.term, state.vote) != state.persistence.issued
-        news = (state.role, state.term, state.leader, state.removed) != state.soft_state_given
+        hard_state_changed = (state.term, state.vote) != state.persistence.issued
+        soft_state_changed = (
+            state.role,
+            state.term,
+            state.leader,
+            state.removed,
+        ) != state.soft_state_given
         membership = log.membership
-        members_news = (
+        membership_changed = (
             membership is not state.membership_given and membership != state.membership_given
         )
-        writes = changed or entries or state.snapshot_chunks or state.log_reset
-        if not (writes or committed or news or members_news or _has_outgoing(state)):
+        has_writes = hard_state_changed or entries or state.snapshot_chunks or state.log_reset
+        has_changes = soft_state_changed or membership_changed
+        if not (has_writes or committed or has_changes or _has_outgoing(state)):
             return None
-        hard_state = state.hard_state if changed else state.persistence.issued
+        hard_state = state.hard_state if hard_state_changed else state.persistence.issued
         sequence = 0
-        if writes or (state.after_persist and state.persistence.busy):
+        if has_writes or (state.after_persist and state.persistence.busy):
             sequence = state.persistence.issue(log.written_index, hard_state)
         elif state.after_persist:
             # The state that these messages rely on is already durable.
             state.outbox += state.after_persist
             state.after_persist = []
         ready = Ready(sequence, entries=entries, committed=committed)
-        if changed:
+        if hard_state_changed:
             ready.hard_state = hard_state
-        if news:
+        if soft_state_changed:
             ready.soft_state = state.soft_state_given = state.soft_state
-        if members_news:
+        if membership_changed:
             ready.membership = membership
         state.membership_given = membership
         state.move_outgoing(ready)

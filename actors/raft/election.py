@@ -51,21 +51,21 @@ def _may_campaign(state: State) -> bool:
 UNAPPLIED_MAX = 1000
 
 
-def _should_stand_back(state: State) -> bool:
+def _should_defer_campaign(state: State) -> bool:
     """Whether to skip one election timeout, so that a better candidate can go first.
 
     A server does that at most once after each loss of a leader.
 
     Three kinds of servers are poor candidates. One with many unapplied entries, as after a restart,
-    could serve no client until it has applied them. An ailing one would soon have to hand over. A
-    witness can never serve clients. It must lead only if it has entries that the others lack, which
-    their pre-vote requests reveal.
+    could serve no client until it has applied them. An unhealthy one would soon have to hand over.
+    A witness can never serve clients. It must lead only if it has entries that the others lack,
+    which their pre-vote requests reveal.
     """
     log = state.log
     is_busy = log.commit_index - log.applied_index > UNAPPLIED_MAX
-    if state.has_stood_back or not (is_busy or state.fitness.is_ailing or state.is_witness):
+    if state.has_deferred_campaign or not (is_busy or state.fitness.is_ailing or state.is_witness):
         return False
-    state.has_stood_back = True
+    state.has_deferred_campaign = True
     return len(state.other_voters) > 0
 
 
@@ -98,19 +98,19 @@ def campaign(state: State) -> None:
         state.reset_election_deadline()
         return
     if lease.is_promised(state):
-        state.election_deadline_ms = state.promised_until_ms + _moment_ms(state)
+        state.election_deadline_ms = state.promised_until_ms + _jitter_ms(state)
         return
-    if _should_stand_back(state):
+    if _should_defer_campaign(state):
         state.reset_election_deadline()
         return
     if not state.config.pre_vote:
-        _stand(state)
+        _become_candidate(state)
         return
     state.become_follower(state.term, 0)
     state.role = Role.PRE_CANDIDATE
     state.votes = {state.id: True}
-    if _result(state) is VoteResult.WON:
-        _stand(state)
+    if _vote_result(state) is VoteResult.WON:
+        _become_candidate(state)
         return
     log = state.log
     for peer in state.other_voters:
@@ -119,7 +119,7 @@ def campaign(state: State) -> None:
         )
 
 
-def _stand(state: State, *, transfer: bool = False) -> None:
+def _become_candidate(state: State, *, transfer: bool = False) -> None:
     state.become_follower(state.term + 1, 0)
     state.role = Role.CANDIDATE
     state.vote = state.id
@@ -131,7 +131,7 @@ def _stand(state: State, *, transfer: bool = False) -> None:
         )
 
 
-def _result(state: State) -> VoteResult:
+def _vote_result(state: State) -> VoteResult:
     return vote_result(state.votes, state.membership.voters)
 
 
@@ -149,12 +149,12 @@ def own_vote_persisted(state: State) -> None:
 def _count_vote(state: State, voter: int, *, granted: bool) -> None:
     # The first answer counts; a duplicate says the same.
     state.votes.setdefault(voter, granted)
-    result = _result(state)
+    result = _vote_result(state)
     if result is VoteResult.LOST:
         state.become_follower(state.term, 0)
     elif result is VoteResult.WON:
         if state.role is Role.PRE_CANDIDATE:
-            _stand(state)
+            _become_candidate(state)
         else:
             leader.become_leader(state)
 
@@ -195,8 +195,8 @@ def leader_down(state: State, peer: int) -> None:
     if not _may_campaign(state):
         return
     state.hurried_campaigns = _HURRIED_CAMPAIGNS
-    before = [voter for voter in state.membership.voters if voter != peer and voter < state.id]
-    _campaign_soon(state, len(before) * state.config.heartbeat_interval_ms // 2)
+    lower_ids = [voter for voter in state.membership.voters if voter != peer and voter < state.id]
+    _campaign_soon(state, len(lower_ids) * state.config.heartbeat_interval_ms // 2)
 
 
 def _campaign_soon(state: State, delay_ms: int = 0) -> None:
@@ -206,11 +206,11 @@ def _campaign_soon(state: State, delay_ms: int = 0) -> None:
     """
     free_ms = max(state.now_ms, state.promised_until_ms)
     state.election_deadline_ms = min(
-        state.election_deadline_ms, free_ms + delay_ms + _moment_ms(state)
+        state.election_deadline_ms, free_ms + delay_ms + _jitter_ms(state)
     )
 
 
-def _moment_ms(state: State) -> int:
+def _jitter_ms(state: State) -> int:
     """A short random delay, so that not all servers campaign at once."""
     return state.random.randint(1, max(1, state.config.heartbeat_interval_ms // 4))
 
@@ -224,7 +224,7 @@ def handle_timeout_now(state: State, message: TimeoutNow) -> None:
         and _may_campaign(state)
         and state.log.last_index == message.last_index
     ):
-        _stand(state, transfer=True)
+        _become_candidate(state, transfer=True)
 
 
 def _is_electable(state: State, request: PreVoteRequest | VoteRequest) -> bool:
@@ -250,15 +250,15 @@ def handle_pre_vote_request(state: State, message: PreVoteRequest) -> None:
     state.outbox.append(PreVoteReply(term, state.id, message.sender, granted))
     if not granted:
         if message.term > state.term and state.role in (Role.FOLLOWER, Role.PRE_CANDIDATE):
-            state.has_stood_back = True
+            state.has_deferred_campaign = True
             _campaign_soon(state)
         return
-    courtesy_ms = state.now_ms + state.config.heartbeat_interval_ms
+    postponed_ms = state.now_ms + state.config.heartbeat_interval_ms
     if state.role is Role.PRE_CANDIDATE and message.sender < state.id:
         state.role, state.votes = Role.FOLLOWER, {}
-        state.election_deadline_ms = courtesy_ms
+        state.election_deadline_ms = postponed_ms
     elif state.role is Role.FOLLOWER:
-        state.election_deadline_ms = max(state.election_deadline_ms, courtesy_ms)
+        state.election_deadline_ms = max(state.election_deadline_ms, postponed_ms)
 
 
 def handle_pre_vote_reply(state: State, message: PreVoteReply) -> None:
@@ -272,8 +272,8 @@ def handle_pre_vote_reply(state: State, message: PreVoteReply) -> None:
 
 def handle_vote_request(state: State, message: VoteRequest) -> None:
     """Vote at most once in a term, and only for a log as new as this one (paper, 5.2, 5.4.1)."""
-    free = state.vote == message.sender or (state.vote == 0 and state.leader == 0)
-    may_vote = free and (message.transfer or not lease.is_promised(state))
+    has_free_vote = state.vote == message.sender or (state.vote == 0 and state.leader == 0)
+    may_vote = has_free_vote and (message.transfer or not lease.is_promised(state))
     granted = may_vote and _is_electable(state, message)
     if granted:
         state.become_follower(state.term, 0)

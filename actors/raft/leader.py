@@ -1,7 +1,8 @@
 """What a leader does: heartbeats, replication, commitment, reads (paper, 5.3 and 5.4).
 
-Steps only note what happened. Sending is decided once for each Ready, in ``prepare``. Thus several
-proposals become one Append for each follower, and an Append carries the newest commit index.
+Steps only record what happened. Sending is decided once for each Ready, in ``prepare``. Thus
+several proposals become one Append for each follower, and an Append carries the newest commit
+index.
 """
 
 from collections.abc import Callable
@@ -55,7 +56,9 @@ _context_acked = attrgetter("context_acked")
 _lease_until_ms = attrgetter("lease_until_ms")
 
 
-def _reached(state: State, leadership: Leadership, own: int, of: Callable[[Progress], int]) -> int:
+def _quorum_value(
+    state: State, leadership: Leadership, own: int, of: Callable[[Progress], int]
+) -> int:
     """The highest value of ``of(progress)`` that a majority of the voters has reached.
 
     ``own`` is the leader's value, which counts only if the leader is a voter (dissertation, 4.2.2).
@@ -76,7 +79,7 @@ def quorum_contact_ms(state: State) -> int:
     A stalled follower counts if its host has reported that it is alive (``stalls.py``).
     """
     assert state.leadership is not None
-    return _reached(state, state.leadership, state.now_ms, _contact_ms)
+    return _quorum_value(state, state.leadership, state.now_ms, _contact_ms)
 
 
 def tick(state: State, leadership: Leadership) -> None:
@@ -195,7 +198,7 @@ def advance_commit(state: State) -> None:
     log = state.log
     if log.commit_index == log.last_index:
         return
-    index = _reached(state, leadership, log.persisted_index, _match_index)
+    index = _quorum_value(state, leadership, log.persisted_index, _match_index)
     if index > log.commit_index and log.term_at(index) == state.term:
         log.commit_to(index)
 
@@ -224,7 +227,7 @@ def handle_append_reply(state: State, message: AppendReply) -> None:
         place = log.find_conflict_by_term(message.hint_index, message.hint_term)
         progress.refuse(message.index, place.index)
         return
-    news = progress.acknowledge(message.index, state.now_ms)
+    has_advanced = progress.acknowledge(message.index, state.now_ms)
     if progress.state is ProgressState.PROBE:
         progress.become_replicate()
     elif progress.transfer is not None:
@@ -234,7 +237,7 @@ def handle_append_reply(state: State, message: AppendReply) -> None:
             # The snapshot is installed, but the next entries were compacted meanwhile: send a newer
             # one.
             progress.become_snapshot(log.snapshot)
-    if news:
+    if has_advanced:
         advance_commit(state)
         if state.leadership is not None:
             handover.relinquish(state, state.leadership)
@@ -262,7 +265,7 @@ def handle_heartbeat_reply(state: State, message: HeartbeatReply) -> None:
         progress.lease_until_ms = lease.relied_on_until(sent_ms, message.lease_ms)
         # The leader needs no promise of its own, because its lease ends when it steps down.
         own_ms = max(leadership.lease_until_ms, progress.lease_until_ms)
-        leadership.lease_until_ms = _reached(state, leadership, own_ms, _lease_until_ms)
+        leadership.lease_until_ms = _quorum_value(state, leadership, own_ms, _lease_until_ms)
     if message.context > progress.context_acked:
         progress.context_acked = message.context
         _confirm_reads(state, leadership)
@@ -314,7 +317,7 @@ def _is_confirmed_by(state: State, leadership: Leadership, witness: int) -> bool
     return (
         witness != 0
         and state.log.commit_index >= leadership.term_start
-        and _reached(state, leadership, 1, lambda progress: progress.peer == witness) == 1
+        and _quorum_value(state, leadership, 1, lambda progress: progress.peer == witness) == 1
     )
 
 
@@ -333,7 +336,7 @@ def _may_start_reads(state: State, leadership: Leadership, rounds_max: int) -> b
 
 
 def _confirm_reads(state: State, leadership: Leadership) -> None:
-    confirmed = _reached(state, leadership, leadership.context, _context_acked)
+    confirmed = _quorum_value(state, leadership, leadership.context, _context_acked)
     state.reads.extend(leadership.reads.confirm(confirmed))
 
 
@@ -342,7 +345,7 @@ def _confirm_reads(state: State, leadership: Leadership) -> None:
 
 def prepare(state: State, leadership: Leadership) -> None:
     """Put what every follower should get now into the outbox, small messages first."""
-    if leadership.errands:
+    if leadership.has_membership_work:
         membership_changes.drive(state, leadership)
     if leadership.handover is not None:
         handover.proceed(state, leadership)
@@ -356,7 +359,7 @@ def prepare(state: State, leadership: Leadership) -> None:
         _start_round(state, leadership, state.config.read_rounds_max)
     slices: dict[int, tuple[Entry, ...]] = {}
     log = state.log
-    lacking: list[Progress] = []
+    lacking_commit: list[Progress] = []
     for progress in leadership.progress.values():
         if progress.state is _REPLICATE and (
             progress.next_index <= log.last_index or progress.nudge
@@ -364,24 +367,24 @@ def prepare(state: State, leadership: Leadership) -> None:
             _send_entries(state, progress, slices)
         if progress.state is _REPLICATE:
             if progress.commit_sent < min(log.commit_index, progress.match_index):
-                lacking.append(progress)
+                lacking_commit.append(progress)
             continue
         if progress.state is ProgressState.PROBE and not progress.probe_sent:
             _send_probe(state, progress)
         if progress.state is ProgressState.SNAPSHOT:
             transfers.proceed(state, progress)
-    if lacking:
-        _send_commit(state, leadership, lacking)
+    if lacking_commit:
+        _send_commit(state, leadership, lacking_commit)
     else:
         leadership.commit_deadline_ms = 0
 
 
-def _send_commit(state: State, leadership: Leadership, lacking: list[Progress]) -> None:
-    """Send the commit index to the ``lacking`` followers, unless an Append will soon carry it."""
+def _send_commit(state: State, leadership: Leadership, lacking_commit: list[Progress]) -> None:
+    """Send the commit index to the followers that lack it, unless an Append will soon carry it."""
     deadline_ms = leadership.commit_deadline_ms or state.now_ms + state.config.commit_delay_ms
     may_wait = leadership.stream_end == state.log.last_index
     leadership.commit_deadline_ms = 0
-    for progress in lacking:
+    for progress in lacking_commit:
         needed = max(leadership.stream_start, progress.commit_wanted)
         if may_wait and progress.commit_sent >= needed:
             leadership.commit_deadline_ms = deadline_ms

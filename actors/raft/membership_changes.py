@@ -241,7 +241,7 @@ def sync_members(state: State, leadership: Leadership) -> None:
             leadership.removed.setdefault(peer, 0)
         else:  # a removed server may have been added again
             leadership.removed.pop(peer, None)
-    leadership.errands = state.id not in state.membership.voters or any(
+    leadership.has_membership_work = state.id not in state.membership.voters or any(
         member.role is MemberRole.JOINING or member.replaces for member in state.membership.members
     )
     leadership.recount = True
@@ -279,7 +279,7 @@ def drive(state: State, leadership: Leadership) -> None:
     if state.id not in configuration.membership.voters:
         handover.leave(state, leadership)
         return
-    if not leadership.errands or log.commit_index < leadership.term_start:
+    if not leadership.has_membership_work or log.commit_index < leadership.term_start:
         return
     for member in configuration.membership.members:
         changed = _errand(state, leadership, member)

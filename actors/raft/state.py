@@ -54,7 +54,7 @@ class Leadership:
         self.removed: dict[int, int] = {}
         # A membership step is pending, or this leader has lost its vote
         # (``membership_changes.drive``).
-        self.errands = False
+        self.has_membership_work = False
         # The membership has changed, so majorities must be recomputed.
         self.recount = False
         self.handover: Handover | None = None
@@ -101,7 +101,7 @@ class State:
         "election_deadline_ms",
         "fitness",
         "floor",
-        "has_stood_back",
+        "has_deferred_campaign",
         "hurried_campaigns",
         "hurried_until_ms",
         "id",
@@ -157,8 +157,8 @@ class State:
             )
         self.leader = 0
         self.leader_heard_ms = now_ms
-        # Whether this server has already let other candidates go first since the leader was lost.
-        self.has_stood_back = False
+        # Whether this server has let other candidates go first since the leader was lost.
+        self.has_deferred_campaign = False
         # How many more election timeouts are short, because the leader is known to be dead.
         self.hurried_campaigns = 0
         # After a start, election timeouts are also short until ``hurried_until_ms``, unless a
@@ -293,7 +293,7 @@ class State:
         self.votes = {}
         if leader:
             self.hurried_campaigns = self.hurried_until_ms = 0
-            self.has_stood_back = False
+            self.has_deferred_campaign = False
         self.reset_election_deadline()
 
     def drop(self) -> None:

@@ -34,12 +34,12 @@ from rayft.actors.database.rpc.replies import Reply, lost_replies
 from rayft.actors.database.rpc.traffic import Traffic
 
 # The interval between probes of a peer whose connection broke.
-LOOK_AGAIN_SECONDS = 0.5
+PROBE_INTERVAL_SECONDS = 0.5
 # The interval at which expired undelivered replies are dropped.
 SWEEP_SECONDS = 10.0
-# The limits on replies buffered for an unreachable gateway (``_Kept``). After a long partition gRPC
-# lets two minutes pass between two attempts to connect, so one direction may heal that much later
-# than the other.
+# The limits on replies buffered for an unreachable gateway (``_UndeliveredReplies``). After a long
+# partition gRPC lets two minutes pass between two attempts to connect, so one direction may heal
+# that much later than the other.
 KEPT_SECONDS = 180.0
 KEPT_BYTES_MAX = 16 * 2**20
 # All Ray calls to one actor share a connection, so larger bulk messages go through the object
@@ -53,7 +53,7 @@ LOST = "lost"
 OUTDATED = "outdated"
 
 
-class _Kept:
+class _UndeliveredReplies:
     """Buffers replies to gateways that are currently unknown or unreachable.
 
     A gateway that is introduced to this server may ask before this server is introduced to it, and
@@ -162,14 +162,15 @@ class Transport:
         self._dials = dials
         self._peers: dict[int, Introduction] = {}
         self._gateways: dict[int, Introduction] = {}  # by key
-        self._unseen: set[int] = set()  # the keys of the gateways that are unreachable
-        self._kept = _Kept()
+        # The keys of the gateways that are unreachable.
+        self._unreachable_gateways: set[int] = set()
+        self._undelivered = _UndeliveredReplies()
         self._watches: dict[Future[Any], Introduction] = {}
-        self._looks: dict[Future[Any], Introduction] = {}  # pending probes of unreachable peers
-        # The completed calls of ``_watches`` and ``_looks``.
+        self._probes: dict[Future[Any], Introduction] = {}  # pending probes of unreachable peers
+        # The completed calls of ``_watches`` and ``_probes``.
         self._ended_calls: queue.SimpleQueue[Future[Any]] = queue.SimpleQueue()
         # When to probe each unreachable peer.
-        self._out_of_sight: list[tuple[float, Introduction]] = []
+        self._next_probes: list[tuple[float, Introduction]] = []
         self._lock = threading.Lock()
         self._thread = threading.Thread(target=self._watch, name="watch", daemon=True)
 
@@ -195,8 +196,8 @@ class Transport:
                 if newcomer.key in self._gateways:
                     return False
                 self._gateways[newcomer.key] = newcomer
-                kept = self._kept.take(newcomer.key)
-            self._looks[self._future(newcomer.handle.describe.remote())] = newcomer
+                kept = self._undelivered.take(newcomer.key)
+            self._probes[self._future(newcomer.handle.describe.remote())] = newcomer
         log.info("met", kind=newcomer.kind, id=newcomer.server_id, incarnation=newcomer.incarnation)
         # Calls to another Ray cluster would go to the same port, but all on one connection.
         dials = self._dials or isinstance(newcomer.handle, RemoteActor)
@@ -232,11 +233,11 @@ class Transport:
         if self._channels is not None and self._channels.reply(gateway, replies):
             return
         known = self._gateways.get(gateway)
-        if known is None or gateway in self._unseen:
+        if known is None or gateway in self._unreachable_gateways:
             with self._lock:
                 known = self._gateways.get(gateway)
-                if known is None or gateway in self._unseen:
-                    self._kept.keep(gateway, replies)
+                if known is None or gateway in self._unreachable_gateways:
+                    self._undelivered.keep(gateway, replies)
                     return
         try:
             known.handle.deliver.remote(self._server_id, encode_replies(replies), self._group)
@@ -266,11 +267,11 @@ class Transport:
         """Tell the leader's decision to all gateways."""
         self._tell_gateways("announce_health", msgpack.encode(health))
 
-    def _tell_gateways(self, method: str, *news: Any) -> None:
+    def _tell_gateways(self, method: str, *arguments: Any) -> None:
         named = *self._named(self._group), tuple(self.decisions)
         for known in list(self._gateways.values()):
             with suppress(RayError):
-                getattr(known.handle, method).remote(*news, named)
+                getattr(known.handle, method).remote(*arguments, named)
 
     def _named(self, number: int) -> Named:
         return number, tuple(self._cluster())
@@ -295,7 +296,7 @@ class Transport:
             known = [*self._peers.values(), *self._gateways.values()]
         for one in known:
             if one.process_key == other.process_key:
-                self._gone(one)
+                self._on_process_ended(one)
 
     def forget_replaced(self, is_replaced: Callable[[Introduction], bool]) -> None:
         """Forget the servers whose place another has taken, and their gateways.
@@ -307,7 +308,7 @@ class Transport:
             known = [*self._peers.values(), *self._gateways.values()]
         for one in known:
             if one.server_id in ids:
-                self._gone(one)
+                self._on_process_ended(one)
 
     def _future(self, call: Any) -> Future[Any]:
         """The future of an actor call, whose completion wakes the watching thread."""
@@ -317,75 +318,75 @@ class Transport:
 
     def _watch(self) -> None:
         while True:
-            self._look_again()
+            self._probe_unreachable()
             with self._lock:
-                self._kept.sweep()
-            wait = LOOK_AGAIN_SECONDS if self._out_of_sight else SWEEP_SECONDS
+                self._undelivered.sweep()
+            wait = PROBE_INTERVAL_SECONDS if self._next_probes else SWEEP_SECONDS
             with suppress(queue.Empty):
-                self._ended(self._ended_calls.get(timeout=wait))
+                self._on_call_ended(self._ended_calls.get(timeout=wait))
 
-    def _ended(self, call: Future[Any]) -> None:
+    def _on_call_ended(self, call: Future[Any]) -> None:
         """Handle the completion of a ``watch`` call, or of a probe of a peer."""
         with self._lock:
-            found = self._looks.pop(call, None)
-            peer = found or self._watches.pop(call)
+            probed = self._probes.pop(call, None)
+            peer = probed or self._watches.pop(call)
         try:
             call.result()
         except ActorUnavailableError:
-            self._lost_sight(peer, news=found is None)
+            self._on_connection_lost(peer, was_reachable=probed is None)
         except RayError:
-            self._gone(peer)
+            self._on_process_ended(peer)
         else:
-            if found is None:
-                self._gone(peer)
+            if probed is None:
+                self._on_process_ended(peer)
             else:
-                self._seen(peer)
+                self._on_reachable(peer)
 
-    def _lost_sight(self, peer: Introduction, *, news: bool) -> None:
+    def _on_connection_lost(self, peer: Introduction, *, was_reachable: bool) -> None:
         """Handle a broken connection to a peer, which may be dead or beyond a partition."""
-        self._out_of_sight.append((time.monotonic() + LOOK_AGAIN_SECONDS, peer))
+        self._next_probes.append((time.monotonic() + PROBE_INTERVAL_SECONDS, peer))
         if peer.kind == "gateway":
             with self._lock:
-                self._unseen.add(peer.key)
-        if news:
+                self._unreachable_gateways.add(peer.key)
+        if was_reachable:
             log.info("unreachable", kind=peer.kind, id=peer.server_id, incarnation=peer.incarnation)
             if peer.kind == "server":
                 self._on_unreachable(peer.server_id)
 
-    def _look_again(self) -> None:
+    def _probe_unreachable(self) -> None:
         """Probe the unreachable peers that are due, unless they have been replaced."""
-        due = [peer for at, peer in self._out_of_sight if at <= time.monotonic()]
+        due = [peer for at, peer in self._next_probes if at <= time.monotonic()]
         if not due:
             return
-        self._out_of_sight = [entry for entry in self._out_of_sight if entry[1] not in due]
+        self._next_probes = [entry for entry in self._next_probes if entry[1] not in due]
         for peer in due:
             if self._is_known(peer):
                 with self._lock:
-                    self._looks[self._future(peer.handle.describe.remote())] = peer
+                    self._probes[self._future(peer.handle.describe.remote())] = peer
 
     def _is_known(self, peer: Introduction) -> bool:
         if peer.kind == "gateway":
             return self._gateways.get(peer.key) is peer
         return self._peers.get(peer.server_id) is peer
 
-    def _seen(self, peer: Introduction) -> None:
+    def _on_reachable(self, peer: Introduction) -> None:
         """Start watching a peer that has answered, for the first time or again."""
         log.info("reachable", kind=peer.kind, id=peer.server_id, incarnation=peer.incarnation)
         with self._lock:
             self._watches[self._future(peer.handle.watch.remote())] = peer
-            back = peer.key in self._unseen
-            self._unseen.discard(peer.key)
-            kept = self._kept.take(peer.key) if back else []
+            is_back = peer.key in self._unreachable_gateways
+            self._unreachable_gateways.discard(peer.key)
+            kept = self._undelivered.take(peer.key) if is_back else []
         for replies in kept:
             self.reply(peer.key, replies)
-        if back:
+        if is_back:
             self._on_gateway_back()
 
-    def _gone(self, gone: Introduction) -> None:
+    def _on_process_ended(self, gone: Introduction) -> None:
         """Forget a peer whose process has died or stopped."""
         with self._lock:
             known = self._is_known(gone)
-            self._unseen.discard(gone.key)
+            self._unreachable_gateways.discard(gone.key)
             if known and gone.kind == "gateway":
                 del self._gateways[gone.key]
             elif known:

@@ -37,7 +37,7 @@ class Announcer:
         health: HealthMonitor,
         rollbacks: RollbackGuard,
         links: ServerLinks,
-        surroundings: ServerEnvironment,
+        environment: ServerEnvironment,
         send: Callable[[int, Note], None],
     ) -> None:
         self._server_id = core.server_id
@@ -47,7 +47,7 @@ class Announcer:
         self._health = health
         self._rollbacks = rollbacks
         self._links = links
-        self._around = surroundings
+        self._environment = environment
         self._send = send
         self._leader_logged = -1  # the leader that was logged last
         # The arguments last passed to each announcing function.
@@ -67,17 +67,17 @@ class Announcer:
             self._log_leader()
             self._tell_connected()
         if core.role is Role.LEADER:
-            self._tell(self._around.tell_readers, core.term, self._administrator.readers)
-            self._tell(self._around.tell_health, self._health.announcement)
+            self._tell(self._environment.tell_readers, core.term, self._administrator.readers)
+            self._tell(self._environment.tell_health, self._health.announcement)
             # A new member must know at once how much this server has stored, since a snapshot of
             # it from before the change would be a majority by itself.
             if self._unheard_due or core.membership is not self._membership:
                 self._unheard_due = False
                 self._membership = core.membership
-                self._tell(self._around.tell_unheard, core.term, self._administrator.unheard)
+                self._tell(self._environment.tell_unheard, core.term, self._administrator.unheard)
                 self._observe_members()
         elif core.removed:
-            self._around.removed()
+            self._environment.removed()
 
     @any_thread
     def announce_again(self) -> None:

@@ -87,16 +87,16 @@ class Assembly:
         directory: OpenDataDirectory,
         links: ServerLinks,
         mailbox: Mailbox,
-        surroundings: ServerEnvironment,
+        environment: ServerEnvironment,
         inform: Callable[[Request], Reply],
     ) -> None:
         self.settings = settings
         self.directory = directory
         self._links = links
         self.mailbox = mailbox
-        self._around = surroundings
+        self._environment = environment
         self.rollbacks = RollbackGuard(directory.disk, directory.identity)
-        opened = OpenedState(settings, directory, surroundings, self.rollbacks)
+        opened = OpenedState(settings, directory, environment, self.rollbacks)
         self.wal = opened.wal
         self.snapshots = opened.snapshots
         self.replica = opened.replica
@@ -119,7 +119,7 @@ class Assembly:
         opened.keeper.begin_repairs(
             self.maintenance.repairer, self.core, has_graph=self.machine.has_graph
         )
-        write_heartbeat, interval_ms = surroundings.write_heartbeat, settings.heartbeat_interval_ms
+        write_heartbeat, interval_ms = environment.write_heartbeat, settings.heartbeat_interval_ms
         self._stalls = (
             StallDetector(self.core, interval_ms, write_heartbeat) if write_heartbeat else None
         )
@@ -134,7 +134,7 @@ class Assembly:
 
     @property
     def now_ms(self) -> int:
-        return int(self._around.clock() * 1000)
+        return int(self._environment.clock() * 1000)
 
     # ----------------------------------------------------------------- building
 
@@ -155,26 +155,26 @@ class Assembly:
 
     def _build_machine(self, opened: OpenedState) -> None:
         settings = self.settings
-        around = self._around
+        environment = self._environment
         mailbox = self.mailbox
         host = ServerHost(
             settings,
             self.directory,
-            around,
+            environment,
             mailbox,
             self.core,
             self.sender,
             opened.keeper,
             self._send_image,
         )
-        kept_views = KeptViews(lambda: self.replica, around.clock)
+        kept_views = KeptViews(lambda: self.replica, environment.clock)
         self.morsels, self.relay = self._build_exchange(host, kept_views)
         self.executor = Executor(
-            self.morsels.within(around),
+            self.morsels.within(environment),
             self._links.reply,
             mailbox.statements.submit,
             settings.queries,
-            around.new_engine,
+            environment.new_engine,
             after_pending=lambda task: host.submit(partial(self.machine.writer.defer, task)),
             admit=lambda size: self.machine.room.check_growth(size),
             shrink_readers=lambda size: self.fleet.shrink(size),
@@ -182,8 +182,8 @@ class Assembly:
         self._share_machine()
         watch = DigestWatch(
             settings.server_id,
-            run=around.run_reads,
-            clock=around.clock,
+            run=environment.run_reads,
+            clock=environment.clock,
             entries=settings.digest_entries,
             seconds=settings.digest_seconds,
             new_throttle=lambda: self.machine_thread.new_throttle(),
@@ -192,25 +192,25 @@ class Assembly:
         reading = self.machine.reading
         reading.found_in_log = opened.found_in_log
         reading.found_committed = self.core.commit_index
-        reading.freshness.next_number = around.randomness.randint(1, 2**31)
+        reading.freshness.next_number = environment.randomness.randint(1, 2**31)
         self._begin_without_graph()
 
     def _build_threads(self, opened: OpenedState) -> None:
         settings = self.settings
-        around = self._around
+        environment = self._environment
         mailbox = self.mailbox
         self.machine_thread = MachineThread(
             self.machine,
             self.snapshots,
             mailbox,
-            around.fail,
+            environment.fail,
             new_maintenance=self._new_maintenance,
             threshold=settings.log_size_snapshot_threshold,
             snapshot_index=self.replica.applied_index,
-            spawn=around.spawn,
-            clock=around.clock,
-            thread_time=around.thread_time,
-            pause=around.pause,
+            spawn=environment.spawn,
+            clock=environment.clock,
+            thread_time=environment.thread_time,
+            pause=environment.pause,
             server_id=settings.server_id,
             covered=[
                 (entry.index, len(entry.data))
@@ -220,25 +220,29 @@ class Assembly:
         )
         assert isinstance(self.machine_thread.maintenance, Maintenance)
         self.maintenance: Maintenance = self.machine_thread.maintenance
-        self.reclaimer = Reclaimer(self.machine_thread, around.clock)
-        self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
+        self.reclaimer = Reclaimer(self.machine_thread, environment.clock)
+        self._scrubber = Scrubber(
+            self.snapshots.blocks, environment.spawn, environment.clock, environment.fail
+        )
         save = self.reclaimer.want_checkpoint
-        self._index_watch = IndexWatch(self.replica.databases, around.spawn, around.clock, save)
+        self._index_watch = IndexWatch(
+            self.replica.databases, environment.spawn, environment.clock, save
+        )
         self.health = self._new_monitor()
         install, disk = self.machine_thread.install, self.directory.disk
-        probe = DiskProbe(disk) if around.probes_disk else None
+        probe = DiskProbe(disk) if environment.probes_disk else None
         self.log_thread = LogThread(
             self.wal, self.snapshots, mailbox, install, self.health.disk, probe
         )
         has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
-        launcher, reply = around.reader_launcher if has_files else None, self._links.reply
+        launcher, reply = environment.reader_launcher if has_files else None, self._links.reply
         self.fleet = Fleet(
-            self.machine, self.core, self.snapshots, launcher, reply, around.cores, self.relay
+            self.machine, self.core, self.snapshots, launcher, reply, environment.cores, self.relay
         )
 
     def _new_maintenance(self, thread: MachineThread) -> Maintenance:
         members = partial(other_members, self.core)
-        return Maintenance(thread, self.snapshots, self._around.spawn, members, self.connected)
+        return Maintenance(thread, self.snapshots, self._environment.spawn, members, self.connected)
 
     def connected(self) -> list[int]:
         """The ids of the servers that this one reaches."""
@@ -251,29 +255,29 @@ class Assembly:
         self.log_thread.send_image(peer, wanted, self.machine_thread.save_now)
 
     def _new_monitor(self) -> HealthMonitor:
-        settings, around = self.settings, self._around
-        wishes = MonitorSettings(
+        settings, environment = self.settings, self._environment
+        monitor_settings = MonitorSettings(
             preferred=settings.preferred_leaders,
             usual_leader=settings.usual_leader,
             keeps_leader=settings.keeps_leader,
             silent_ms=settings.election_timeout_max_ms,
-            thresholds=around.thresholds,
+            thresholds=environment.thresholds,
         )
         ports = MonitorPorts(
-            clock=around.clock,
-            written_bytes=around.written_bytes,
+            clock=environment.clock,
+            written_bytes=environment.written_bytes,
             send=self.mailbox.send_note,
             probe_disk=lambda: self.log_thread.probe(),
             notes=self.machine.reported_problems,
             is_busy=lambda: bool(self.executor.transactions.oldest_write_versions()),
         )
-        return HealthMonitor(self.core, wishes, ports)
+        return HealthMonitor(self.core, monitor_settings, ports)
 
     def _build_exchange(self, host: ServerHost, kept_views: KeptViews) -> tuple[Exchange, Relay]:
         has_graph = self.case is None and not self.is_witness
         return server_exchange(
-            self._around,
-            self._around.morsel_threads if has_graph else NO_THREADS,
+            self._environment,
+            self._environment.morsel_threads if has_graph else NO_THREADS,
             kept_views,
             host,
             lambda: self.executor.morsel_context(),
@@ -329,7 +333,7 @@ class Assembly:
             self.sender,
             administrator=self.administrator,
             unarchived=unarchived,
-            dismiss=self._around.dismiss,
+            dismiss=self._environment.dismiss,
             become=self._become,
             on_morsel_message=self.relay.deliver,
             on_evidence=self._hear_evidence,
@@ -343,7 +347,7 @@ class Assembly:
             self.health,
             self.rollbacks,
             self._links,
-            self._around,
+            self._environment,
             self.mailbox.send_note,
         )
 
@@ -399,7 +403,7 @@ class Assembly:
 
         Returns False as soon as ``run_step`` does. The next turn then runs the remaining steps.
         """
-        mailbox, now, steps = self.mailbox, self._around.clock(), self._next_steps
+        mailbox, now, steps = self.mailbox, self._environment.clock(), self._next_steps
         if len(steps) < len(self._steps):
             steps += self._steps
         while steps:
@@ -463,7 +467,7 @@ class Assembly:
         """Record in the directory whether this server is a witness, and restart it as such."""
         self.directory.set_witness(witness)
         kind = "a witness" if witness else "a server with a graph"
-        self._around.fail(Restart(f"it becomes {kind}"))
+        self._environment.fail(Restart(f"it becomes {kind}"))
 
     def sweep(self) -> None:
         """Do the periodic work: drop requests that waited too long, and report connections."""
@@ -477,8 +481,8 @@ class Assembly:
             submit(lambda: self.machine.report_findings(self._index_watch.sweep()))
         if self.case is None:
             submit(self.maintenance.sweep)
-        submit(partial(self.machine.sweep, self._around.clock()))
+        submit(partial(self.machine.sweep, self._environment.clock()))
         self.mailbox.requests.submit(self.mailbox.skip_missing)
         self.announcer.sweep()
-        if self.rollbacks.claim_save(self._around.clock()):
-            self._around.spawn("last-seen", self.rollbacks.save)
+        if self.rollbacks.claim_save(self._environment.clock()):
+            self._environment.spawn("last-seen", self.rollbacks.save)

@@ -213,12 +213,13 @@ class RaftServer:
         self._administrator = administrator
         # Followers' pending requests for the read index: (peer, request number) by token. These
         # tokens are negative.
-        self._questions: dict[int, tuple[int, int]] = {}
-        self._last_question = 0
+        self._follower_reads: dict[int, tuple[int, int]] = {}
+        self._last_follower_token = 0
         self._dismiss = dismiss
         self._dismissed_ms: dict[int, int] = {}
         self._now_ms = 0
-        self._news = False  # the result of ``advance`` for the current batch of events
+        # The result of ``advance`` for the current batch of events.
+        self._needs_administration = False
         sender.set_members(directories_of(core.membership))
         self._committed = core.membership
         self._record_committed()
@@ -233,12 +234,12 @@ class RaftServer:
         core, administrator = self.core, self._administrator
         core.advance_clock(now_ms)
         self._now_ms = now_ms
-        self._news = False
+        self._needs_administration = False
         for event in events:
             self._take(event)
         self._drain()
-        if self._news or administrator.follows_log:
-            self._news = True
+        if self._needs_administration or administrator.follows_log:
+            self._needs_administration = True
             administrator.turn(now_ms / 1000)
             for peer, probe in administrator.health.bulk_probes():
                 self._network.send(peer, self._sender.seal([encode_note(probe)]), Traffic.BULK)
@@ -247,9 +248,9 @@ class RaftServer:
             self._record_committed()
         # If this server is the only voter, a tick among the events has renewed its read lease.
         # Publish the lease to the reader processes.
-        if self._news:
+        if self._needs_administration:
             self._post(())
-        return self._news
+        return self._needs_administration
 
     def was_removed(self, server_id: int) -> bool:
         """Whether a committed entry has removed a server from the cluster.
@@ -277,7 +278,7 @@ class RaftServer:
         elif isinstance(event, ReadRequest):
             self.core.step(ReadIndex(event.token))
         else:
-            self._news = True
+            self._needs_administration = True
             self._take_other(event)
 
     def _take_other(self, event: _OtherEvent) -> None:
@@ -342,7 +343,7 @@ class RaftServer:
             self.core.dropped += 1
             return
         if isinstance(note, FreshnessAsked):
-            self._asked(sender, note)
+            self._start_follower_read(sender, note)
         elif isinstance(note, KindWanted):
             self._become(note.witness)
         elif isinstance(note, MorselMessage):
@@ -356,12 +357,12 @@ class RaftServer:
         else:
             self._machine.on_peer_note(sender, note)
 
-    def _asked(self, peer: int, note: FreshnessAsked) -> None:
+    def _start_follower_read(self, peer: int, note: FreshnessAsked) -> None:
         """Start a ReadIndex on behalf of a follower. Only a leader will answer it."""
-        self._last_question -= 1
-        self._questions[self._last_question] = peer, note.question
-        agrees = note.term == self.core.term & TERM_MASK
-        self.core.step(ReadIndex(self._last_question, witness=peer if agrees else 0))
+        self._last_follower_token -= 1
+        self._follower_reads[self._last_follower_token] = peer, note.question
+        is_same_term = note.term == self.core.term & TERM_MASK
+        self.core.step(ReadIndex(self._last_follower_token, witness=peer if is_same_term else 0))
 
     def _send_note(self, peer: int, note: Note) -> None:
         if isinstance(note, FreshnessAsked):  # the term must be current at the time of sending
@@ -406,10 +407,10 @@ class RaftServer:
     def _carry_out(self, ready: Ready) -> None:
         self._post(ready.committed)
         if ready.soft_state is not None:
-            self._news = True
+            self._needs_administration = True
             self._machine.role_changed(ready.soft_state)
         if ready.membership is not None:
-            self._news = True
+            self._needs_administration = True
             self._sender.set_members(directories_of(ready.membership))
             self._administrator.membership_changed(ready.membership)
             self._on_membership()
@@ -440,7 +441,7 @@ class RaftServer:
         """
         for read in ready.reads:
             if read.token < 0:
-                peer, question = self._questions.pop(read.token)
+                peer, question = self._follower_reads.pop(read.token)
                 self._send_note(peer, FreshnessTold(question, read.index))
             elif read.token < FIRST_TOKEN:
                 self._machine.reads_ready([read])
@@ -448,7 +449,7 @@ class RaftServer:
                 self._administrator.read_ready(read.token)
         for token in ready.reads_failed:
             if token < 0:
-                self._questions.pop(token, None)
+                self._follower_reads.pop(token, None)
             elif token < FIRST_TOKEN:
                 self._machine.reads_failed([token])
             else:

@@ -84,7 +84,11 @@ class Lane:
             tasks.popleft()()
             count -= 1
         with mailbox.lock:
-            self.due, self.is_long = (_NOW, self.is_long) if tasks else (inf, False)
+            if tasks:
+                self.due = _NOW
+            else:
+                self.due = inf
+                self.is_long = False
         wait = finish()
         with mailbox.lock:
             self.is_taken = False

@@ -51,12 +51,12 @@ class OpenedState:
         self,
         settings: ServerSettings,
         directory: OpenDataDirectory,
-        surroundings: ServerEnvironment,
+        environment: ServerEnvironment,
         rollbacks: RollbackGuard,
     ) -> None:
         self.settings = settings
         self.directory = directory
-        self._around = surroundings
+        self._environment = environment
         disk = self.directory.disk
         self.wal = WriteAheadLog(disk)
         stored = self.wal.read()
@@ -64,15 +64,15 @@ class OpenedState:
         self.keeper = ServerKeeper(
             settings.server_id,
             disk,
-            surroundings,
-            surroundings.fail,
+            environment,
+            environment.fail,
             has_graphs=not self.is_witness,
         )
         self.snapshots = self.keeper.snapshots
         self.case = resume(disk, self.snapshots)
         # Such a server starts as in quarantine, but its case is not stored, and no file is moved.
         failure = take_awaits_leader(disk)
-        self.awaits_leader = bool(failure) and self.case is None and not surroundings.is_in_process
+        self.awaits_leader = bool(failure) and self.case is None and not environment.is_in_process
         if self.awaits_leader:
             self.case = with_base(DivergenceRecord("", failure, 0, ""), self.snapshots)
         newest = self.settings.newest_format
@@ -87,8 +87,8 @@ class OpenedState:
             self.core = RaftCore(
                 self._core_config(),
                 restored,
-                self._around.randomness,
-                int(surroundings.clock() * 1000),
+                self._environment.randomness,
+                int(environment.clock() * 1000),
             )
         except ValueError as error:
             raise DirectoryRefused(f"{self.settings.directory}: {error}. " + DAMAGED) from error
@@ -142,9 +142,9 @@ class OpenedState:
         last_index = self.core.last_index
         # A server that is alone lists its incarnations, too: it may be a snapshot of a grown
         # cluster.
-        if not self._around.is_in_process:
+        if not self._environment.is_in_process:
             is_whole = (self.core.log.last_term, last_index) >= recovered.floor
-            incarnation_id = self._around.new_cluster_id()[:16]
+            incarnation_id = self._environment.new_cluster_id()[:16]
             rollbacks.record_incarnation(incarnation_id, last_index if is_whole else None)
         last_seen = [LastSeen(*one) for one in self.settings.last_seen]
         is_alone = self.core.membership.voters == (self.settings.server_id,)
@@ -218,7 +218,7 @@ class OpenedState:
             "fetch_round_trips": RAY_FETCH_ROUND_TRIPS if settings.transport == "ray" else 0,
             "hurries_at_start": True,
         }
-        fields.update(self._around.core)
+        fields.update(self._environment.core)
         fields["witness"] = self.is_witness
         if self.case is not None:
             fields["campaign"] = False

@@ -72,7 +72,7 @@ class ServerLoop:
     def stop(self) -> None:
         """End the threads. Unless the server has already ended, run a last turn for queued work."""
         with self._lock:
-            is_sound = not self._ended.is_set()
+            has_not_failed = not self._ended.is_set()
             self._ended.set()
             self._began.notify()
         self._poller.wake()
@@ -82,7 +82,7 @@ class ServerLoop:
         self._syncs.put(None)
         for thread in self._threads:
             thread.join(max(deadline - time.monotonic(), 0.0))
-        if is_sound and not self.is_running():
+        if has_not_failed and not self.is_running():
             self._guard(partial(self._turn, run_here))
 
     def is_running(self) -> bool:
@@ -116,7 +116,8 @@ class ServerLoop:
     def _run_step(self, lane: Lane, finish: Finish) -> bool:
         is_log = lane is self._mailbox.log
         if is_log or lane.is_long:
-            (self._syncs if is_log else self._jobs).put(partial(lane.run, finish))
+            jobs = self._syncs if is_log else self._jobs
+            jobs.put(partial(lane.run, finish))
             return True
         with self._lock:
             self._step, self._began_at = lane, time.monotonic()
@@ -125,10 +126,10 @@ class ServerLoop:
                 self._began.notify()
         lane.run(finish)
         with self._lock:
-            is_loop = self._step is lane and self._began_at == began_at
-            if is_loop:
+            still_owns_loop = self._step is lane and self._began_at == began_at
+            if still_owns_loop:
                 self._step = None
-        return is_loop and not self._ended.is_set()
+        return still_owns_loop and not self._ended.is_set()
 
     def _watch(self) -> None:
         """Hand the loop to a spare thread whenever a step takes long. Sleep while no step runs."""

@@ -227,7 +227,7 @@ def prior_terms_counted(patch: Patch) -> None:
         assert state.leadership is not None
         log = state.log
         log.commit_to(
-            leader._reached(state, state.leadership, log.persisted_index, leader._match_index)
+            leader._quorum_value(state, state.leadership, log.persisted_index, leader._match_index)
         )
 
     patch.setattr(leader, "advance_commit", advance_commit)
@@ -393,7 +393,7 @@ def old_configuration_commits(patch: Patch) -> None:
         voters = log.configuration_at(log.commit_index).membership.voters
         return quorum.majority_value([own if v == state.id else of(progress[v]) for v in voters])
 
-    patch.setattr(leader, "_reached", reached)
+    patch.setattr(leader, "_quorum_value", reached)
 
 
 # ----------------------------------------------------------------- witnesses

@@ -469,7 +469,7 @@ class Process:
             self.mailbox.post(PeerMet(server_id, life, place, peers, peer_format, witness=witness))
 
     def lost(self, other: Process) -> None:
-        """A life of another server has ended; as ``Transport._gone``."""
+        """Handle the end of another server's incarnation, as ``Transport`` does."""
         if self.links.peers.get(other.host.id) is other:
             del self.links.peers[other.host.id]
             self.post(PeerDown(other.host.id))

@@ -158,7 +158,9 @@ class Delivery:
                     self._lost(request, leader, term, lost)
                     continue
                 except TimeoutError:
-                    raise OutcomeUnknown(error_texts.unknown(self._silence(leader, term))) from None
+                    raise OutcomeUnknown(
+                        error_texts.unknown(self._describe_silence(leader, term))
+                    ) from None
                 if _is_answered(reply):
                     if self._terminated and is_redirect(reply):
                         self._check_not_terminated(request)
@@ -188,7 +190,9 @@ class Delivery:
         except ServerLost as lost:
             return (yield from self._resolve(client, request, deadline, lost))
         except TimeoutError:
-            raise OutcomeUnknown(error_texts.unknown(self._silence(server, term))) from None
+            raise OutcomeUnknown(
+                error_texts.unknown(self._describe_silence(server, term))
+            ) from None
         finally:
             self._release(request)
         _is_answered(reply)
@@ -378,21 +382,21 @@ class Delivery:
         or ``OutcomeUnknown``.
         """
         self._admit(request)
-        patience = limits.ADMINISTRATION_SECONDS_MAX if changes else self._timeout
-        deadline = self._clock() + patience
-        asked = 0  # the term of a lost leader that may have executed the statement
+        wait_seconds = limits.ADMINISTRATION_SECONDS_MAX if changes else self._timeout
+        deadline = self._clock() + wait_seconds
+        lost_term = 0  # the term of a lost leader that may have executed the statement
         try:
             while True:
                 try:
                     leader, term = yield from self._leader(
-                        client, deadline + self._timeout, asked, with_graph=False
+                        client, deadline + self._timeout, lost_term, with_graph=False
                     )
                     reply: Reply = yield self._ask(client, leader, term, request, deadline)
                 except ServerLost:
-                    asked, request.repeated = term, True
+                    lost_term, request.repeated = term, True
                     continue
                 except (NotLeader, TimeoutError) as error:
-                    if changes and (asked or isinstance(error, TimeoutError)):
+                    if changes and (lost_term or isinstance(error, TimeoutError)):
                         raise OutcomeUnknown(self._in_group(error_texts.UNKNOWN_CHANGE)) from None
                     if isinstance(error, TimeoutError) and self.view.leader:
                         raise NoLeader(str(self._unanswered(request, leader, term))) from None
@@ -444,7 +448,7 @@ class Delivery:
         """Prefix an error message with this group's number, if the cluster has several groups."""
         return error_texts.in_group(self.group, text) if self.locator.has_groups else text
 
-    def _silence(self, server: int, term: int) -> str:
+    def _describe_silence(self, server: int, term: int) -> str:
         """Describe a server whose answer is overdue, for an error message."""
         name = f"server {server}" + (f" of group {self.group}" if self.locator.has_groups else "")
         if 0 < term <= self.view.vacant_term:
@@ -457,7 +461,7 @@ class Delivery:
         If the request has a statement, that statement may be the reason why the server is busy. So
         the error then has a code that drivers do not retry, unless the leader has stepped down.
         """
-        text = f"{self._silence(server, term).capitalize()}. Nothing was done"
+        text = f"{self._describe_silence(server, term).capitalize()}. Nothing was done"
         if 0 < term <= self.view.vacant_term or not statement_of(request):
             return NotLeader(f"{text}; try again.")
         if server in self.view.unresponsive:
@@ -534,7 +538,7 @@ class Delivery:
         try:
             yield Sleep(RETRY_SECONDS)
         finally:
-            if not view.leader and view.term == term > view.vacant_term:
+            if not view.leader and view.term == term and term > view.vacant_term:
                 # No other leader has appeared, so try the same server again. It may have been
                 # elected without being ready to serve yet.
                 view.leader = server
@@ -646,18 +650,18 @@ class Delivery:
                 return (yield from self._leader(client, min(deadline, soon)))
             except NotLeader:
                 raise NoLeader(self._in_group(error_texts.NO_CURRENT_READ)) from None
-        patience = min(deadline - self._timeout, self._clock() + self._timeout)
+        give_up_at = min(deadline - self._timeout, self._clock() + self._timeout)
         while not (server := self._any_read_server(request)):
-            yield self._retry(patience, error_texts.NO_READ_SERVER)
+            yield self._retry(give_up_at, error_texts.NO_READ_SERVER)
         return server, 0
 
     def _avoid(self, server_id: int, refusal: Reply, began: float, deadline: float) -> Steps[None]:
         """Keep reads away from a server that has refused one, and pause before the next try."""
         if server := self.view.servers.get(server_id):
             server.avoided_until = self._clock() + AVOID_SECONDS
-        patience = limits.STALE_SECONDS_MAX if refusal.stale else self._timeout
+        wait_seconds = limits.STALE_SECONDS_MAX if refusal.stale else self._timeout
         reason = error_texts.STALE if refusal.stale else error_texts.NO_READ_SERVER
-        yield self._retry(min(deadline, began + patience), reason)
+        yield self._retry(min(deadline, began + wait_seconds), reason)
 
     def _retry(self, deadline: float, reason: str) -> Sleep:
         if self._clock() > deadline:

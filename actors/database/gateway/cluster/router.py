@@ -133,7 +133,8 @@ class Router:
         if request.group != self.group:
             self.routers[request.group].start(step, resume)
             return
-        server = (self.view.servers if step.server > 0 else self._readers)[step.server]
+        # Reader processes have negative ids.
+        server = self.view.servers[step.server] if step.server > 0 else self._readers[step.server]
         request.attempt = next(self._attempts)
         self._waiting[request.id] = _PendingRequest(step, request.attempt, server, resume)
         server.waiting += _load_of(request)
@@ -252,7 +253,7 @@ class Router:
             return self.in_group(newcomer.group).meet(newcomer)
         if not self.view.meet(newcomer):
             return False
-        if server := newcomer.kind == "server" and self.view.servers.get(newcomer.server_id):
+        if newcomer.kind == "server" and (server := self.view.servers.get(newcomer.server_id)):
             send = partial(self._send, newcomer)
             self._outboxes[server] = RequestBatcher(self.loop, send, self.fail)
             self._drop_lost_servers()
@@ -290,14 +291,14 @@ class Router:
         view = self.view
         before, vacant_before = (view.term, view.leader), view.vacant_term
         view.on_announcement(server_id, term, leader, role, incarnation)
-        of_leaders = [w for w in self._waiting.values() if w.ask.request.term]
+        at_leaders = [w for w in self._waiting.values() if w.ask.request.term]
         if view.vacant_term > vacant_before:
             # Requests at a leader that stepped down may still commit, so they get a grace period.
-            for waiting in of_leaders:
+            for waiting in at_leaders:
                 if waiting.ask.server == server_id:
                     self.loop.call_later(waiting.ask.patience, self._end, waiting, TimeoutError())
         if view.leader and (view.term, view.leader) != before:
-            for waiting in of_leaders:
+            for waiting in at_leaders:
                 if waiting.ask.request.term < view.term:
                     self.loop.call_later(GRACE_SECONDS, self._end, waiting, ServerLost())
             self._wake_for_leader()
@@ -305,9 +306,9 @@ class Router:
     # --- completing steps
 
     def _end(self, waiting: _PendingRequest, result: Reply | Exception) -> None:
-        identity = waiting.ask.request.id
-        if self._waiting.get(identity) is waiting:
-            del self._waiting[identity]
+        request_id = waiting.ask.request.id
+        if self._waiting.get(request_id) is waiting:
+            del self._waiting[request_id]
             waiting.server.waiting -= _load_of(waiting.ask.request)
             if isinstance(result, ServerLost):
                 result.incarnation = waiting.server.introduction.incarnation

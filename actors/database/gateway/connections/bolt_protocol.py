@@ -110,8 +110,8 @@ class BoltProtocol(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         if not data:
             return
-        if (ready := self.session.receive(data)) is not None:
-            self._perform(ready)
+        if (effects := self.session.receive(data)) is not None:
+            self._perform(effects)
             return
         self._services.cohort.join(self, self._router.loop)
         if self.session.connection.queue_full:
@@ -154,34 +154,38 @@ class BoltProtocol(asyncio.Protocol):
     def advance(self) -> bool:
         """Run the session's next phase (``cohort.py``), and return whether another follows."""
         try:
-            if (ready := self.session.advance()) is None:
+            if (effects := self.session.advance()) is None:
                 return True
-            self._perform(ready)
+            self._perform(effects)
         except Exception:
             log.exception("a Bolt connection failed")
             self.abort()
         return False
 
-    def _perform(self, ready: SessionEffects) -> None:
+    def _perform(self, effects: SessionEffects) -> None:
         transport = self._transport
         assert transport is not None
-        if ready.abandon:
+        if effects.abandon:
             self._abandon()
-        if ready.output and not transport.is_closing():
-            transport.write(b"".join(ready.output))
-        for request, server in ready.notices:
+        if effects.output and not transport.is_closing():
+            transport.write(b"".join(effects.output))
+        for request, server in effects.notices:
             self._router.notify(request, server)
         if (trail := self._trail) is not None:
-            for answered in ready.answered:
+            for answered in effects.answered:
                 trail.impersonated = answered.impersonated
                 trail.answered(answered.request, answered.code, answered.user, answered.database)
-        if ready.step is not None:
-            self._start(ready.step)
-        if ready.close:
+        if effects.step is not None:
+            self._start(effects.step)
+        if effects.close:
             transport.close()
         elif self._reading is self.session.connection.queue_full:
+            # The queue has filled up while reading, or has room again while paused.
             self._reading = not self._reading
-            transport.resume_reading() if self._reading else transport.pause_reading()
+            if self._reading:
+                transport.resume_reading()
+            else:
+                transport.pause_reading()
 
     def _start(self, step: GatewayStep) -> None:
         self._step = step
@@ -227,7 +231,7 @@ class BoltProtocol(asyncio.Protocol):
         self._step = self._task = None
 
     async def _log_on(self, token: dict[str, Any]) -> Login:
-        if reason := self.slot.refusal() if self.slot is not None else "":
+        if self.slot is not None and (reason := self.slot.refusal()):
             raise Overloaded(
                 f"{reason}. Close connections that are not needed, or ask the operator to raise "
                 "--bolt_connections_max or --bolt_connections_per_address_max."

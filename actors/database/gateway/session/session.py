@@ -1,9 +1,9 @@
 """One client's session, as a state machine without I/O::
 
-    ready = session.receive(data)     # bytes from the client
-    ready = session.advance()         # after None: the next phase (``connections/cohort.py``)
-    ready = session.resume(result)    # the result of ``ready.step``, or its error
-    ready = session.close()           # the connection is gone
+    effects = session.receive(data)     # bytes from the client
+    effects = session.advance()         # after None: the next phase (``connections/cohort.py``)
+    effects = session.resume(result)    # the result of ``effects.step``, or its error
+    effects = session.close()           # the connection is gone
 
 ``bolt.ServerConnection`` implements the protocol, and ``GatewayTransaction`` talks to the servers.
 The session answers one request at a time. Each handler is a generator, which yields the steps for
@@ -90,7 +90,7 @@ _ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"
 _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
 # The maximum length of the user agent, which a gateway keeps for each connection.
 AGENT_CHARS_MAX = 256
-# The size up to which a request is decoded twice, to learn whose turn it is.
+# The size up to which a request is decoded twice, to learn its tenant for admission control.
 PEEKED_BYTES_MAX = 512
 _END_OF_PHASE = GatewayStep()
 
@@ -119,7 +119,7 @@ class Session:
         self._delivery = delivery
         self._measure = measure
         self._clock = delivery.view.clock
-        self._ready = SessionEffects()
+        self._effects = SessionEffects()
         self._request: Any = None  # the request that is being answered
         self._request_name = ""  # the name under which the metrics count that request
         self._waiting = False  # the session waits for the result of a step, or for ``advance``
@@ -151,16 +151,16 @@ class Session:
         connection = self.connection
         connection.receive_data(data)
         if self.busy and connection.interrupt_pending and connection.state in INTERRUPTIBLE:
-            self._ready.abandon = True
+            self._effects.abandon = True
             return self.resume(_ResetReceived())
         was_waiting, self._waiting = self._waiting, True
         return SessionEffects() if was_waiting else None
 
     def resume(self, result: Any) -> SessionEffects:
         """Resume the session with the result of its last step, or with that step's error."""
-        while (ready := self.advance(result)) is None:
+        while (effects := self.advance(result)) is None:
             result = None
-        return ready
+        return effects
 
     def advance(self, result: Any = None) -> SessionEffects | None:
         """Run the session for one phase (``connections/cohort.py``).
@@ -168,7 +168,7 @@ class Session:
         If this returns None, ``advance`` must be called again before the session gets any other
         event.
         """
-        ready, serving = self._ready, self._serving
+        effects, serving = self._effects, self._serving
         if serving is not None:
             try:
                 step = (
@@ -181,9 +181,9 @@ class Session:
                 self._end()
             if step is _END_OF_PHASE:
                 return None
-            ready.step, self._waiting = step, step is not None
-        self._ready = SessionEffects()
-        return ready
+            effects.step, self._waiting = step, step is not None
+        self._effects = SessionEffects()
+        return effects
 
     def close(self) -> SessionEffects:
         """End the running request and the open transaction, because the connection is gone."""
@@ -192,7 +192,7 @@ class Session:
             if self.busy:
                 self._drop_transaction(running=True)
                 self._report(codes.COMMIT_OUTCOME_UNKNOWN, interrupted=True)
-            self._ready.abandon = True
+            self._effects.abandon = True
             self._end()
         return self.resume(None)
 
@@ -218,7 +218,7 @@ class Session:
         connection = self.connection
         try:
             while True:
-                if not self.writable or len(self._ready.output) >= ANSWERS_AT_ONCE_MAX:
+                if not self.writable or len(self._effects.output) >= ANSWERS_AT_ONCE_MAX:
                     yield Drain()
                 request = connection.next_event()
                 if request is bolt.NEED_DATA:
@@ -238,7 +238,9 @@ class Session:
 
     def _answer(self, request: Any, handler: _Handler) -> Steps[None]:
         """Answer one request. Whatever goes wrong becomes a FAILURE."""
-        self._request, self.busy, self.last_used = request, True, self._clock()
+        self._request = request
+        self.busy = True
+        self.last_used = self._clock()
         self._request_name = type(request).__name__
         try:
             if steps := handler(self, request):
@@ -258,7 +260,9 @@ class Session:
             self._report()
 
     def _report(self, code: str = "", user: str | None = None, interrupted: bool = False) -> None:
-        began, self.last_used, self.busy = self.last_used, self._clock(), False
+        began = self.last_used
+        self.last_used = self._clock()
+        self.busy = False
         request, self._request = self._request, None
         outcome = _outcome(code, interrupted) if code else "Success"
         self._measure(self._request_name, outcome, self.last_used - began)
@@ -267,14 +271,14 @@ class Session:
             answered = AnsweredRequest(
                 request, code, name, self.reached_database, self.client.impersonated
             )
-            self._ready.answered.append(answered)
+            self._effects.answered.append(answered)
 
     def _end(self) -> None:
         self._drop_transaction()
-        self._serving, self._ready.close = None, True
+        self._serving, self._effects.close = None, True
 
     def _write(self, data: bytes) -> None:
-        self._ready.output.append(self._begun + data)
+        self._effects.output.append(self._begun + data)
         self._begun = b""
 
     def _send(self, response: bolt.Response) -> None:
@@ -284,7 +288,7 @@ class Session:
         self._send(bolt.Success(metadata or {}))
 
     def _notify(self, request: Request, server: int = 0) -> None:
-        self._ready.notices.append((request, server))
+        self._effects.notices.append((request, server))
 
     # ----------------------------------------------------------------- the connection
 
@@ -365,7 +369,8 @@ class Session:
             self._drop_transaction()
         queries, named = self._delivery.queries, extra.get("db")
         self.client.act_as(extra.get("imp_user"), self.last_used)
-        client, self.client.system_group = self.client, 0
+        client = self.client
+        client.system_group = 0
         self._database = session_name(self._delivery, client, named) if named else client.database
         self._database_named = bool(named)
         self._notifications = chosen(extra, self._default_notifications)
@@ -508,16 +513,17 @@ class Session:
         extra: dict[str, Any],
     ) -> Steps[StatementResult]:
         begin, database = transaction.begin, self._database
-        is_part = begin.autocommit and options.PART in (extra.get("tx_metadata") or ())
+        reads_partition = begin.autocommit and options.PART in (extra.get("tx_metadata") or ())
         if use := use_clauses(statement.query):
-            database, statement.query = (yield from self._used_database(use, is_part)), use.text
+            database = yield from self._used_database(use, reads_partition)
+            statement.query = use.text
         if database == SYSTEM_DATABASE:
             given = partial(decode_parameters, statement.parameters, DIALECTS[statement.dialect])
             database = requested_name(database_of_triggers(statement.query, given)) or database
         self.reached_database = database
         if database == SYSTEM_DATABASE and not runs_on_system(statement.query):
             raise RequestFailed(codes.UNSUPPORTED_COMMAND, error_texts.NO_GRAPH)
-        if is_part:
+        if reads_partition:
             server, request = options.part_request(extra["tx_metadata"][options.PART], statement)
             if command:
                 raise RequestFailed(codes.STATEMENT_ARGUMENT_ERROR, error_texts.NO_PARTS)
@@ -551,14 +557,15 @@ class Session:
         self.reached_database = self._used = transaction.database
         return result
 
-    def _used_database(self, use: UseClauses, is_part: bool) -> Steps[str]:
+    def _used_database(self, use: UseClauses, reads_partition: bool) -> Steps[str]:
         """The database that a statement's USE clauses name; all of them must name the same one.
 
-        ``is_part`` says that the statement reads a part of a shared snapshot (``rayft.part``). The
-        snapshot belongs to the session's database, so USE must then name that database.
+        ``reads_partition`` says that the statement reads a part of a shared snapshot
+        (``rayft.part``). The snapshot belongs to the session's database, so USE must then name that
+        database.
         """
         names = [requested_name(name) for name in use.names]
-        if use.partial or is_part:
+        if use.partial or reads_partition:
             names.append(self._database)
         return one_database(self._delivery, self.client, names, codes.STATEMENT_SYNTAX_ERROR)
 

@@ -223,7 +223,7 @@ def _reach(patch: Patch, voters: Callable[[State], Iterable[int]]) -> None:
             [own if v == state.id else of(progress[v]) for v in voters(state)]
         )
 
-    patch.setattr(leader, "_reached", reached)
+    patch.setattr(leader, "_quorum_value", reached)
 
 
 def learners_count(patch: Patch) -> None:
@@ -245,7 +245,7 @@ def elect_with_the_first_configuration(patch: Patch) -> None:
     def result(state: State) -> quorum.VoteResult:
         return quorum.vote_result(state.votes, state.config.voters or state.membership.voters)
 
-    patch.setattr(election, "_result", result)
+    patch.setattr(election, "_vote_result", result)
 
 
 def learners_campaign(patch: Patch) -> None:
@@ -294,7 +294,7 @@ def removed_leader_stays(patch: Patch) -> None:
     patch.setattr(handover, "leave", lambda state, leadership: None)
 
 
-def errands_are_forgotten(patch: Patch) -> None:
+def membership_work_is_forgotten(patch: Patch) -> None:
     patch.setattr(membership_changes, "_errand", lambda state, leadership, member: None)
 
 
@@ -321,7 +321,7 @@ MEMBER_MUTATIONS: list[Callable[[Patch], None]] = [
     change_before_own_commit,
     commit_with_the_old_configuration,
     elect_with_the_first_configuration,
-    errands_are_forgotten,
+    membership_work_is_forgotten,
     ids_used_again,
     learners_campaign,
     learners_count,

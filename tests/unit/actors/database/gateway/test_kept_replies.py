@@ -78,10 +78,10 @@ def test_they_wait_while_the_gateway_is_out_of_sight(server: Transport) -> None:
     handle = Gateway()
     gateway = Introduction("gateway", 2, 1, handle, key=KEY)
     server.meet(gateway)
-    server._lost_sight(gateway, news=True)
+    server._on_connection_lost(gateway, was_reachable=True)
     server.reply(KEY, replies(1))
     assert handle.delivered == []
-    server._seen(gateway)
+    server._on_reachable(gateway)
     server.reply(KEY, replies(2))
     assert handle.delivered == [1, 2]
 
@@ -100,7 +100,7 @@ def test_they_are_bounded(server: Transport, monkeypatch: pytest.MonkeyPatch) ->
 
 def test_they_are_not_kept_for_ever(server: Transport, monkeypatch: pytest.MonkeyPatch) -> None:
     server.reply(KEY, replies(1))
-    server._kept.sweep()
+    server._undelivered.sweep()
     monkeypatch.setattr(transport, "KEPT_SECONDS", -1.0)
-    server._kept.sweep()
+    server._undelivered.sweep()
     assert introduce(server) == []

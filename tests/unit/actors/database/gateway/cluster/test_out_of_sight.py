@@ -71,7 +71,7 @@ class Watcher(Transport):
             on_gateway_down=lambda key: self.heard.append(f"gateway down {key}"),
             on_gateway_back=lambda: self.heard.append("gateway back"),
         )
-        monkeypatch.setattr(transport, "LOOK_AGAIN_SECONDS", 0.0)
+        monkeypatch.setattr(transport, "PROBE_INTERVAL_SECONDS", 0.0)
 
     def sees(self, other: Introduction) -> None:
         """Somebody is introduced, and answers."""
@@ -80,9 +80,9 @@ class Watcher(Transport):
         self.turn()
 
     def turn(self) -> None:
-        self._look_again()
+        self._probe_unreachable()
         while not self._ended_calls.empty():
-            self._ended(self._ended_calls.get())
+            self._on_call_ended(self._ended_calls.get())
 
 
 @pytest.fixture
