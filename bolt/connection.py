@@ -280,7 +280,8 @@ class ServerConnection:
                 return self._in_flight
         except RemoteProtocolError as error:
             raise self._defunct(error) from None
-        self._in_flight, self._row = request, row
+        self._in_flight = request
+        self._row = row
         return request
 
     def _without_transition(self, body: bytes) -> Event:
@@ -316,7 +317,8 @@ class ServerConnection:
             qid = self._last_qid if request.qid == -1 else request.qid
             is_open = qid in self._streams
         else:
-            qid, is_open = -1, request.qid in (0, -1)
+            qid = -1
+            is_open = request.qid in (0, -1)
         if not is_open:
             raise _not_open(request.qid)
         return request if qid == request.qid else _reading(type(request) is Pull, request.n, qid)
@@ -363,7 +365,8 @@ class ServerConnection:
         ``qid`` the request carries, for the others without ``has_more``. Returns ``data``. Raises
         ``LocalProtocolError`` if another request, or none, is waiting for its answer.
         """
-        asked, row = self._in_flight, self._row
+        asked = self._in_flight
+        row = self._row
         if not isinstance(asked, _OF_TRANSACTIONS) or row is None:
             raise LocalProtocolError(
                 "only requests about transactions can be answered with pre-encoded responses"
@@ -380,7 +383,8 @@ class ServerConnection:
         No result is opened, so the state stays. Raises ``LocalProtocolError`` unless a RUN is
         waiting for its answer, and ``peek`` shows a PULL.
         """
-        run, queue = self._in_flight, self._queue
+        run = self._in_flight
+        queue = self._queue
         if type(run) is not Run or self._resets or not queue or queue[0][1:2] != _PULL_TAG:
             raise LocalProtocolError(
                 "a whole result can only be sent in response to a RUN that is followed by a PULL"
@@ -517,7 +521,8 @@ _OF_TRANSACTIONS = (Run, Pull, Begin, Commit, Discard)
 _IN_TRANSACTION = (States.TX_READY, States.TX_STREAMING)
 _AT_REST = (States.READY, States.TX_READY)
 _DEFUNCT = States.DEFUNCT  # members of an enumeration are slow to look up
-_RUN_TAG, _PULL_TAG = bytes((RequestTag.RUN,)), bytes((RequestTag.PULL,))
+_RUN_TAG = bytes((RequestTag.RUN,))
+_PULL_TAG = bytes((RequestTag.PULL,))
 _NEVER_IGNORED = frozenset({RequestTag.HELLO, RequestTag.RESET, RequestTag.GOODBYE})
 
 

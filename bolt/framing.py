@@ -47,7 +47,8 @@ def framed_pieces(parts: Sequence[bytes]) -> list[bytes | memoryview]:
                 left -= room
                 pieces.append(room.to_bytes(2, "big"))
             pieces.append(piece := rest[:room])
-            rest, room = rest[room:], room - len(piece)
+            rest = rest[room:]
+            room = room - len(piece)
     return [*pieces, _END]
 
 
@@ -80,7 +81,8 @@ class Deframer:
         if self.failure is not None:
             return messages
         if self._header:
-            data, self._header = self._header + data, b""
+            data = self._header + data
+            self._header = b""
         data, partial, at, end = bytes(data), self._pieces, 0, len(data)
         if self._missing:
             at = min(self._missing, end)

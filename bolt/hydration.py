@@ -60,12 +60,23 @@ from rayft.graph.values.temporal.values import (
 
 _Fields = tuple[int, tuple[Any, ...]]
 
-_NODE, _RELATIONSHIP, _UNBOUND, _PATH = 0x4E, 0x52, 0x72, 0x50
-_DATE, _TIME, _LOCAL_TIME, _LOCAL_DATETIME, _DURATION = 0x44, 0x54, 0x74, 0x64, 0x45
-_DATETIME, _DATETIME_ZONE = 0x49, 0x69
-_DATETIME_LEGACY, _DATETIME_ZONE_LEGACY = 0x46, 0x66
-_POINT_2D, _POINT_3D = 0x58, 0x59
-_VECTOR, _UNSUPPORTED = 0x56, 0x3F
+_NODE = 0x4E
+_RELATIONSHIP = 0x52
+_UNBOUND = 0x72
+_PATH = 0x50
+_DATE = 0x44
+_TIME = 0x54
+_LOCAL_TIME = 0x74
+_LOCAL_DATETIME = 0x64
+_DURATION = 0x45
+_DATETIME = 0x49
+_DATETIME_ZONE = 0x69
+_DATETIME_LEGACY = 0x46
+_DATETIME_ZONE_LEGACY = 0x66
+_POINT_2D = 0x58
+_POINT_3D = 0x59
+_VECTOR = 0x56
+_UNSUPPORTED = 0x3F
 
 _UNIX_EPOCH_ORDINAL = 719_163  # the day number of 1970-01-01, where 0001-01-01 is 1
 _ORDINAL_MAX = 3_652_059  # the day number of 9999-12-31
@@ -124,7 +135,8 @@ def _node_fields_4(node: Node) -> _Fields:
 
 
 def _relationship_fields(rel: Relationship) -> _Fields:
-    start, end = rel.start, rel.end
+    start = rel.start
+    end = rel.end
     database = rel.database
     ids = (rel.element_id, node_element_id(database, start), node_element_id(database, end))
     return _RELATIONSHIP, (rel.id, start, end, rel.type, rel.properties, *ids)
@@ -239,7 +251,8 @@ def _datetime_fields_legacy(value: driver.DateTime) -> _Fields:
 
 
 def _point_fields(point: driver.Point) -> _Fields:
-    srid, size = point.srid, len(point)
+    srid = point.srid
+    size = len(point)
     if srid is None or size not in (2, 3):
         raise EncodingError(f"a point of {size} coordinates and SRID {srid} cannot be sent")
     return (_POINT_2D if size == 2 else _POINT_3D), (srid, *point)
@@ -399,7 +412,8 @@ def _read_datetime_zone(seconds: int, nanoseconds: int, name: str) -> driver.Dat
         return _read_datetime(seconds, nanoseconds, fixed)
     more, nanoseconds = divmod(nanoseconds, _NANOS)
     local = _named_zone(name).fromutc(_native(seconds + more))
-    offset, zone = local.utcoffset(), named_zone(name)
+    offset = local.utcoffset()
+    zone = named_zone(name)
     if _corrects(zone.fromutc(_native(seconds + more).replace(tzinfo=zone)), local):
         return date_time_of_instant((seconds + more) * _NANOS + nanoseconds, zone)
     return _read_local_datetime(
@@ -416,7 +430,8 @@ def _read_datetime_zone_legacy(seconds: int, nanoseconds: int, name: str) -> dri
     if (fixed := _named_offset(name)) is not None:
         return _read_datetime_legacy(seconds, nanoseconds, fixed)
     more, nanoseconds = divmod(nanoseconds, _NANOS)
-    zone, moment = _named_zone(name), _native(seconds + more)
+    zone = _named_zone(name)
+    moment = _native(seconds + more)
     local = zone.normalize(zone.localize(moment, is_dst=False))
     passes = [moment.replace(tzinfo=named_zone(name), fold=fold) for fold in (0, 1)]
     if _corrects(later := max(passes, key=datetime.timestamp), local):

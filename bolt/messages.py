@@ -298,7 +298,8 @@ _TAGS = {tag.value: tag for tag in RequestTag}
 # The parsed requests are cached and shared, so callers must not change their extra fields.
 _REPEATED = (Begin, Commit, Discard, Pull, Rollback)
 _SMALL: dict[bytes, Request] = {}
-_SMALL_COUNT_MAX, _SMALL_BYTES = 256, 96
+_SMALL_COUNT_MAX = 256
+_SMALL_BYTES = 96
 # Which of RUN's fields holds the parameters.
 _PARAMETERS = 1
 # The allowed type (besides null) of each extra field of RUN and BEGIN, and its name in errors.
@@ -424,7 +425,8 @@ def _begin(fields: list[Any], _protocol: Protocol) -> Begin:
 def _counts(fields: list[Any], tag: RequestTag) -> tuple[int, int]:
     _arity(fields, 1, tag)
     extra = _map(fields[0], tag)
-    n, qid = extra.get("n"), extra.get("qid")
+    n = extra.get("n")
+    qid = extra.get("qid")
     if type(n) is not int or not (n == -1 or n > 0):
         raise _fields(tag, "n, the number of records: -1 for all, or more than 0")
     if type(qid) not in (int, type(None)):
@@ -452,9 +454,11 @@ def _route(fields: list[Any], protocol: Protocol) -> Route:
     routing, bookmarks, last = fields
     if protocol.route_extra or type(last) is dict:
         extra = {} if last is None else _map(last, tag)
-        db, imp_user = extra.get("db"), extra.get("imp_user")
+        db = extra.get("db")
+        imp_user = extra.get("imp_user")
     else:
-        db, imp_user = last, None
+        db = last
+        imp_user = None
     return Route(
         _map(routing, tag),
         _bookmarks(bookmarks, tag),

@@ -30,12 +30,16 @@ ColumnFunction = Callable[[Sequence[Any], int], list[bytes] | None]
 # Returns the structure tag and the fields for a value whose type PackStream lacks.
 FieldsFunction = Callable[[Any], tuple[int, tuple[Any, ...]]]
 
-_INT_LOW, _INT_HIGH = -0x80, 0x4000
+_INT_LOW = -0x80
+_INT_HIGH = 0x4000
 _write_i16 = Struct(">bh").pack
 _write_i32 = Struct(">bi").pack
 _write_i64 = Struct(">bq").pack
 _write_f64 = Struct(">bd").pack
-_M16, _M32, _M64, _MFLOAT = 0xC9 - 256, 0xCA - 256, 0xCB - 256, 0xC1 - 256
+_M16 = 0xC9 - 256
+_M32 = 0xCA - 256
+_M64 = 0xCB - 256
+_MFLOAT = 0xC1 - 256
 
 
 def _one_byte_int(value: int) -> bytes:
@@ -63,7 +67,9 @@ _SMALL_INTS = (
 _STRING_HEADERS = tuple(_header(0x80, 0xD0, size) for size in range(0x100))
 _LIST_HEADERS = tuple(_header(0x90, 0xD4, size) for size in range(0x100))
 _MAP_HEADERS = tuple(_header(0xA0, 0xD8, size) for size in range(0x100))
-_NULL, _FALSE, _TRUE = b"\xc0", b"\xc2", b"\xc3"
+_NULL = b"\xc0"
+_FALSE = b"\xc2"
+_TRUE = b"\xc3"
 
 
 def list_header(size: int) -> bytes:
@@ -102,7 +108,8 @@ def _pack_float(value: float, _depth: int) -> bytes:
 
 # The minimum length at which a list of floats, such as an embedding, is packed in one call.
 _FLOATS_MIN = 32
-_FLOAT, _STR = {float}, {str}
+_FLOAT = {float}
+_STR = {str}
 
 
 def _pack_floats(values: Any) -> bytes:
@@ -151,7 +158,8 @@ def _pack_uuid(value: UUID, _depth: int) -> bytes:
 
 # A cache of encoded map keys, which repeat in every row. Its limits keep it small for any query.
 _KEYS: dict[str, bytes] = {}
-_KEYS_MAX, _KEY_LENGTH_MAX = 4096, 64
+_KEYS_MAX = 4096
+_KEY_LENGTH_MAX = 64
 
 
 def _pack_key(key: Any) -> bytes:
@@ -292,7 +300,8 @@ class Packer:
             starts = range(0, len(values), _SLICE_VALUES)
             slices = [self.pack_column(values[at : at + _SLICE_VALUES], depth) for at in starts]
             return list(chain.from_iterable(slices))
-        kinds, table = set(map(type, values)), self._table
+        kinds = set(map(type, values))
+        table = self._table
         together = self._columns.get(kinds.pop()) if len(kinds) == 1 else None
         packed = together(values, depth) if together else None
         return packed or [table[type(value)](value, depth) for value in values]
@@ -328,7 +337,8 @@ class Packer:
     def _pack_list(self, value: list[Any] | tuple[Any, ...], depth: int) -> bytes:
         if depth <= 0:
             raise _too_deep()
-        size, table = len(value), self._table
+        size = len(value)
+        table = self._table
         if size < _COLUMN_ITEMS_MIN:
             packed = _LIST_HEADERS[size]
             for item in value:
@@ -341,7 +351,9 @@ class Packer:
     def _pack_map(self, value: dict[Any, Any], depth: int) -> bytes:
         if depth <= 0:
             raise _too_deep()
-        table, below, keys = self._table, depth - 1, _KEYS
+        table = self._table
+        below = depth - 1
+        keys = _KEYS
         size = len(value)
         parts = [_MAP_HEADERS[size] if size < 0x100 else _header(0xA0, 0xD8, size)]
         for key, item in value.items():
@@ -359,7 +371,8 @@ class Packer:
             raise _too_deep()
         if len(fields) > 15:
             raise EncodingError(f"a structure has at most 15 fields, not {len(fields)}")
-        table, packed = self._table, bytes((0xB0 + len(fields), tag))
+        table = self._table
+        packed = bytes((0xB0 + len(fields), tag))
         for field in fields:
             packed += table[type(field)](field, depth - 1)
         return packed

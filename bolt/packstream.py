@@ -172,7 +172,8 @@ def unpack_message(
 # A cache of decoded ``extra`` maps. This last field of a RUN is nearly always one of a few small
 # maps.
 _KNOWN_MAPS: dict[bytes, dict[str, Any]] = {}
-_KNOWN_MAPS_MAX, _KNOWN_MAP_BYTES_MAX = 256, 64
+_KNOWN_MAPS_MAX = 256
+_KNOWN_MAP_BYTES_MAX = 64
 
 
 def unpack_run(data: bytes, limits: Limits = AUTHENTICATED) -> list[Any] | None:
@@ -185,7 +186,8 @@ def unpack_run(data: bytes, limits: Limits = AUTHENTICATED) -> list[Any] | None:
         if marker == 0xD0:
             start, stop = 4, 4 + data[3]
         elif 0x80 <= marker < 0x90:
-            start, stop = 3, 3 + (marker & 15)
+            start = 3
+            stop = 3 + (marker & 15)
         elif marker == 0xD1:
             start, stop = 5, 5 + (data[3] << 8 | data[4])
         else:
@@ -323,7 +325,8 @@ def _read_rows(
         reading.take(elements, 0, at, depth)
         if items is not None:
             items += values
-        at, count = stop, count - len(values)
+        at = stop
+        count = count - len(values)
         if 2 * (reading.scanned - stop) > row_lists.WINDOW_BYTES:  # an item was left out early
             break
     return at, count
@@ -363,7 +366,8 @@ def _unpack_map(
     """Decode a map. For a repeated key the last value wins, as it does in drivers."""
     reading.take(count, 2 * count, at, depth)
     entries: dict[str, Any] = {}
-    end, below = reading.end, depth - 1
+    end = reading.end
+    below = depth - 1
     for _ in range(count):
         marker = data[at]
         if marker >> 4 == 8:

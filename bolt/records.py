@@ -156,7 +156,8 @@ def unpack_message(body: bytes, dialect: Dialect) -> Success | Failure | Ignored
     value, end = unpack(body, 0, RESULTS, message_hook)
     if type(value) is not Structure or end != len(body):
         raise PackStreamError("a message must be one structure and nothing else")
-    tag, fields = value.tag, value.fields
+    tag = value.tag
+    fields = value.fields
     if tag == ResponseTag.IGNORED and not fields:
         return Ignored()
     if len(fields) == 1:

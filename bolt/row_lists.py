@@ -22,7 +22,10 @@ DEPTH_MAX = 5
 WINDOW_BYTES = 96 * 1024
 # A longer list may be an embedding, whose floats have a faster reader.
 _LIST_ITEMS_MAX = 63
-_STRING_8, _STRING_16, _LIST_8, _MAP_8 = 0xD0, 0xD1, 0xD4, 0xD8
+_STRING_8 = 0xD0
+_STRING_16 = 0xD1
+_LIST_8 = 0xD4
+_MAP_8 = 0xD8
 
 # For each PackStream marker: MessagePack's marker, the bytes up to the next marker (0 if a size
 # follows), and the number of values inside (for each unit of the size, if one follows).
@@ -57,7 +60,8 @@ def leading_items(data: bytes, start: int, count: int) -> Items:
     window = data[start : start + WINDOW_BYTES]
     offsets, sized = _marker_offsets(window)
     nothing = Items([], 0, start)
-    places, cells = np.fromiter(offsets, np.int64, len(offsets)), np.frombuffer(window, np.uint8)
+    places = np.fromiter(offsets, np.int64, len(offsets))
+    cells = np.frombuffer(window, np.uint8)
     markers = cells.take(places[:-1]).tobytes()
     inside = np.frombuffer(markers.translate(_INSIDE), np.uint8).astype(np.int64)
     if sized:
@@ -67,7 +71,8 @@ def leading_items(data: bytes, start: int, count: int) -> Items:
     if not (count := min(count, int(complete.max(initial=0)))):
         return nothing
     used = int((complete == count).argmax()) + 1
-    markers, cells = markers[:used], cells[: offsets[used]].copy()
+    markers = markers[:used]
+    cells = cells[: offsets[used]].copy()
     cells[places[:used]] = np.frombuffer(markers.translate(_TRANSLATED), np.uint8)
     if sized := [offsets[number] + 1 for number in sized if number < used]:
         cells = np.insert(cells, sized, 0)  # MessagePack has two bytes for these sizes
@@ -84,7 +89,10 @@ def _marker_offsets(window: bytes) -> tuple[list[int], list[int]]:
 
     The second list says which of the markers begin a list or map that has a size byte.
     """
-    lengths, at, offsets, sized = window.translate(_LENGTHS), 0, [0], []
+    lengths = window.translate(_LENGTHS)
+    at = 0
+    offsets = [0]
+    sized = []
     with suppress(IndexError):  # the window has ended
         while True:
             if length := lengths[at]:

@@ -55,8 +55,10 @@ def _row_vector(rows: object, array_count: int) -> MapVector | None:
         return None
     columns: list[Vector] = []
     for cells in zip(*map(dict.values, rows), strict=True):
-        column, own_count = tighten(cells), [*map(type, cells)].count(array)
+        column = tighten(cells)
+        own_count = [*map(type, cells)].count(array)
         if own_count and (lists := object_lists(column.data)) is not None:
-            column, array_count = lists, array_count - own_count
+            column = lists
+            array_count = array_count - own_count
         columns.append(column)
     return None if array_count else MapVector(columns, keys)

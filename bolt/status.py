@@ -108,7 +108,9 @@ _CONDITIONS = {
     "G1": "dependent object error",
 }
 
-_CLIENT, _TRANSIENT, _DATABASE = "Neo.ClientError.", "Neo.TransientError.", "Neo.DatabaseError."
+_CLIENT = "Neo.ClientError."
+_TRANSIENT = "Neo.TransientError."
+_DATABASE = "Neo.DatabaseError."
 _ARITHMETIC_ERROR = _CLIENT + "Statement.ArithmeticError"
 _UNEXPECTED = ("50N42", "unexpected error")
 

@@ -50,7 +50,8 @@ def parse_address(text: str, port_name: str = "port") -> tuple[str, int]:
         raise ValueError(
             f"'{text}' is not host:{port_name}, such as 10.0.0.4:7001 or [fd00::4]:7001"
         )
-    host, port = match["six"] or match["host"], int(match["port"])
+    host = match["six"] or match["host"]
+    port = int(match["port"])
     problem = host_problem(host)
     if problem is not None:
         raise ValueError(f"{problem}. Give host:{port_name}, such as 10.0.0.4:7001")

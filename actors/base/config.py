@@ -420,7 +420,8 @@ class RaftConfig:
         if NO_COMPACTION < self.log_size_snapshot_threshold < LOG_THRESHOLD_MIN:
             message = f"{self.log_size_snapshot_threshold} is too few"
             raise ConfigurationError(file, "log_size_snapshot_threshold", message, _WRITE_ENTRIES)
-        low, high = self.election_timeout_min, self.election_timeout_max
+        low = self.election_timeout_min
+        high = self.election_timeout_max
         if low >= high:
             message = f"{low} is {'equal to' if low == high else 'above'} election_timeout_max"
             remedy = (

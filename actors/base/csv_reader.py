@@ -63,7 +63,8 @@ class Records(Struct, frozen=True):
 
     def rows(self) -> list[list[Any]]:
         """The cells of each record."""
-        cells, ends = self.cells, np.cumsum(self.widths).tolist()
+        cells = self.cells
+        ends = np.cumsum(self.widths).tolist()
         return [cells[start:end] for start, end in zip([0, *ends], ends, strict=False)]
 
 
@@ -126,7 +127,9 @@ def _split(
     Returns the records, the number of the line after them, and the unparsed rest of the text.
     """
     parts = _quoted_cell(text, delimiter, quote, lenient).split(text) if quote in text else [text]
-    bare, quoted, rests = quote.join(parts[::3]), parts[1::3], parts[2::3]
+    bare = quote.join(parts[::3])
+    quoted = parts[1::3]
+    rests = parts[2::3]
     if "\r" in bare:
         bare = bare.replace("\r\n", "\n").replace("\r", "\n")
     bare += "" if bare.endswith("\n") else "\n"
@@ -147,10 +150,12 @@ def _split(
             cells[place] = None
     if trims:
         cells = [cell and (cell.strip() or None) for cell in cells]
-    heights, faults = np.ones(len(widths), np.int64), {}
+    heights = np.ones(len(widths), np.int64)
+    faults = {}
     if quoted:
         places = np.flatnonzero((sizes == 1) & (codes[stops - 1] == ord(quote)))
-        owners, inside = np.repeat(np.arange(len(widths)), widths)[places], "".join(quoted)
+        owners = np.repeat(np.arange(len(widths)), widths)[places]
+        inside = "".join(quoted)
         if quote in inside:
             quoted = list(map(str.replace, quoted, repeat(2 * quote), repeat(quote)))
         for end, sign in (("\n", 1), ("\r", 1), ("\r\n", -1)):
@@ -167,7 +172,8 @@ def _split(
             for at in compress(range(len(rests)), rests):
                 faults[owners.item(at)] = Fault(quoted[at], rests[at])
     ends = line + np.cumsum(heights)
-    following_line, rest = ends.item(-1), ""
+    following_line = ends.item(-1)
+    rest = ""
     if rests and rests[-1] == "":  # the last quote is not closed
         kept[-1], following_line = False, following_line - heights.item(-1)
         rest = "".join(StringIO(text, newline="").readlines()[following_line - line :])
@@ -186,7 +192,8 @@ def _quoted_cell(text: str, delimiter: str, quote: str, lenient: bool) -> re.Pat
 
     The second group is None if the cell ends properly, and empty if its quote is never closed.
     """
-    mark, end = re.escape(quote), rf"{re.escape(delimiter)}\r\n"
+    mark = re.escape(quote)
+    end = rf"{re.escape(delimiter)}\r\n"
     # The quote comes before the lookbehind, because ``re`` finds a pattern faster if it begins with
     # a literal character.
     opening = f"{mark}(?<![^{end}]{mark})"

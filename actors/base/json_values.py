@@ -50,7 +50,8 @@ def _node(node: Any, query_api: bool) -> dict[str, Any]:
 
 def _relationship(found: Any, query_api: bool) -> dict[str, Any]:
     start, end = end_ids(found)
-    ends, kind = {"startNodeElementId": start, "endNodeElementId": end}, {"type": found.type}
+    ends = {"startNodeElementId": start, "endNodeElementId": end}
+    kind = {"type": found.type}
     middle = ends | kind if query_api else kind | ends
     return {"elementId": found.element_id, **middle, "properties": _map(found, query_api)}
 

@@ -70,9 +70,11 @@ class _RotatingFile:
         data = text.encode("utf-8", "backslashreplace")
         try:
             status = self._folder.stat(self._name)
-            is_current, size = os.path.samestat(status, self._status), status.st_size
+            is_current = os.path.samestat(status, self._status)
+            size = status.st_size
         except FileNotFoundError:
-            is_current, size = False, 0
+            is_current = False
+            size = 0
         if self._files_kept and size and size + len(data) >= LOG_BYTES_MAX:
             self._rotate(self._files_kept)
             is_current = False
@@ -110,7 +112,8 @@ class _DetachedFile:
         threading.Thread(target=self._run, name="log-file", daemon=True).start()
 
     def write(self, text: str) -> None:
-        is_behind, written = not self._last_written.is_set(), threading.Event()
+        is_behind = not self._last_written.is_set()
+        written = threading.Event()
         with suppress(queue.Full):
             self._lines.put_nowait((text, written))
             self._last_written = written
@@ -191,7 +194,8 @@ class OwnLog:
         """Write the line that structlog's method ``level`` would write."""
         fields["event"] = event
         if level == "exception":
-            level, fields = "error", {"exc_info": True, **fields}
+            level = "error"
+            fields = {"exc_info": True, **fields}
         if not self._repetitions.admits(level, fields):
             return
         if error := fields.pop("exc_info", None):
@@ -236,7 +240,8 @@ def use_own_log(own_log: OwnLog | None) -> OwnLog | None:
 
     Returns the previous setting.
     """
-    before, _current.own_log = _current.own_log, own_log
+    before = _current.own_log
+    _current.own_log = own_log
     return before
 
 

@@ -25,7 +25,9 @@ class Throttle:
         pause: Callable[[float], None],
         is_urgent: Callable[[], bool],
     ) -> None:
-        self._clock, self._pause, self._is_urgent = clock, pause, is_urgent
+        self._clock = clock
+        self._pause = pause
+        self._is_urgent = is_urgent
         self._began_at = self._rested_at = clock()
         self.paused_seconds = 0.0
 

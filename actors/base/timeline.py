@@ -80,7 +80,8 @@ class _Stretch(Struct):
         for place, reading in enumerate(self.readings[1:], 1):
             score += 1 if reading.time_ms <= time_ms else -1
             if score >= best and reading.time_ms <= time_ms:
-                chosen, best = place, score
+                chosen = place
+                best = score
         found = self.readings[chosen : chosen + 2]
         return _Pause(found[0].log_index, found[0].time_ms, found[-1].time_ms)
 
@@ -136,7 +137,8 @@ def _if_jumped(moment_ms: int, pause: _Pause, stretches: list[_Stretch], number:
     That is plausible if a setback next to that stretch has undone the pause, or was undone by it,
     and no measured step explains the setback. The jump is taken to be at most twice the setback.
     """
-    own, found = stretches[number], []
+    own = stretches[number]
+    found = []
     if number + 1 < len(stretches) and not _is_undone(stretches[number + 1 : number + 3]):
         later = stretches[number + 1]
         if pause.begin_ms <= later.begin_ms + SKEW_MS < pause.end_ms:
@@ -173,7 +175,8 @@ def _skipped(moment_ms: int, stretches: list[_Stretch], read: Read) -> Candidate
     before, after = _neighbours(moment_ms, stretches)
     if not after or before == len(stretches) - 1:
         return Candidates([])
-    step_ms, last = stretches[after].step_ms, stretches[after - 1]
+    step_ms = stretches[after].step_ms
+    last = stretches[after - 1]
     by_later = last.pause_at(moment_ms - step_ms if step_ms else last.end_ms).log_index
     if before is None:
         return Candidates([by_later], may_precede_all=True)

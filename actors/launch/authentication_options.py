@@ -26,7 +26,9 @@ from rayft.actors.launch.flags import flags
 
 ENABLED_FLAG = "--auth_enabled"
 FILE_FLAG = "--auth_administrator_file"
-NEO4J, MEMGRAPH_USER, MEMGRAPH_PASSWORD = "NEO4J_AUTH", "MEMGRAPH_USER", "MEMGRAPH_PASSWORD"
+NEO4J = "NEO4J_AUTH"
+MEMGRAPH_USER = "MEMGRAPH_USER"
+MEMGRAPH_PASSWORD = "MEMGRAPH_PASSWORD"
 _RESET_FLAG = "--auth_reset_password"
 _OIDC = "--auth_oidc_"
 _FORM = "name:password, on one line"
@@ -157,7 +159,8 @@ def _group_to_role(text: str) -> dict[str, list[str]]:
     mapping: dict[str, list[str]] = {}
     for part in filter(str.strip, text.split(";")):
         group, _, listed = part.rpartition("=")
-        group, roles = group.strip().strip('"'), [role.strip() for role in listed.split(",")]
+        group = group.strip().strip('"')
+        roles = [role.strip() for role in listed.split(",")]
         if not group or any(map(name_problem, roles)):
             message = f"{shown(part.strip())} is not a group with its roles"
             refuse_flag(f"{_OIDC}group_to_role", message, "write 'group=role,role;group=role'")
@@ -181,7 +184,8 @@ def _with_passwords(
         name, password = _parted(environment[NEO4J], place)
     elif MEMGRAPH_USER in environment or MEMGRAPH_PASSWORD in environment:
         place = f"the variables {MEMGRAPH_USER} and {MEMGRAPH_PASSWORD}"
-        name, password = environment.get(MEMGRAPH_USER, ""), environment.get(MEMGRAPH_PASSWORD, "")
+        name = environment.get(MEMGRAPH_USER, "")
+        password = environment.get(MEMGRAPH_PASSWORD, "")
     else:
         return AuthenticationSettings(enabled=True)
     problem = name_problem(name)

@@ -188,7 +188,8 @@ def bolt_warnings(settings: BoltSettings) -> list[str]:
         if validity.is_ending(now := time.time()):
             expiry = validity.expiry_text(now)
             found.append(f"the certificate in {settings.certificate_file} {expiry}")
-    needed, allowed = descriptors_needed(settings.connections_max), hard_limit()
+    needed = descriptors_needed(settings.connections_max)
+    allowed = hard_limit()
     if needed > allowed:
         found.append(
             f"{settings.connections_max} Bolt connections need {needed} open files, and the hard "

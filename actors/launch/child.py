@@ -72,7 +72,8 @@ class Child:
 
     def is_found_again(self, stopping: threading.Event, report: Callable[[str], None]) -> bool:
         """After a failed watch, wait until the child answers (True) or its process is gone."""
-        call, looks = None, 0
+        call = None
+        looks = 0
         while not stopping.is_set() and self._may_live():
             if (looks := looks + 1) == QUIET_LOOKS:
                 report(f"{self.name} does not answer; it is started again when its process ends")

@@ -32,7 +32,8 @@ DATABASES_MAX = 100_000
 READERS_MAX = 256
 # The allowed range of a server's memory limit. An empty server takes about 160 MiB, and data may
 # take 70% of the limit.
-SERVER_MEBIBYTES_MIN, SERVER_MEBIBYTES_MAX = 256, 1 << 26
+SERVER_MEBIBYTES_MIN = 256
+SERVER_MEBIBYTES_MAX = 1 << 26
 
 
 def _import_hosts(flag: str, text: str) -> tuple[str, ...]:

@@ -410,7 +410,8 @@ def wait_for_own_address(
             f"--server_id on a loopback address needs {LOOPBACK}, which this host lacks. Start "
             f"all servers without --server_id, or on macOS run: sudo ifconfig lo0 alias {LOOPBACK}"
         )
-    deadline, reported = time.monotonic() + OWN_NAME_SECONDS_MAX, ""
+    deadline = time.monotonic() + OWN_NAME_SECONDS_MAX
+    reported = ""
     while True:
         try:
             address = address_of(host)

@@ -20,7 +20,9 @@ from rayft.actors.base.private_files import replace_file
 
 # The name of the token's file in the durability directory.
 NAME = "auth_token"
-_MODE, _TOKEN, _TOKEN_PATH = "RAY_AUTH_MODE", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_PATH"
+_MODE = "RAY_AUTH_MODE"
+_TOKEN = "RAY_AUTH_TOKEN"
+_TOKEN_PATH = "RAY_AUTH_TOKEN_PATH"
 # The variable by which a command that restarts unasked hands its token to the next start.
 HELD_TOKEN = "RAYFT_HOST_HELD_TOKEN"  # noqa: S105  # a variable's name
 
@@ -82,7 +84,8 @@ def put_token_back(directory: Path) -> bool:
     Programs on this host and ``rayft start-workers`` read it there. The file's previous contents
     are kept in ``auth_token.replaced``.
     """
-    kept, home = _read(directory / NAME), _home_file()
+    kept = _read(directory / NAME)
+    home = _home_file()
     found = _read(home)
     if not kept or not found or found == kept or not _is_ours():
         return False

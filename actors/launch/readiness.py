@@ -49,7 +49,9 @@ def wait_until_applied(
     stopped: Callable[[float], bool],
 ) -> None:
     """Wait until ``servers`` can answer queries, or until ``stopped`` returns True."""
-    readiness, begun, reported = Readiness(), time.monotonic(), False
+    readiness = Readiness()
+    begun = time.monotonic()
+    reported = False
     ids = list(servers)
     while left := readiness.left({server_id: status(server_id) for server_id in ids}):
         passed = time.monotonic() - begun

@@ -429,7 +429,8 @@ class Supervisor:
     # ----------------------------------------------------------------- creating
 
     def _new_server(self, plan: ServerPlan) -> None:
-        raft, server_id = self._plan.raft, plan.member.server_id
+        raft = self._plan.raft
+        server_id = plan.member.server_id
         voters = plan.initial_voters or self._plan.coordination.initial_voters
         settings = ServerSettings(
             server_id=server_id,
@@ -486,7 +487,8 @@ class Supervisor:
 
     def _bolt_of(self, plan: ServerPlan) -> BoltSettings:
         """The settings of a server's gateway. All its processes get the same."""
-        bolt, server_id = self._plan.bolt, plan.member.server_id
+        bolt = self._plan.bolt
+        server_id = plan.member.server_id
         if bolt.dealt and bolt.plain and sys.platform == "linux":
             members = self._plan.coordination.members
             servers = max(sum(member.host == plan.member.host for member in members), 1)
@@ -543,7 +545,8 @@ class Supervisor:
 
     def _advertised(self, plan: ServerPlan) -> str:
         """The host:port that is advertised to clients, with a wildcard host replaced."""
-        address, bolt = self._plan.bolt_address, self._plan.bolt
+        address = self._plan.bolt_address
+        bolt = self._plan.bolt
         everywhere = address in ("0.0.0.0", "::")  # noqa: S104
         host = bolt.advertised_host or (plan.member.host if everywhere else address)
         port = bolt.advertised_port or self._plan.port
@@ -757,7 +760,8 @@ class Supervisor:
 
     def _asked_to_restart(self, child: Child) -> None:
         """Restart a server whose ``restart_wanted`` call has returned. A failed call is ignored."""
-        asked, child.restart = child.restart, None
+        asked = child.restart
+        child.restart = None
         try:
             ray.get(asked, timeout=1)
         except RayError:

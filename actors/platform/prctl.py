@@ -6,7 +6,10 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-_PR_SET_PDEATHSIG, _PR_SET_NAME, _PR_SET_CHILD_SUBREAPER, _PR_SET_THP_DISABLE = 1, 15, 36, 41
+_PR_SET_PDEATHSIG = 1
+_PR_SET_NAME = 15
+_PR_SET_CHILD_SUBREAPER = 36
+_PR_SET_THP_DISABLE = 41
 
 # Looked up before any fork: between fork and exec a child must not load libraries.
 _PRCTL: Callable[..., Any] | None = ctypes.CDLL(None).prctl if sys.platform == "linux" else None

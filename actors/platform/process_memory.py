@@ -127,8 +127,10 @@ def _configure_malloc() -> None:
         # jemalloc 5.3 creates its first arena before it reads ``oversize_threshold``, so apply the
         # option to that arena here. Otherwise the arena would immediately release every free run of
         # 8 MiB, and a large query would spend half its time on page faults.
-        value, length = ctypes.c_size_t(), ctypes.c_size_t(ctypes.sizeof(ctypes.c_size_t))
-        read, write = (ctypes.byref(value), ctypes.byref(length)), (ctypes.byref(value), length)
+        value = ctypes.c_size_t()
+        length = ctypes.c_size_t(ctypes.sizeof(ctypes.c_size_t))
+        read = (ctypes.byref(value), ctypes.byref(length))
+        write = (ctypes.byref(value), length)
         library.mallctl(b"opt.oversize_threshold", *read, None, ctypes.c_size_t(0))
         if value.value:
             library.mallctl(b"arena.0.oversize_threshold", None, None, *write)
@@ -202,6 +204,7 @@ def cgroup_folders(controller: str, root: Path) -> Iterator[tuple[int, Path]]:
     for line in lines:
         _, controllers, path = line.split(":", 2)  # version 2 names no controllers
         if not controllers or controller in controllers.split(","):
-            mount, own = root / "sys/fs/cgroup", Path(path.lstrip("/"))
+            mount = root / "sys/fs/cgroup"
+            own = Path(path.lstrip("/"))
             for group in (own, *own.parents):
                 yield (1, mount / controller / group) if controllers else (2, mount / group)

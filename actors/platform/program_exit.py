@@ -41,7 +41,8 @@ def import_executors() -> None:
         importlib.import_module("concurrent.futures.thread")
     except RuntimeError:
         hooks = vars(threading)
-        register, hooks["_register_atexit"] = hooks["_register_atexit"], lambda _: None
+        register = hooks["_register_atexit"]
+        hooks["_register_atexit"] = lambda _: None
         try:
             importlib.import_module("concurrent.futures.thread")
         finally:

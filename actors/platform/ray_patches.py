@@ -129,7 +129,8 @@ def with_quiet_agent(
     }
     if len(found) < 3:
         return command
-    session, node = found[_SESSION], found[_NODE]
+    session = found[_SESSION]
+    node = found[_NODE]
     small = [sys.executable, "-I", "-S"]
     idle = [*small, str(_HERE / "quiet_agent.py"), session, node]
     python = subprocess.list2cmdline([sys.executable])

@@ -15,7 +15,8 @@ import sys
 
 _FLOCK = struct.Struct("hhqqi4x")  # type, whence, start, length, pid
 _F_OFD_SETLK = 37  # a Python that was built with old headers lacks the constant
-_KEEP_SIZE, _PUNCH_HOLE = 1, 2
+_KEEP_SIZE = 1
+_PUNCH_HOLE = 2
 # The types of ext4, XFS and tmpfs in ``statfs(2)``.
 _FREEING_FILE_SYSTEMS = (0xEF53, 0x58465342, 0x01021994)
 

@@ -166,10 +166,12 @@ def _leading(form: Struct, data: bytes, kind: type) -> tuple[Any, ...]:
 
 def _decode_append(head: _Head, data: bytes) -> PeerMessage:
     previous_index, previous_term, commit, count = _leading(_APPEND, data, Append)
-    position, end = _HEADER.size + _APPEND.size, len(data)
+    position = _HEADER.size + _APPEND.size
+    end = len(data)
     if count * _ENTRY.size > end - position:
         raise CodecError(f"Append declares {count} entries in {end - position} bytes")
-    unpack, entry_size = _ENTRY.unpack_from, _ENTRY.size
+    unpack = _ENTRY.unpack_from
+    entry_size = _ENTRY.size
     entries: list[Entry] = []
     for index in range(previous_index + 1, previous_index + 1 + count):
         if position + entry_size > end:

@@ -124,7 +124,8 @@ class CoreConfig:
                 raise ValueError(f"{name} is {ids}: ids must be positive and below 2**32")
 
     def _validate_times(self) -> None:
-        low, high = self.election_timeout_min_ms, self.election_timeout_max_ms
+        low = self.election_timeout_min_ms
+        high = self.election_timeout_max_ms
         if not 1 <= low <= high <= ELECTION_TIMEOUT_CEILING_MS:
             raise ValueError(
                 f"election time-out {low}..{high} ms: give 1 <= min <= max <= "

@@ -148,7 +148,9 @@ class RaftCore:
         if self._done_steps == self.steps:
             return None
         state = self._state
-        log, config, leadership = state.log, state.config, state.leadership
+        log = state.log
+        config = state.config
+        leadership = state.leadership
         # Membership changes and handovers advance by one step for each Ready.
         has_more_steps = leadership is not None and (
             leadership.has_membership_work or leadership.handover is not None
@@ -253,7 +255,8 @@ class RaftCore:
     @property
     def lease_until_ms(self) -> float:
         """The time at which this leader's read lease expires. A later step may end it earlier."""
-        state, leadership = self._state, self._state.leadership
+        state = self._state
+        leadership = self._state.leadership
         if leadership is None or state.log.commit_index < leadership.lease_start:
             return 0
         return inf if lease.is_endless(state) else leadership.lease_until_ms
@@ -299,7 +302,8 @@ class RaftCore:
     def status(self) -> RaftStatus:
         """A snapshot of the core's state, for SHOW commands and metrics."""
         state = self._state
-        log, leadership = state.log, state.leadership
+        log = state.log
+        leadership = state.leadership
         return RaftStatus(
             server_id=state.id,
             role=state.role,

@@ -229,7 +229,8 @@ def handle_timeout_now(state: State, message: TimeoutNow) -> None:
 
 def _is_electable(state: State, request: PreVoteRequest | VoteRequest) -> bool:
     """Whether a candidate has every entry that this server may have helped to commit."""
-    index, term = request.last_index, request.last_term
+    index = request.last_index
+    term = request.last_term
     if not index and not state.membership.voters:
         return False
     return state.log.is_up_to_date(index, term) and (term, index) >= state.floor
@@ -255,7 +256,8 @@ def handle_pre_vote_request(state: State, message: PreVoteRequest) -> None:
         return
     postponed_ms = state.now_ms + state.config.heartbeat_interval_ms
     if state.role is Role.PRE_CANDIDATE and message.sender < state.id:
-        state.role, state.votes = Role.FOLLOWER, {}
+        state.role = Role.FOLLOWER
+        state.votes = {}
         state.election_deadline_ms = postponed_ms
     elif state.role is Role.FOLLOWER:
         state.election_deadline_ms = max(state.election_deadline_ms, postponed_ms)

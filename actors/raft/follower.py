@@ -77,7 +77,8 @@ def handle_append(state: State, message: Append) -> None:
         _reply_snapshot(state, state.installing.mark, state.installing.offset)
         return
     log = state.log
-    previous_index, previous_term = message.previous_index, message.previous_term
+    previous_index = message.previous_index
+    previous_term = message.previous_term
     entries = message.entries
     if previous_index < log.commit_index:
         # Committed entries match the leader's, so skip them.
@@ -89,7 +90,8 @@ def handle_append(state: State, message: Append) -> None:
             _reply_success(state, log.commit_index)
             return
         entries = entries[known:]
-        previous_index, previous_term = log.commit_index, log.term_at(log.commit_index)
+        previous_index = log.commit_index
+        previous_term = log.term_at(log.commit_index)
     if log.term_at(previous_index) != previous_term:
         _reply_refusal(state, previous_index, previous_term)
         return
@@ -169,7 +171,8 @@ def handle_snapshot_chunk(state: State, message: SnapshotChunk) -> None:
     if not heard_leader(state, message.sender):
         return
     mark = SnapshotMark(message.index, message.snapshot_term)
-    installing, log = state.installing, state.log
+    installing = state.installing
+    log = state.log
     if installing is not None:
         _reply_snapshot(state, mark, installing.offset if installing.mark == mark else 0)
         return
@@ -193,13 +196,15 @@ def handle_snapshot_chunk(state: State, message: SnapshotChunk) -> None:
     state.snapshot_chunks.append(message)
     receiving.offset += len(message.data)
     if message.last:
-        state.receiving, state.installing = None, receiving
+        state.receiving = None
+        state.installing = receiving
     _reply_snapshot(state, mark, receiving.offset)
 
 
 def handle_snapshot_skipped(state: State, message: SnapshotSkipped) -> None:
     """Ask the leader to skip ahead, unless the transfer has ended or restarted."""
-    receiving, chunk = state.receiving, message.chunk
+    receiving = state.receiving
+    chunk = message.chunk
     assert message.offset < chunk.total, "the last chunk of a snapshot was skipped"
     if receiving is None or not receiving.offset < message.offset:
         return

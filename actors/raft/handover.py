@@ -103,14 +103,16 @@ def relinquish(state: State, leadership: Leadership) -> None:
     """
     if not state.is_witness:
         return
-    target, last_index = _successor(state, leadership), state.log.last_index
+    target = _successor(state, leadership)
+    last_index = state.log.last_index
     if target and leadership.progress[target].match_index == last_index:
         state.outbox.append(TimeoutNow(state.term, state.id, target, last_index))
 
 
 def proceed(state: State, leadership: Leadership) -> None:
     """Send the successor TimeoutNow as soon as it has the whole log."""
-    handover, log = leadership.handover, state.log
+    handover = leadership.handover
+    log = state.log
     if handover is None or handover.target_notified:
         return
     if leadership.progress[handover.target].match_index < log.last_index:

@@ -51,7 +51,8 @@ def _check_positions(log: RaftLog) -> None:
 
 
 def _check_entries(log: RaftLog) -> None:
-    term, size = log.base_term, log._base_offset
+    term = log.base_term
+    size = log._base_offset
     runs = [(log.base_index, term)]
     index = log.base_index
     for entry, end in zip(log._entries, log._ends, strict=True):
@@ -111,7 +112,8 @@ def _check_leadership(state: State, leadership: Leadership) -> None:
 
 
 def _check_progress(progress: Progress, state: State) -> None:
-    log, config = state.log, state.config
+    log = state.log
+    config = state.config
     assert progress.match_index < progress.next_index <= log.last_index + 1, progress.status()
     assert progress.inflight_messages <= config.inflight_messages_max, progress.status()
     assert (progress.transfer is not None) == (progress.state is ProgressState.SNAPSHOT)

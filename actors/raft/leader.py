@@ -63,7 +63,8 @@ def _quorum_value(
 
     ``own`` is the leader's value, which counts only if the leader is a voter (dissertation, 4.2.2).
     """
-    progress, this = leadership.progress, state.id
+    progress = leadership.progress
+    this = state.id
     return majority_value(
         [own if voter == this else of(progress[voter]) for voter in state.log.membership.voters]
     )
@@ -84,7 +85,8 @@ def quorum_contact_ms(state: State) -> int:
 
 def tick(state: State, leadership: Leadership) -> None:
     """Step down if cut off; send heartbeats and lost snapshot chunks when due."""
-    config, now_ms = state.config, state.now_ms
+    config = state.config
+    now_ms = state.now_ms
     cut_off = config.check_quorum and (
         now_ms - quorum_contact_ms(state) > config.election_timeout_max_ms
     )
@@ -393,7 +395,8 @@ def _send_commit(state: State, leadership: Leadership, lacking_commit: list[Prog
 
 
 def _send_entries(state: State, progress: Progress, slices: dict[int, tuple[Entry, ...]]) -> None:
-    log, config = state.log, state.config
+    log = state.log
+    config = state.config
     sent = False
     while progress.next_index <= log.last_index and not progress.window_full():
         first = progress.next_index

@@ -40,7 +40,8 @@ def wanted_ms(state: State, leadership: Leadership, *, has_reads: bool) -> int:
     """
     if leadership.handover is not None or state.is_witness:
         return 0
-    config, round_trip = state.config, leadership.quorum_round_trip
+    config = state.config
+    round_trip = leadership.quorum_round_trip
     if not config.read_lease_max_ms or round_trip.latest_min_ms < config.distant_round_trip_ms:
         return config.read_lease_ms if has_reads else 0
     round_trip_ms = max(round_trip.smoothed_ms, round_trip.latest_min_ms)

@@ -208,7 +208,8 @@ class RaftLog:
         if news:
             self._configure(self._configurations + news)
         total = self._offset(self.last_index)
-        ends, last_term = self._ends, self.last_term
+        ends = self._ends
+        last_term = self.last_term
         for entry in entries:
             total += len(entry.data) + ENTRY_OVERHEAD_BYTES
             ends.append(total)
@@ -218,7 +219,8 @@ class RaftLog:
                 self._run_starts.append(entry.index)
                 self._run_terms.append(last_term)
         self._entries.extend(entries)
-        self.last_index, self.last_term = entries[-1].index, last_term
+        self.last_index = entries[-1].index
+        self.last_term = last_term
 
     def truncate(self, index: int) -> None:
         """Drop the entries from ``index`` on, none of which may be committed."""
@@ -292,7 +294,8 @@ class RaftLog:
     def _compact(self, index: int) -> None:
         if index <= self.base_index:
             return
-        term, offset = self.term_at(index), self._offset(index)
+        term = self.term_at(index)
+        offset = self._offset(index)
         count = index - self.base_index
         del self._entries[:count]
         del self._ends[:count]
@@ -302,7 +305,9 @@ class RaftLog:
         self._run_starts[0] = index
         while len(self._configurations) > 1 and self._configurations[1].index <= index:
             del self._configurations[0]
-        self.base_index, self.base_term, self._base_offset = index, term, offset
+        self.base_index = index
+        self.base_term = term
+        self._base_offset = offset
 
     def reset(self, mark: SnapshotMark, membership: Membership | None = None) -> None:
         """Empty the log, so that it continues after a newly installed snapshot.
@@ -313,5 +318,7 @@ class RaftLog:
         known = self.configuration_at(self.commit_index)
         if membership is None and known.index:
             membership = known.membership
-        self._entries, self._ends, self._base_offset = [], [], 0
+        self._entries = []
+        self._ends = []
+        self._base_offset = 0
         self._begin_at(mark, membership)

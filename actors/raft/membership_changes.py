@@ -215,7 +215,9 @@ def _has_caught_up(state: State, progress: Progress) -> bool:
 
     Entries in flight count as missing, but a healthy follower has few of them.
     """
-    log, config, match = state.log, state.config, progress.match_index
+    log = state.log
+    config = state.config
+    match = progress.match_index
     bytes_max = min(config.append_window_bytes_min, config.inflight_bytes_max)
     return (
         progress.state is ProgressState.REPLICATE
@@ -230,7 +232,8 @@ def sync_members(state: State, leadership: Leadership) -> None:
 
     Removed servers are kept until they could learn of their removal: see ``forget_removed``.
     """
-    progress, log = leadership.progress, state.log
+    progress = leadership.progress
+    log = state.log
     members = set(state.peers)
     # A new leader may have inherited a removal that is not committed yet.
     before = log.configuration_at(log.commit_index).membership

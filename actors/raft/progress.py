@@ -93,7 +93,8 @@ class Progress:
 
     def window_full(self) -> bool:
         """Whether no further Append with entries may be sent now."""
-        config, inflight = self._config, self.window.inflight
+        config = self._config
+        inflight = self.window.inflight
         count = len(inflight)
         if count >= config.inflight_messages_max or self.window.is_full:
             return True

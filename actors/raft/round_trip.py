@@ -93,6 +93,7 @@ class RoundTrip:
         self.smoothed_ms += _GAIN * (sample_ms - self.smoothed_ms)
         if now_ms >= self._period_end_ms:
             self._period_end_ms = now_ms + _PERIOD_MS
-            self.min_ms, self._period_min_ms = self._period_min_ms, sample_ms
+            self.min_ms = self._period_min_ms
+            self._period_min_ms = sample_ms
         self._period_min_ms = min(self._period_min_ms, sample_ms)
         self.min_ms = min(self.min_ms, sample_ms)

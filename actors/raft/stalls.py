@@ -32,7 +32,8 @@ def handle_peer_busy(state: State, message: PeerBusy) -> None:
 
 def handle_stalled(state: State, message: Stalled) -> None:
     """Extend the timeouts for peers by the time for which this server was stalled."""
-    lost_ms, now_ms = message.lost_ms, state.now_ms
+    lost_ms = message.lost_ms
+    now_ms = state.now_ms
     if state.leadership is None:
         state.election_deadline_ms += lost_ms
         state.leader_heard_ms = min(state.leader_heard_ms + lost_ms, now_ms)

@@ -190,22 +190,31 @@ class State:
     def move_outgoing(self, ready: Ready) -> None:
         """Move the accumulated output into a Ready. Most lists are usually empty."""
         if self.outbox:
-            ready.messages, self.outbox = tuple(self.outbox), []
+            ready.messages = tuple(self.outbox)
+            self.outbox = []
         if self.after_persist:
-            ready.messages_after_persist, self.after_persist = tuple(self.after_persist), []
+            ready.messages_after_persist = tuple(self.after_persist)
+            self.after_persist = []
         if self.proposed:
-            ready.proposed, self.proposed = tuple(self.proposed), []
+            ready.proposed = tuple(self.proposed)
+            self.proposed = []
         if self.refused:
-            ready.refused, self.refused = tuple(self.refused), []
+            ready.refused = tuple(self.refused)
+            self.refused = []
         if self.reads:
-            ready.reads, self.reads = tuple(self.reads), []
+            ready.reads = tuple(self.reads)
+            self.reads = []
         if self.reads_failed:
-            ready.reads_failed, self.reads_failed = tuple(self.reads_failed), []
+            ready.reads_failed = tuple(self.reads_failed)
+            self.reads_failed = []
         if self.snapshot_chunks:
-            ready.snapshot_chunks, self.snapshot_chunks = tuple(self.snapshot_chunks), []
+            ready.snapshot_chunks = tuple(self.snapshot_chunks)
+            self.snapshot_chunks = []
         if self.snapshot_requests:
-            ready.snapshot_requests, self.snapshot_requests = tuple(self.snapshot_requests), []
-        ready.log_reset, self.log_reset = self.log_reset, None
+            ready.snapshot_requests = tuple(self.snapshot_requests)
+            self.snapshot_requests = []
+        ready.log_reset = self.log_reset
+        self.log_reset = None
 
     @property
     def membership(self) -> Membership:

@@ -29,7 +29,8 @@ def proceed(state: State, progress: Progress) -> None:
     Requesting chunks makes the server retain the snapshot and the log after it, which it should not
     do for a follower that is down.
     """
-    transfer, config = progress.transfer, state.config
+    transfer = progress.transfer
+    config = state.config
     assert transfer is not None
     if transfer.is_reading or progress.is_silent(state.now_ms, config):
         return
@@ -75,7 +76,9 @@ def _go_back(transfer: Transfer) -> None:
     if transfer.window.inflight:
         transfer.recovery_offset = max(transfer.recovery_offset, transfer.next_offset)
     transfer.window.reset()
-    transfer.next_offset, transfer.is_reading, transfer.deadline_ms = transfer.offset, False, 0
+    transfer.next_offset = transfer.offset
+    transfer.is_reading = False
+    transfer.deadline_ms = 0
 
 
 def _transfer(state: State, peer: int) -> tuple[Progress, Transfer] | None:
@@ -128,7 +131,8 @@ def handle_chunk_read(state: State, message: SnapshotChunkRead) -> None:
     if not transfer.window.inflight:
         transfer.deadline_ms = state.now_ms + transfer.patience_ms
     transfer.window.sent(end, len(message.data), state.now_ms)
-    transfer.next_offset, transfer.is_reading = end, False
+    transfer.next_offset = end
+    transfer.is_reading = False
 
 
 def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
@@ -159,10 +163,12 @@ def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
 
 def _advance(state: State, progress: Progress, transfer: Transfer, offset: int) -> None:
     """Take note of a follower's new offset, which is lower than the last if it has lost bytes."""
-    now_ms, window = state.now_ms, transfer.window
+    now_ms = state.now_ms
+    window = transfer.window
     if transfer.advanced_ms:
         _set_patience(state, transfer, 3 * (now_ms - transfer.advanced_ms))
-    transfer.offset, transfer.advanced_ms = offset, now_ms
+    transfer.offset = offset
+    transfer.advanced_ms = now_ms
     if any(end == offset for end, _, _ in window.inflight):
         window.acknowledge(offset, now_ms, progress.prompt_ms)
         is_waiting = window.inflight or transfer.is_reading

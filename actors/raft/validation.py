@@ -42,7 +42,8 @@ def _is_membership(data: bytes) -> bool:
 
 
 def _is_possible_append(message: Append) -> bool:
-    index, term = message.previous_index, message.previous_term
+    index = message.previous_index
+    term = message.previous_term
     if not _is_place(index, term, message.term) or not 0 <= message.commit < NUMBER_MAX:
         return False
     for entry in message.entries:

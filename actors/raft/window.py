@@ -29,7 +29,8 @@ class Window:
     __slots__ = ("_bytes_max", "_bytes_min", "inflight", "inflight_bytes", "size_bytes")
 
     def __init__(self, bytes_min: int, bytes_max: int) -> None:
-        self._bytes_min, self._bytes_max = min(bytes_min, bytes_max), bytes_max
+        self._bytes_min = min(bytes_min, bytes_max)
+        self._bytes_max = bytes_max
         self.size_bytes = self._bytes_min
         # The end position, the bytes and the departure time of each message, oldest first.
         self.inflight: deque[tuple[int, int, float]] = deque()
@@ -47,7 +48,8 @@ class Window:
 
     def acknowledge(self, position: int, now_ms: float, prompt_ms: float) -> None:
         """Remove the messages up to ``position``. Prompt ones took less than ``prompt_ms``."""
-        inflight, size = self.inflight, self.size_bytes
+        inflight = self.inflight
+        size = self.size_bytes
         # A sender that leaves most of its window unused learns nothing about a larger one.
         may_grow = 2 * self.inflight_bytes >= size
         while inflight and inflight[0][0] <= position:

@@ -81,7 +81,8 @@ def backups_of_one_cluster(location: Location, cluster: str | None, remedy: str)
 
 def _overview(location: Location) -> str:
     """Describe the backups in a location, with one line for each cluster."""
-    lines, heads = [], {name: one.head for name, one in backup_outlines(location).readable.items()}
+    lines = []
+    heads = {name: one.head for name, one in backup_outlines(location).readable.items()}
     for cluster_id, names in clusters_of(heads).items():
         newest = heads[names[-1]]
         size = f"{newest.nodes} nodes and {newest.relationships} relationships"
@@ -91,7 +92,8 @@ def _overview(location: Location) -> str:
 
 def only_in_older_backups(location: Location, names: Sequence[str]) -> Iterator[str]:
     """Yield messages that name the databases, users and branches found only in older backups."""
-    outlines, seen = backup_outlines(location).readable, set[str]()
+    outlines = backup_outlines(location).readable
+    seen = set[str]()
     for name in filter(outlines.__contains__, reversed(names)):
         things = {f"the database {record.name}" for record in outlines[name].directory}
         if manifest := outlines[name].manifest:
@@ -118,7 +120,8 @@ def last_state_of_group(
 
     No other group's log is read. The state has branches if the group's last backup has them.
     """
-    folder, names = with_log_of(location, group), _with_group(location, names, group)
+    folder = with_log_of(location, group)
+    names = _with_group(location, names, group)
     if not names:
         raise BackupRefused(f"no backup in {location.describe()} has group {group}")
     outlines = backup_outlines(location).readable
@@ -137,7 +140,8 @@ def latest_points(
     location: Location, names: Sequence[str], choice: RestoreOptions, warn: Callable[[str], None]
 ) -> dict[int, LogPoint]:
     """Return the end of each group's archived log, if that extends past the newest backup."""
-    outlines, ends = backup_outlines(location).readable, {}
+    outlines = backup_outlines(location).readable
+    ends = {}
     newest = next((outlines[name] for name in reversed(names) if name in outlines), None)
     additional = newest.directory.catalog.additional_groups if newest else ()
     for group in (FIRST_GROUP, *(one.number for one in additional)):
@@ -203,7 +207,8 @@ def _add_groups(
     file: Path, additional: Sequence[int], write_group: Callable[[int, Path], None], only: str
 ) -> None:
     """Replace ``file``, a backup of only the first group, with the joined backup of all groups."""
-    parts, errors = {}, {}
+    parts = {}
+    errors = {}
     with ExitStack() as files:
         for group in (FIRST_GROUP, *additional):
             try:
@@ -280,7 +285,8 @@ def _write_by_any(
 
     Returns messages for the user.
     """
-    used, errors = "", []
+    used = ""
+    errors = []
     for plan in plans:
         try:
             index, is_whole = _write_state(location, plan, moment, choice, file)

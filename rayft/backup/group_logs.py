@@ -74,7 +74,8 @@ class ClusterArchiver(LogArchiver):
         with_passwords: bool = False,
         job_of: Callable[[int], ReportedJob | None] = lambda group: None,
     ) -> None:
-        ask, job = source_of(FIRST_GROUP), job_of(FIRST_GROUP)
+        ask = source_of(FIRST_GROUP)
+        job = job_of(FIRST_GROUP)
         super().__init__(location, ask, report=report, with_passwords=with_passwords, job=job)
         self._job_of = job_of
         self._source_of = source_of

@@ -64,7 +64,8 @@ class GroupBackup:
 
     def __init__(self, rows: Iterable[bytes]) -> None:
         outline, self.pieces = read_pieces(read_in_order(rows))
-        head, manifest = outline.head, outline.manifest
+        head = outline.head
+        manifest = outline.manifest
         if not isinstance(head, DatabasesHead) or manifest is None or len(manifest.groups) != 1:
             raise _Unsettled("a new group has not received the cluster's list of databases yet")
         self.head, self.manifest, self.saved = head, manifest, outline.directory
@@ -160,7 +161,8 @@ def join(
     There are two exceptions: if ``only`` names a database, all others may be absent; and the
     databases of the groups in ``missing`` may be absent.
     """
-    first, records = parts[FIRST_GROUP], []
+    first = parts[FIRST_GROUP]
+    records = []
     for listed in first.directory:
         try:
             if (held := _newest_copy(listed, parts)) is not None:

@@ -100,7 +100,8 @@ class Lease:
 
     def is_alone(self) -> bool:
         """Remove expired leases, and return whether this is the only lease left."""
-        others, now = self._others(), self._time_of_day()
+        others = self._others()
+        now = self._time_of_day()
         # A lease from the future must expire, too, or it would prevent pruning for years.
         expired = [name for name, other in others.items() if abs(now - other.time) > LIFE_SECONDS]
         for name in expired:
@@ -117,10 +118,12 @@ class Lease:
             )
         intent = structs.replace(intent, time=self._time_of_day())
         self.location.write(self._name, msgspec.json.encode(intent))
-        self._intent, self._renewed_at = intent, now
+        self._intent = intent
+        self._renewed_at = now
 
     def _others(self) -> dict[str, _Intent]:
-        location, others = self.location, {}
+        location = self.location
+        others = {}
         sizes = location.sizes()
         for name in filter(_NAME.fullmatch, sizes.keys() - {self._name}):
             try:

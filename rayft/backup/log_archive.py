@@ -296,7 +296,8 @@ class LogArchiver:
                 "is made now"
             )
         self._fresh = []
-        self._connects, self._reset_index = False, 0
+        self._connects = False
+        self._reset_index = 0
         self._latest_ms = int(self._now().timestamp() * 1000)
         self.wants_backup = True
         self._next_file(LogHead(answer.cluster_id, answer.begin, answer.begin))
@@ -345,7 +346,8 @@ def _needs_backup(payload: bytes) -> bool:
 
 def _without_passwords(entries: list[Entry]) -> list[Entry]:
     """Blank the password hashes in the entries of complete commands. A hash may span entries."""
-    entries, places = entries.copy(), []
+    entries = entries.copy()
+    places = []
     for place, entry in enumerate(entries):
         if entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND):
             places.append(place)
@@ -381,7 +383,8 @@ def _pieces(entries: list[Entry]) -> list[bytes]:
         size += len(entry.data)
         if size >= SECTION_BYTES:
             pieces.append(encode_entries(entries[start : number + 1]))
-            start, size = number + 1, 0
+            start = number + 1
+            size = 0
     if start < len(entries):
         pieces.append(encode_entries(entries[start:]))
     return pieces

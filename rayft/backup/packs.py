@@ -79,7 +79,8 @@ class Packs:
         packs = sorted({f"{match[1]}.pack" for match in own if not match[3]})
         with ThreadPool(READS_AT_ONCE) as pool:
             indexes = list(pool.map(self._read_index, packs))
-        self.places, self.troubles = {}, {}
+        self.places = {}
+        self.troubles = {}
         for pack, entries in zip(packs, indexes, strict=True):
             self.places[pack], offset = [], 0
             for name, length in self._scan(pack) if entries is None else entries:
@@ -256,10 +257,12 @@ class PackWriter:
         if not self._data:
             return
         self._renew()
-        location, data = self._location, bytes(self._data)
+        location = self._location
+        data = bytes(self._data)
         pack = f"{FOLDER}/{datetime.now(UTC):%Y%m%dT%H%M%S.%f}-{secrets.token_hex(4)}.pack"
         index = b"".join(file_pieces(_INDEX_MAGIC, {}, [b"".join(self._entries)]))
-        self._data, self._entries = bytearray(), []
+        self._data = bytearray()
+        self._entries = []
         location.write(pack, data)
         if location.read(pack) != data:
             location.remove(pack)

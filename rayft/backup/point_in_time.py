@@ -33,7 +33,9 @@ class ReplayStopped(BackupRefused):
 
     def __init__(self, reason: str, index: int, moment: datetime, *, is_damage: bool) -> None:
         super().__init__(f"the archived log reaches only to {moment_text(moment)}: {reason}")
-        self.index, self.moment, self.is_damage = index, moment, is_damage
+        self.index = index
+        self.moment = moment
+        self.is_damage = is_damage
 
 
 class DamagedLog(BackupRefused):
@@ -170,7 +172,9 @@ def replay(
         raise BackupRefused(
             f"{backup.name} is not the backup that the archived log names as its starting point"
         )
-    commands, reached, next_ms = CommandAssembler(), plan.after, 0
+    commands = CommandAssembler()
+    reached = plan.after
+    next_ms = 0
     try:
         _stage_earlier_parts(replica, location, plan)
         for entry in entries_of(location, plan.files, plan.after):

@@ -84,7 +84,8 @@ def _needs(location: Location, name: str) -> Iterable[bytes]:
 
 def _chosen(packs: Packs, needed: Collection[bytes]) -> list[str]:
     """The packs to compact: those with too few needed blocks, and small ones if there are many."""
-    chosen, small = [], []
+    chosen = []
+    small = []
     for pack, places in packs.places.items():
         size = sum(place.length for place in places)
         counting = (place for place in places if packs.copies(place.name)[0] is place)

@@ -52,7 +52,8 @@ class ReplayedBackup(Replica):
         super().__init__()
         self._contents = contents = backup.contents
         self._scratch = scratch
-        manifest, directory = contents.manifest, contents.directory
+        manifest = contents.manifest
+        directory = contents.directory
         self._keeps_branches = bool(branches and manifest and manifest.holds.branches)
         # The names of the branches that the replay cannot rebuild, keyed by database number.
         self.omitted_branches: dict[int, str] = {}
@@ -143,7 +144,9 @@ class ReplayedBackup(Replica):
 
     def file(self, moment: datetime) -> Iterator[bytes]:
         """Serialize the replayed state as a backup file, with ``moment`` as its creation time."""
-        databases, made, manifest = self.databases, self._contents.head, self._contents.manifest
+        databases = self.databases
+        made = self._contents.head
+        manifest = self._contents.manifest
         place = LogPlace(self.applied_index, self.applied_term or made.term, made.cluster_id)
         created = moment.astimezone(UTC).replace(tzinfo=None).isoformat()
         if self.format < formats.DATABASES and len(databases.directory) == 1:

@@ -80,11 +80,13 @@ def decide_retention(
     start = _first_kept(own, backups, policy)
     # For each item (a database, the users, the branches), its newest state in a kept backup.
     held: dict[Hashable, tuple[int, ...]] = {}
-    expired, last_copies = [], []
+    expired = []
+    last_copies = []
     unsaved = {record.lost_group for record in backups[newest].directory if record.lost_group}
     unsaved.update(backups[newest].missing_groups)
     for place, name in reversed(list(enumerate(own))):
-        things, state = _things(backups[name]), _state_of(backups[name])
+        things = _things(backups[name])
+        state = _state_of(backups[name])
         lacking = {thing: text for thing, text in things.items() if held.get(thing, ()) < state}
         if policy.forget_dropped and backups[name].manifest and backups[newest].manifest:
             lacking = {t: text for t, text in lacking.items() if t in held or isinstance(t, str)}
@@ -128,7 +130,8 @@ def _other_maker(
     backup: BackupContents, log_cluster_id: str, newest: BackupContents, policy: RetentionPolicy
 ) -> str:
     """Describe the other cluster or job that made a backup; empty if the current job made it."""
-    series, manifest = backup.head.series, backup.manifest
+    series = backup.head.series
+    manifest = backup.manifest
     if series != newest.head.series:
         return f"another {'database' if '@' in series else 'cluster'}, {series}"
     if manifest is None and log_cluster_id and not policy.job.archives_log:
@@ -204,7 +207,8 @@ def _expired_logs(
     expired = {name: head for name, head in own.items() if head.last <= needed_from}
     for group in map(set, groups):
         if heads := [head for head in own.values() if head.backup in group]:
-            first, last = min(one.backup_index for one in heads), max(one.last for one in heads)
+            first = min(one.backup_index for one in heads)
+            last = max(one.last for one in heads)
             expired = {
                 name: head
                 for name, head in expired.items()

@@ -157,7 +157,8 @@ class SavedBackup:
 
     def self_contained(self, scratch: Scratch) -> Iterator[bytes]:
         """The bytes of a backup file with the same graphs, which needs no other file."""
-        head, roots = self.contents.head, self.load(scratch)
+        head = self.contents.head
+        roots = self.load(scratch)
         place = LogPlace(head.index, head.term, head.cluster_id)
         if not isinstance(head, DatabasesHead):
             return write_graph(roots[FIRST.number], place, head.created)

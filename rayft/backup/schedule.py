@@ -149,7 +149,8 @@ class BackupSchedule:
             self._progress.record_error(f"{what}: {error}")
 
     def _delete_expired(self, newest: str, policy: RetentionPolicy) -> None:
-        backups, logs = backup_outlines(self._location), log_heads(self._location)
+        backups = backup_outlines(self._location)
+        logs = log_heads(self._location)
         for reason in (*backups.unreadable.values(), *logs.unreadable.values()):
             self._report(f"{reason}. It is not deleted, because its cluster is unknown")
         if newest not in backups.readable:

@@ -21,7 +21,8 @@ def later_writes(
 
     ``used`` is one of the backups ``names``, or was replayed from them. Raises ``BackupRefused``.
     """
-    ends, catalog = {}, used.directory.catalog
+    ends = {}
+    catalog = used.directory.catalog
     outlines = backup_outlines(location).readable
     # The other backups of the series also reveal groups that were created after ``used``.
     related = {n: one for n, one in outlines.items() if one.head.series == used.head.series}
@@ -49,7 +50,8 @@ def dropped_with_their_groups(
     location: Location, used: BackupContents, names: Sequence[str]
 ) -> Iterator[str]:
     """Yield messages about databases that ``used`` lacks, but a dropped group's archive has."""
-    outlines, catalog = backup_outlines(location).readable, used.directory.catalog
+    outlines = backup_outlines(location).readable
+    catalog = used.directory.catalog
     for group in (number for number in range(catalog.next_group) if catalog.group(number) is None):
         having = [
             outlines[name] for name in names if name in outlines and outlines[name].log_of(group)

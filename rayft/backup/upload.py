@@ -31,7 +31,8 @@ if TYPE_CHECKING:
 # part's blocks between two writes.
 UNPACKED_BYTES = 8 * 2**20
 # The retry interval and the total timeout while the servers have no room for a part.
-PAUSE_SECONDS, WAIT_SECONDS_MAX = 0.1, 120.0
+PAUSE_SECONDS = 0.1
+WAIT_SECONDS_MAX = 120.0
 
 
 @contextmanager
@@ -142,7 +143,8 @@ def _send_parts(db: BaseHandle, restore: str, parts: Iterator[bytes], pace: Pace
     """Send parts, several in one request if the cluster is far away, and yield the bytes sent."""
     offset = 0
     while some := list(islice(parts, pace.scale)):
-        started, size = time.monotonic(), sum(map(len, some))
+        started = time.monotonic()
+        size = sum(map(len, some))
         values = {"restore": restore, "offset": offset}
         # Servers that have no room for the joined parts may have it for one at a time.
         if len(some) > 1 and _try_part(db, values | {"data": b"".join(some)}) == "done":
@@ -175,11 +177,14 @@ def _send_part(db: BaseHandle, values: dict[str, Any]) -> None:
 
 def _parts(blocks: Iterable[PackedBlock]) -> Iterator[bytes]:
     """Batch the blocks' records into size-limited payloads for RESTORE DATABASE PART."""
-    most, records, unpacked = limits.RESTORE_PART_BYTES_MAX, bytearray(), 0
+    most = limits.RESTORE_PART_BYTES_MAX
+    records = bytearray()
+    unpacked = 0
     for block in blocks:
         if len(records) + len(block.record) > most or unpacked + block.size > UNPACKED_BYTES:
             yield from in_pieces([bytes(records)], most)
-            records, unpacked = bytearray(), 0
+            records = bytearray()
+            unpacked = 0
         records += block.record
         unpacked += block.size
     yield from in_pieces([bytes(records)], most)

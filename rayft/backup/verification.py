@@ -42,22 +42,26 @@ def restorable_moments(
     """Find the restorable time ranges, by replaying the archived log on the backups ``names``."""
     found = Restorable()
     for chain in (one for one in chains if one.backups.keys() & names):
-        reached, steps = -1, steps_in(readings_of(location, chain, names))
+        reached = -1
+        steps = steps_in(readings_of(location, chain, names))
         for name, (index, made) in chain.backups.items():
             if name not in names or index <= reached or (made > chain.end and not steps):
                 continue
             try:
                 with opened_saved(location, name) as saved, Scratch(for_writes=True) as scratch:
                     replay(location, chain.plan(name, chain.last), saved, scratch, branches=True)
-                reached, end = chain.last, chain.end
+                reached = chain.last
+                end = chain.end
             except ReplayStopped as stopped:
-                reached, end = stopped.index, stopped.moment
+                reached = stopped.index
+                end = stopped.moment
                 (found.damage if stopped.is_damage else found.gaps).append(str(stopped))
             except BackupRefused as error:
                 found.damage.append(str(error))
                 continue
             if steps:
-                first, last = bookmark_of(index, group), bookmark_of(max(reached, index), group)
+                first = bookmark_of(index, group)
+                last = bookmark_of(max(reached, index), group)
                 found.by_bookmark.append(f"Every bookmark can be restored from {first} to {last}")
             elif made <= end:
                 found.spans.append((made, end))

@@ -18,7 +18,9 @@ import secrets
 
 # Longer passwords are refused, since nobody would type them.
 PASSWORD_BYTES_MAX = 1_024
-_LOG_N, _R, _P = 14, 8, 5
+_LOG_N = 14
+_R = 8
+_P = 5
 _SALT_BYTES = 16
 _HASH_BYTES = 32
 _MEMORY_BYTES_MAX = 256 * 2**20

@@ -153,7 +153,8 @@ class Permissions:
 
     def in_database(self, number: int, is_home: bool) -> Allowed:
         """The permissions in a database, which may be the user's home database."""
-        is_named, is_home = number in self._places, is_home and self.has_home_privileges
+        is_named = number in self._places
+        is_home = is_home and self.has_home_privileges
         if not (is_named or is_home):
             return self.general
         key = (number if is_named else EVERY_DATABASE, is_home)
@@ -214,7 +215,8 @@ def _in_graph(privilege: RolePrivilege) -> frozenset[graph.Privilege]:
     """Convert a role's ON GRAPH privilege to the privileges that the graph engine enforces."""
     definition = DEFINITIONS[privilege.action]
     names = (privilege.name,) if privilege.name else None
-    of_nodes, has_key = privilege.element == NODE, definition.qualifier is Qualifier.KEYS
+    of_nodes = privilege.element == NODE
+    has_key = definition.qualifier is Qualifier.KEYS
     return graph.privileges(
         "ALL" if privilege.action is _P.ALL_GRAPH else definition.words,
         labels=names if of_nodes else (),

@@ -364,7 +364,8 @@ class _AccessMerge:
             elif has_created:
                 self.report.waiting.append(user.name)
             else:
-                own, has_created = replace(user, login=0, roles=(), privileges=()), True
+                own = replace(user, login=0, roles=(), privileges=())
+                has_created = True
                 self._by_identity[own.identity] = own
             if own is not None:
                 self._extend(own, roles, privileges)

@@ -174,7 +174,8 @@ def _change_privileges(
     change: ChangePrivileges, users: Users, directory: DatabaseDirectory
 ) -> UserChange | None:
     named = _privileges_of(change, users, directory)
-    roles, changed_users = [], []
+    roles = []
+    changed_users = []
     for name in dict.fromkeys(change.grantees):
         user = _user_meant(change, users, name)
         held: Collection[RolePrivilege] = (
@@ -317,7 +318,8 @@ def _check_opens_nothing_else(
 
 def _user_meant(change: ChangePrivileges, users: Users, name: str) -> User | None:
     """Resolve a grantee's name to a user; return None if it names a role."""
-    user, is_role = users.named(name), change.to_roles and name in users.roles
+    user = users.named(name)
+    is_role = change.to_roles and name in users.roles
     if not change.to_users:
         if user is not None and not is_role:
             raise refused(

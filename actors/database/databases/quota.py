@@ -88,7 +88,8 @@ class Quota:
         """
         limit = record.memory_bytes_max
         if write_sets is None or (self._last is not None and self._last.limit != limit):
-            self._last, self._known_bytes = None, inf
+            self._last = None
+            self._known_bytes = inf
         if not limit:
             return
         projects = any(change.added for each in write_sets or () for change in each.projections)
@@ -115,10 +116,14 @@ class Quota:
 
         ``growth`` estimates the bytes that the current write has added to ``root``.
         """
-        shared, last, unchecked = shared_bytes(root), self._last, self._unchecked_bytes
-        self._known_bytes, self._unchecked_bytes = inf, 0
+        shared = shared_bytes(root)
+        last = self._last
+        unchecked = self._unchecked_bytes
+        self._known_bytes = inf
+        self._unchecked_bytes = 0
         if shared <= room:
-            self._last, self._known_bytes = None, shared
+            self._last = None
+            self._known_bytes = shared
             return 0
         if last is not None and last.size <= room:
             # Use the larger of two estimates. The change of ``shared`` misses writes that reuse
@@ -133,7 +138,8 @@ class Quota:
             return last.size
         size = measured_bytes(root)
         if size <= room:
-            self._last, self._known_bytes = _QuotaMeasurement(limit, size, shared, 0), size
+            self._last = _QuotaMeasurement(limit, size, shared, 0)
+            self._known_bytes = size
             return 0
         self._last = _QuotaMeasurement(limit, size, shared, growth, size // _BYTES_PER_REFUSAL)
         return size

@@ -12,7 +12,8 @@ from rayft.actors.database.auth.authentication_settings import (
     AuthenticationSettings,
 )
 
-CERT_FLAG, KEY_FLAG = "--bolt_cert_file", "--bolt_key_file"
+CERT_FLAG = "--bolt_cert_file"
+KEY_FLAG = "--bolt_key_file"
 
 
 @appendable

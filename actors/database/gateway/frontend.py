@@ -120,7 +120,8 @@ class Frontend:
         from rayft.actors.database.gateway.connections.metrics import Metrics
         from rayft.actors.database.gateway.connections.pages import Pages
 
-        metrics, is_open = Metrics(self._router, self.times), self._bolt.open_metrics
+        metrics = Metrics(self._router, self.times)
+        is_open = self._bolt.open_metrics
         pages = Pages(self._router, authenticator, metrics, open_metrics=is_open)
         pages.audit = self.audit
         return pages

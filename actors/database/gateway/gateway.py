@@ -189,7 +189,8 @@ class Gateway:
             return {
                 "refused": f"{reason}. Stop the program that uses it, or choose another --port."
             }
-        place, authenticator = meeting_place(self._frontend.secret), self._frontend.authenticator
+        place = meeting_place(self._frontend.secret)
+        authenticator = self._frontend.authenticator
         if is_sibling:
             authenticator.defer_to(place)
             self._sibling = Sibling(place, self._listener.take)
@@ -377,7 +378,8 @@ class Gateway:
         if newcomer.kind == "server":
             self._close_channel(newcomer)
             local = partial(self._record_local, newcomer)
-            stream, deliver = next(self._streams), partial(self.deliver, group=newcomer.group)
+            stream = next(self._streams)
+            deliver = partial(self.deliver, group=newcomer.group)
             channel = ServerChannel(self.key, newcomer, stream, deliver, local, self._dials)
             self._channels[newcomer.group, newcomer.server_id] = newcomer, channel
             # A socket channel reports a local server when it connects. With Ray calls as the

@@ -141,7 +141,8 @@ def _with_hosts(catalog: Catalog, group: GroupRecord, change: ChangeHosts) -> Ca
     waiting = (
         {*group.joining, *change.added} if change.joining else {*group.joining} - {*change.added}
     )
-    joining, started = tuple(sorted(waiting & {*kept})), group.started or change.started
+    joining = tuple(sorted(waiting & {*kept}))
+    started = group.started or change.started
     group = structs.replace(group, servers=kept, joining=joining, started=started)
     return _with_addresses(catalog.with_group(group), catalog.addresses | known)
 
@@ -152,7 +153,8 @@ def _with_addresses(catalog: Catalog, addresses: dict[int, str]) -> Catalog:
 
 
 def _drop(group: GroupRecord, directory: DatabaseDirectory) -> Catalog:
-    catalog, number = directory.catalog, group.number
+    catalog = directory.catalog
+    number = group.number
     if number == FIRST_GROUP:
         raise refused(
             "The first group stores the users and the default database, and cannot be dropped"

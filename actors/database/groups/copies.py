@@ -74,7 +74,8 @@ def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str
     this logic requires a new format version.
     """
     catalog, records = after.directory.catalog, _records(before.directory, after.directory)
-    users, functions = _users(before.users, after.users), _functions(before, after)
+    users = _users(before.users, after.users)
+    functions = _functions(before, after)
     if cluster_id and (former := before.directory.catalog.cluster_id) not in ("", cluster_id):
         recovered = catalog.recovered | {former: before.directory.next_number}
         catalog = structs.replace(catalog, recovered=recovered)
@@ -126,7 +127,8 @@ def _revokes(change: UserChange, before: Users, after: Users) -> bool:
 
 def difference(known: SharedState | None, state: SharedState, group: int) -> SharedStateDelta:
     """The delta from ``known`` to ``state`` for a group; the whole state if ``known`` is None."""
-    known, directory = known or _NOTHING, state.directory
+    known = known or _NOTHING
+    directory = state.directory
     users = _users(known.users, state.users)
     return SharedStateDelta(
         group,
@@ -194,8 +196,10 @@ def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
     Returns None if the delta is not newer than ``own``, or is based on a different version. Raises
     ``GraphError`` if it comes from another history than the group's earlier copies.
     """
-    directory, version = own.directory, own.directory.catalog.version
-    was, now = directory.catalog.group(copy.group), copy.catalog.group(copy.group)
+    directory = own.directory
+    version = own.directory.catalog.version
+    was = directory.catalog.group(copy.group)
+    now = copy.catalog.group(copy.group)
     if now is None or copy.catalog.version <= version or copy.since not in (0, version):
         return None
     # The group had started, but now has no state. Applying the copy would recreate its databases

@@ -106,7 +106,8 @@ def judge(
 ) -> dict[int, Ailment]:
     """The ailing servers by id, each with its gravest ailment. ``before`` is the last decision."""
     links = {server: evidence.best_link(server) for server in evidence.figures}
-    blocked, decision = _blocked(evidence, before, thresholds), {}
+    blocked = _blocked(evidence, before, thresholds)
+    decision = {}
     for server in sorted({*evidence.figures, *evidence.waits_ms, *blocked}):
         earlier = before[server].cause if server in before else ""
         case = _Case(server, evidence, links, earlier, thresholds)
@@ -166,7 +167,8 @@ def noise_ms(figures: Figures) -> float:
 
 def is_clearly_healthier(server: int, ailing: int, cause: str, evidence: Evidence) -> bool:
     """Whether a server is far from the ailment of another, and not just below its threshold."""
-    own, other = evidence.figures.get(server), evidence.figures[ailing]
+    own = evidence.figures.get(server)
+    other = evidence.figures[ailing]
     if own is None:
         return cause == Cause.HUNG_DISK  # any server that works is better than that
     if cause == Cause.HUNG_DISK:
@@ -230,13 +232,15 @@ class _Case(Struct, frozen=True):
 
     def _stalls(self, timing: Timing, others: list[float], cause: Cause) -> str:
         """Describe the stalls of a server, if they are an ailment."""
-        least_ms, window_ms = self.thresholds.stalled_ms, self.thresholds.stall_window_ms
+        least_ms = self.thresholds.stalled_ms
+        window_ms = self.thresholds.stall_window_ms
         if timing.stalls_recur and self._stands_out(timing.stalled_ms, least_ms, others, cause):
             return f"has stalled for {_time(timing.stalled_ms)} of the last {_time(window_ms)}"
         return ""
 
     def _slow_host(self) -> Ailment | None:
-        host, cause = self.evidence.figures[self.server].host, Cause.SLOW_HOST
+        host = self.evidence.figures[self.server].host
+        cause = Cause.SLOW_HOST
         remedy = "Check the host's load, its limit on processor time, and whether it swaps"
         others = self._others(lambda figures: figures.loop_delay_ms)
         if self._stands_out(host.usual_ms, self.thresholds.slow_ms, others, cause):
@@ -245,7 +249,8 @@ class _Case(Struct, frozen=True):
         return Ailment(cause, f"its host {stalls}. {remedy}") if stalls else None
 
     def _slow_disk(self) -> Ailment | None:
-        own, cause = self.evidence.figures[self.server], Cause.SLOW_DISK
+        own = self.evidence.figures[self.server]
+        cause = Cause.SLOW_DISK
         remedy = "Check the disk's load and its limits on operations, or use a faster one"
         usual_ms = own.disk.usual_ms - noise_ms(own)
         # If all disks become slow at once, the others' medians may not show it yet.
@@ -261,7 +266,8 @@ class _Case(Struct, frozen=True):
         return Ailment(cause, f"its disk {stalls}. {remedy}") if stalls else None
 
     def _slow_network(self) -> Ailment | None:
-        link, cause = self.links[self.server], Cause.SLOW_NETWORK
+        link = self.links[self.server]
+        cause = Cause.SLOW_NETWORK
         others = [one for server, one in self.links.items() if server != self.server]
         noise = noise_ms(self.evidence.figures[self.server])
         # A server that has always been far away is not ailing.

@@ -68,7 +68,8 @@ class DeliveryMeter:
         # When a large message last arrived, and how late it was.
         self._large_ms = self._late_ms = 0.0
         # The size of the largest lost message, and since when one is missing.
-        self._lost_bytes, self._lost_ms = 0, inf
+        self._lost_bytes = 0
+        self._lost_ms = inf
         self._thinness = 1.0
 
     def heard(self, now_ms: float) -> None:
@@ -105,7 +106,8 @@ class DeliveryMeter:
 
     def due_probe(self) -> Probe | None:
         """The probe that is to be sent by itself now, as bulk traffic."""
-        thresholds, overdue_ms = self._thresholds, self.overdue_ms
+        thresholds = self._thresholds
+        overdue_ms = self.overdue_ms
         if self._bulk:
             # Only a later receipt can show a loss. A stalled link is asked less often.
             pause_ms = min(max(overdue_ms / 4, 2 * thresholds.look_ms), thresholds.blocked_ms)
@@ -119,16 +121,19 @@ class DeliveryMeter:
 
     def confirmed(self, number: int) -> None:
         """Record the receipt for a bulk message."""
-        bulk, now_ms = self._bulk, self._clock_ms
+        bulk = self._bulk
+        now_ms = self._clock_ms
         if not any(sent.number == number for sent in bulk):
             return
-        due_ms, began_ms = self._bulk_due_ms(), max(bulk[0].sent_ms, self._receipt_ms)
+        due_ms = self._bulk_due_ms()
+        began_ms = max(bulk[0].sent_ms, self._receipt_ms)
         has_skipped = bulk[0].number != number
         while (sent := bulk.popleft()).number != number:
             self._lost_bytes = max(self._lost_bytes, min(sent.size, PADDING_BYTES_MAX))
             self._lost_ms = min(self._lost_ms, due_ms, now_ms)
         if sent.size >= self._lost_bytes:
-            self._lost_bytes, self._lost_ms = 0, inf
+            self._lost_bytes = 0
+            self._lost_ms = inf
         self._receipt_ms = now_ms
         if sent.size >= PADDING_BYTES:
             self._large_ms, self._late_ms = now_ms, max(now_ms - due_ms, 0.0)

@@ -73,7 +73,8 @@ def majority_distance_ms(trips_ms: Collection[float | None], voter_count: int) -
 
 def ranking(situation: Situation) -> list[Candidate]:
     """The other candidates, the best successor first."""
-    decision, thresholds = situation.decision, situation.thresholds
+    decision = situation.decision
+    thresholds = situation.thresholds
 
     def health_and_preference(one: Candidate) -> tuple[int, ...]:
         is_hung = one.server in decision and decision[one.server].is_hung
@@ -102,8 +103,11 @@ def better_leader(situation: Situation) -> Move | None:
 
 
 def _advantage(candidate: Candidate, situation: Situation) -> Reason | None:
-    leader, decision, evidence = situation.leader, situation.decision, situation.evidence
-    own, theirs = decision.get(leader.server), decision.get(candidate.server)
+    leader = situation.leader
+    decision = situation.decision
+    evidence = situation.evidence
+    own = decision.get(leader.server)
+    theirs = decision.get(candidate.server)
     is_healthier = own and is_clearly_healthier(
         candidate.server, leader.server, own.cause, evidence
     )
@@ -182,11 +186,15 @@ class TransferBackoff:
         if self.tried:
             self._moves = min(self._recent_moves(now_ms) + 1, _DOUBLINGS_MAX)
             self._moved_ms = now_ms
-        self._wanted, self._failures, self._retry_ms, self.tried = None, 0, -inf, 0
+        self._wanted = None
+        self._failures = 0
+        self._retry_ms = -inf
+        self.tried = 0
 
     def start_afresh(self) -> None:
         """Forget earlier moves, because an operator has made this server the leader."""
-        self._wanted, self._moves = None, 0
+        self._wanted = None
+        self._moves = 0
 
     def _recent_moves(self, now_ms: float) -> int:
         return max(self._moves - int((now_ms - self._moved_ms) / self._thresholds.forget_ms), 0)

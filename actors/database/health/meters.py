@@ -71,7 +71,8 @@ class _Durations:
             self._stalls.add(now_ms, duration_ms)
 
     def timing(self, now_ms: float) -> Timing:
-        usual, stalled_ms = self._usual.values(now_ms), sum(self._stalls.values(now_ms))
+        usual = self._usual.values(now_ms)
+        stalled_ms = sum(self._stalls.values(now_ms))
         spread_ms = 0.0
         if stalls := self._stalls.samples:
             (first_end_ms, _), (last_end_ms, last_ms) = stalls[0], stalls[-1]
@@ -193,12 +194,14 @@ class DiskMeter:
         return max(now_ms - self._began_ms - lost_ms - self._excused_ms, 0.0)
 
     def _count_writes(self, now_ms: float) -> None:
-        written, most_ms = self._written_bytes(), EXCUSED_HANGS_MAX * self._thresholds.hung_ms
+        written = self._written_bytes()
+        most_ms = EXCUSED_HANGS_MAX * self._thresholds.hung_ms
         added_ms = (written - self._counted_bytes) / DISK_BYTES_PER_MS
         left_ms = max(self._backlog_ms - (now_ms - self._counted_ms), 0.0)
         self._backlog_ms = min(left_ms + added_ms, most_ms)
         self._excused_ms += min(added_ms, max(most_ms - self._excused_ms, 0.0))
-        self._counted_bytes, self._counted_ms = written, now_ms
+        self._counted_bytes = written
+        self._counted_ms = now_ms
 
 
 class LinkMeter:
@@ -244,7 +247,8 @@ class LinkMeter:
 
     def read(self, now_ms: float) -> Link | None:
         """The link's figures; None until a few probes have been answered."""
-        trips, late = self._trips.values(now_ms), self._late.values(now_ms)
+        trips = self._trips.values(now_ms)
+        late = self._late.values(now_ms)
         if len(trips) < MEDIAN_SAMPLES_MIN:
             return None
         return Link(min(trips), self._best_ms, sum(late) / max(len(late), FRACTION_SAMPLES_MIN))

@@ -13,7 +13,8 @@ SILENT_SECONDS: Final = 3 * REPORT_SECONDS
 LAG_SECONDS_MAX: Final = 300.0
 # A backup may be late by a quarter of its period, within these bounds. The upper one covers a day
 # of 25 hours.
-GRACE_SECONDS_MIN, GRACE_SECONDS_MAX = 120.0, 7_200.0
+GRACE_SECONDS_MIN = 120.0
+GRACE_SECONDS_MAX = 7_200.0
 # How long the failure of a one-off backup is a problem. A nightly one renews it within this time.
 ONE_OFF_PROBLEM_SECONDS: Final = _DAY_SECONDS + GRACE_SECONDS_MAX
 # How long a one-off backup is remembered, so that a monthly schedule can be recognized.

@@ -18,7 +18,8 @@ def standby_job(report: StandbyReport, job: Job | None = None) -> Job:
     findings = [str(lag) for lag in report.lags if lag.is_problem]
     if report.problem_count > len(findings):
         findings.append(f"{report.problem_count - len(findings):,} more databases are behind")
-    state, detail = JobState.RUNNING, "; ".join(findings)
+    state = JobState.RUNNING
+    detail = "; ".join(findings)
     if report.trouble:
         state = JobState.STOPPED if report.is_stopped else JobState.FAILING
         findings.insert(0, f"{report.source} is not followed: {report.trouble}")
@@ -62,7 +63,8 @@ def with_archive(jobs: Jobs, archived_ms: int, now_ms: int, group: int) -> Jobs:
     """Note that the log is archived up to ``archived_ms``, unless the archive reports itself."""
     if any(job.kind is JobKind.ARCHIVE and job.name for job in jobs.values()):
         return jobs
-    id, lag = unnamed_archive_id(group), max(now_ms - archived_ms, 0) / 1000
+    id = unnamed_archive_id(group)
+    lag = max(now_ms - archived_ms, 0) / 1000
     implied = JobReport(JobKind.ARCHIVE, "", JobState.RUNNING, success_seconds=lag, lag_seconds=lag)
     job = _updated(jobs.get(id) or Job(id, JobKind.ARCHIVE, ""), implied, now_ms)
     return JobsChange((job,)).applied_to(jobs)

@@ -57,7 +57,8 @@ def decide_moves(change: MoveChange, directory: DatabaseDirectory) -> DirectoryC
 
     Raises ``GraphError`` if the change is refused.
     """
-    catalog, stored = directory.catalog, []
+    catalog = directory.catalog
+    stored = []
     if isinstance(change, AddMoves):
         for number, target in change.targets.items():
             catalog = _added(catalog, directory, number, target)
@@ -86,7 +87,8 @@ def settle_moves(
     ``moved`` maps the id of each running move to whether it counts as completed.
     """
     kept = (m for m in directory.catalog.moves if m.id or lost not in (m.source, m.target))
-    catalog, stored = structs.replace(directory.catalog, moves=tuple(kept)), []
+    catalog = structs.replace(directory.catalog, moves=tuple(kept))
+    stored = []
     for identity, is_done in moved.items():
         end = EndMove(identity) if is_done else FailMove(identity, f"Group {lost} was given up")
         decided = decide_moves(end, directory.changed(DirectoryChange(catalog=catalog)))
@@ -156,7 +158,8 @@ def _failed(catalog: Catalog, move: Move, reason: str) -> Catalog:
 
 def _with(catalog: Catalog, queue: Iterable[Move]) -> Catalog:
     """Return the catalog with a new queue, and start each move whose groups are free."""
-    moves, last_id = list(queue), catalog.last_move
+    moves = list(queue)
+    last_id = catalog.last_move
     busy = {one.target for one in moves if one.id}
     busy |= {one.source for one in moves if one.id and not one.failure}
     for place, move in enumerate(moves):

@@ -22,7 +22,9 @@ class Rounds:
     """Times the copy rounds of a database move. The first round begins at ``now``."""
 
     def __init__(self, now: float) -> None:
-        self._number, self._began, self._pieces = 1, now, 0
+        self._number = 1
+        self._began = now
+        self._pieces = 0
         self._last_seconds = inf
 
     def add_piece(self) -> None:
@@ -30,7 +32,8 @@ class Rounds:
 
     def leaves_little(self, now: float) -> bool:
         """End a round, and return whether to freeze the database."""
-        seconds, before = now - self._began, self._last_seconds
+        seconds = now - self._began
+        before = self._last_seconds
         self._last_seconds, is_late = seconds, self._number >= _LATE_ROUND
         if _SHORT_SECONDS < seconds < before and not is_late:
             return False
@@ -40,4 +43,6 @@ class Rounds:
         )
 
     def begin_next(self, now: float) -> None:
-        self._number, self._began, self._pieces = self._number + 1, now, 0
+        self._number = self._number + 1
+        self._began = now
+        self._pieces = 0

@@ -162,7 +162,8 @@ class _Line:
             self._receive(connection)
             connection.release()
         with self._lock:
-            self._connection, self._running = None, False
+            self._connection = None
+            self._running = False
             calls = list(self._calls.values())
             self._calls.clear()
             self._waiting.clear()

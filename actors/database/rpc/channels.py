@@ -218,7 +218,8 @@ class Channels:
     def _keep_connected(
         self, peer: int, traffic: Traffic, endpoints: Sequence[str], secret: bytes
     ) -> None:
-        failures, key = 0, (peer, traffic)
+        failures = 0
+        key = (peer, traffic)
         while self._wanted.get(peer) == secret:
             connection = dial(endpoints, secret, Greeting.new(CallerKind.SERVER, self._server_id))
             if connection is None:
@@ -381,7 +382,8 @@ class Channels:
     def _receive_from_gateway(self, connection: Connection, greeting: Greeting) -> None:
         key = greeting.sender
         channel = _GatewayChannel(key, connection, self._mailbox)
-        earlier, self._gateways[key] = self._gateways.get(key), channel
+        earlier = self._gateways.get(key)
+        self._gateways[key] = channel
         if earlier is not None:
             earlier.connection.close()
 

@@ -38,7 +38,8 @@ def _rows(planned: BranchMerge, sees_schema: bool) -> Iterator[dict[str, Any]]:
 
 def encode_rows(planned: BranchMerge, sees_schema: bool) -> list[bytes]:
     """Encode a merge's conflicts as PackStream maps, up to the size limit of a reply."""
-    encoded, size = [], 0
+    encoded = []
+    size = 0
     for packed in map(packer_for(HANDLE_DIALECT).pack, _rows(planned, sees_schema)):
         encoded.append(packed)
         if (size := size + len(packed)) > _ROWS_BYTES_MAX:

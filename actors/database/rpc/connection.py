@@ -273,7 +273,8 @@ class Connection:
     def receive_at_once(self) -> bytes | None:
         """Like ``receive``, but return None instead of waiting."""
         if self._rest:
-            data, self._rest = self._rest, b""
+            data = self._rest
+            self._rest = b""
             return data
         try:
             if self._in_bulk:

@@ -241,7 +241,8 @@ class EnvelopeSealer:
         offset = _HEAD.size
         sender = self._taken_heads.get(data[:offset])
         if sender is None:
-            sender, offset = self.sender_of(data), self._check_head(data, refusals)
+            sender = self.sender_of(data)
+            offset = self._check_head(data, refusals)
             if not offset:
                 return []
         if refusals:

@@ -111,7 +111,8 @@ class Greeting(Struct, frozen=True):
 
         Raises ``HandshakeError``.
         """
-        nonce, proof = answer[:_NONCE_BYTES], answer[_NONCE_BYTES:]
+        nonce = answer[:_NONCE_BYTES]
+        proof = answer[_NONCE_BYTES:]
         if not hmac.compare_digest(proof, self._proof(secret, b"listener", nonce)):
             raise HandshakeError(
                 "authentication failed: the listening peer does not know the server's secret"

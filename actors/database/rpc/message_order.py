@@ -119,7 +119,8 @@ class Receiver:
         if stream < self.stream:
             return []
         if stream > self.stream:
-            self.stream, self.taken = stream, 0
+            self.stream = stream
+            self.taken = 0
             self._early.clear()
         if number <= self.taken:
             return []

@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-OWN, EVERY = 0, -1
+OWN = 0
+EVERY = -1
 
 
 class Address(NamedTuple):

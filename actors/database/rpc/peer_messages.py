@@ -35,7 +35,9 @@ from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.storage.incarnations_file import LastSeen
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
-_ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC
+_ENTRY = 0xDA
+_REPAIR = 0xDB
+_VIEWS = 0xDC
 _HEALTH, _LAST_SEEN, _MORSELS, _HISTORY = range(0xDD, 0xE1)
 _PACKED_DECODERS: dict[int, msgpack.Decoder[Any]] = {
     _REPAIR: msgpack.Decoder(RepairNote),

@@ -28,7 +28,8 @@ class Redirect(GraphError):
     def reply(self, request_id: int, own_group: int) -> Reply:
         """The reply that carries this error. Its ``index`` is the group to ask next."""
         group = own_group if self.group is None else self.group
-        code, message = self.code.encode(), self.message.encode()
+        code = self.code.encode()
+        message = self.message.encode()
         return Reply(
             request_id,
             Status.FAILED,

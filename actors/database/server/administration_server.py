@@ -225,7 +225,9 @@ class Administrator:
         else:
             known = self.met.setdefault(event.server_id, PeerRecord())
             if isinstance(event, PeerMet):
-                known.place, known.alive, known.note = event.place, True, ""
+                known.place = event.place
+                known.alive = True
+                known.note = ""
                 known.incarnation, known.version = event.incarnation, event.version
                 known.witness, known.format, known.zone = event.witness, event.format, event.zone
                 known.installation = event.installation
@@ -320,7 +322,8 @@ class Administrator:
 
     def _addition(self, added: AddMember) -> AddMember | None:
         """Add the new server's data directory id to ``added``; None until that server is ready."""
-        membership, server_id = self._core.membership, added.server_id
+        membership = self._core.membership
+        server_id = added.server_id
         if server_id <= membership.last_used_id and not added.any_id:
             return added  # the core will refuse it with the reason
         known = self.met.get(server_id)
@@ -366,7 +369,8 @@ class Administrator:
         """Record the index and term at which a membership change was appended."""
         pending = self._pending.get(token)
         if pending is not None:
-            pending.index, pending.term = index, term
+            pending.index = index
+            pending.term = term
 
     @confined_to(LOOP)
     def refused(self, token: int, reason: RefusalReason) -> None:
@@ -593,7 +597,8 @@ class Administrator:
                 with_notes=pending.request.with_notes,
             )
         else:
-            fields, rows = ["result"], [[_result_text(statement, self._core.leader)]]
+            fields = ["result"]
+            rows = [[_result_text(statement, self._core.leader)]]
             log.info("administration", statement=str(statement), index=pending.index)
         body = _PACKER.pack([fields, rows])
         self._answer(pending.gateway, pending.request, Status.DONE, body=body)
@@ -607,7 +612,8 @@ class Administrator:
             self.wanted.pop(pending.statement.server_id, None)
 
     def _fail(self, gateway: int, request: Administer, message: str, code: str) -> None:
-        head, body = code.encode(), message.encode()
+        head = code.encode()
+        body = message.encode()
         self._answer(gateway, request, Status.FAILED, head=head, body=body)
 
     def _not_leader(self, gateway: int, request: Administer) -> None:

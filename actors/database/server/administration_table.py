@@ -68,7 +68,8 @@ def server_rows(
     measured. ``has_users`` says whether clients should have to log on. ``with_notes`` adds the
     columns ``notes``, which has the kind of each note, ``zone``, and the installed versions.
     """
-    membership, status = core.membership, core.status()
+    membership = core.membership
+    status = core.status()
     progress = {p.peer: p for p in status.progress}
     up = [p.peer for p in status.progress if now_ms - p.heard_ms <= silent_ms]
     # A blocked server has a note of its own, and the others are not to blame for its connections.
@@ -180,11 +181,13 @@ def _member_notes(member: MemberEntry, progress: ProgressStatus | None) -> list[
 
 def _outsider(server_id: int, known: PeerRecord, last_used_id: int) -> list[Any]:
     if server_id <= last_used_id:
-        role, note = "removed", "was removed from the cluster, but still runs: stop it"
+        role = "removed"
+        note = "was removed from the cluster, but still runs: stop it"
     else:
         role = "waiting"
         note = f"runs and waits for ADD SERVER {server_id} AT '{known.place.address}'"
-    address, bolt = known.place.address or None, known.bolt_address or None
+    address = known.place.address or None
+    bolt = known.bolt_address or None
     numbers = ["up", None, None, None]
     process = [known.incarnation or None, known.version or None]
     return [server_id, address, bolt, role, *numbers, _problems(known.note or note), *process]
@@ -270,7 +273,8 @@ def _refusal(
 
 def _not_running(statement: c.ServerAction, met: Mapping[int, PeerRecord]) -> str:
     assert isinstance(statement, c.AddServer | c.ReplaceServer)
-    server_id, address = statement.server_id, statement.address
+    server_id = statement.server_id
+    address = statement.address
     known = met.get(server_id)
     was = "has ended again" if known is not None and known.place.directory else "did not come"
     return (

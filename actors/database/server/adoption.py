@@ -67,7 +67,9 @@ class Adoption:
     def reopen(self, roots: Roots, written: WrittenCheckpoint) -> list[_Reopened]:
         """Open the chosen graphs from a checkpoint, in the thread that has written it."""
         assert isinstance(roots, ChangedRoots)
-        chosen, self._to_reopen, found = self._to_reopen, [], []
+        chosen = self._to_reopen
+        self._to_reopen = []
+        found = []
         for database in chosen:
             number = database.record.number
             if isinstance(root := roots.changes.get(number), Root):
@@ -101,7 +103,8 @@ class Adoption:
             file.release_pages()
 
     def _step(self, waiting: list[ServerDatabase], done: Task) -> None:
-        until, base = self._clock() + STEP_SECONDS, self._blocks.base
+        until = self._clock() + STEP_SECONDS
+        base = self._blocks.base
         while waiting:
             database = waiting.pop()
             if database.is_open:

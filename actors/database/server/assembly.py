@@ -119,7 +119,8 @@ class Assembly:
         opened.keeper.begin_repairs(
             self.maintenance.repairer, self.core, has_graph=self.machine.has_graph
         )
-        write_heartbeat, interval_ms = environment.write_heartbeat, settings.heartbeat_interval_ms
+        write_heartbeat = environment.write_heartbeat
+        interval_ms = settings.heartbeat_interval_ms
         self._stalls = (
             StallDetector(self.core, interval_ms, write_heartbeat) if write_heartbeat else None
         )
@@ -229,13 +230,15 @@ class Assembly:
             self.replica.databases, environment.spawn, environment.clock, save
         )
         self.health = self._new_monitor()
-        install, disk = self.machine_thread.install, self.directory.disk
+        install = self.machine_thread.install
+        disk = self.directory.disk
         probe = DiskProbe(disk) if environment.probes_disk else None
         self.log_thread = LogThread(
             self.wal, self.snapshots, mailbox, install, self.health.disk, probe
         )
         has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
-        launcher, reply = environment.reader_launcher if has_files else None, self._links.reply
+        launcher = environment.reader_launcher if has_files else None
+        reply = self._links.reply
         self.fleet = Fleet(
             self.machine, self.core, self.snapshots, launcher, reply, environment.cores, self.relay
         )
@@ -255,7 +258,8 @@ class Assembly:
         self.log_thread.send_image(peer, wanted, self.machine_thread.save_now)
 
     def _new_monitor(self) -> HealthMonitor:
-        settings, environment = self.settings, self._environment
+        settings = self.settings
+        environment = self._environment
         monitor_settings = MonitorSettings(
             preferred=settings.preferred_leaders,
             usual_leader=settings.usual_leader,
@@ -403,7 +407,9 @@ class Assembly:
 
         Returns False as soon as ``run_step`` does. The next turn then runs the remaining steps.
         """
-        mailbox, now, steps = self.mailbox, self._environment.clock(), self._next_steps
+        mailbox = self.mailbox
+        now = self._environment.clock()
+        steps = self._next_steps
         if len(steps) < len(self._steps):
             steps += self._steps
         while steps:
@@ -444,7 +450,9 @@ class Assembly:
 
     def _advance(self) -> None:
         """Step the Raft core with all events, and set the time of the next tick."""
-        events, now_ms, stalls = self.mailbox.take_events(), self.now_ms, self._stalls
+        events = self.mailbox.take_events()
+        now_ms = self.now_ms
+        stalls = self._stalls
         if stalls is not None:
             stalls.begin_turn(events, now_ms)
         if self.server.advance(events, now_ms):

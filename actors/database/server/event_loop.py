@@ -199,7 +199,9 @@ class RaftServer:
     ) -> None:
         self.core = core
         self.unarchived = unarchived  # see ``committed_entries.unarchived_log``
-        self._become, self._on_morsel_message, self._post = become, on_morsel_message, post
+        self._become = become
+        self._on_morsel_message = on_morsel_message
+        self._post = post
         self._on_membership = on_membership
         self._on_evidence = on_evidence
         self._log = log
@@ -231,7 +233,8 @@ class RaftServer:
         Returns False if the events only advanced writes and reads, so that the leader, the members
         and their roles are unchanged.
         """
-        core, administrator = self.core, self._administrator
+        core = self.core
+        administrator = self._administrator
         core.advance_clock(now_ms)
         self._now_ms = now_ms
         self._needs_administration = False
@@ -292,7 +295,8 @@ class RaftServer:
         elif isinstance(event, EntriesAsked):
             event.answer(find_entries(self.core.log, event, self.unarchived))
         elif isinstance(event, PeerMet):
-            place, peers = event.place, event.peers
+            place = event.place
+            peers = event.peers
             self._sender.met(
                 event.server_id, event.incarnation, place.directory, peers, event.format
             )
@@ -486,7 +490,8 @@ class RaftServer:
 
         So a receiver can work on one bulk message while the next ones are on their way.
         """
-        network, seal = self._network, self._sender.seal
+        network = self._network
+        seal = self._sender.seal
         control: dict[int, list[bytes]] = {}
         bulk: list[PeerMessage] = []
         for message in messages:

@@ -11,7 +11,8 @@ from rayft.actors.database.statements.refused_writes import ADDING, ALL
 
 def group_status(request: ReadCatalog, machine: StateMachine) -> GroupStatus:
     """The answer to ``ReadCatalog``. Only a leader knows the free space of all voters."""
-    replica, archiving = machine.replica, machine.archiving
+    replica = machine.replica
+    archiving = machine.archiving
     asked = filter(None, map(replica.databases.get, request.sizes_of))
     return structs.replace(
         machine.commands.sharing.status(with_counts=request.with_counts),

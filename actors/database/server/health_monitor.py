@@ -44,9 +44,11 @@ from rayft.actors.raft.quorum import majority
 from rayft.actors.raft.ready import ProgressState, ProgressStatus, RaftStatus, Role
 
 # A round trip is announced again when it has changed by this fraction, and by this many ms.
-ANNOUNCED_CHANGE_PART, ANNOUNCED_CHANGE_MS = 0.25, 2.0
+ANNOUNCED_CHANGE_PART = 0.25
+ANNOUNCED_CHANGE_MS = 2.0
 # A follower may need this long for the first large entry under way to it, on a very bad link.
-ENTRY_BYTES_MAX, BAD_LINK_BYTES_PER_MS = 2**20, 100
+ENTRY_BYTES_MAX = 2**20
+BAD_LINK_BYTES_PER_MS = 100
 # Most thresholds are multiples of ``look_ms``. If looks were exactly that far apart, the jitter of
 # timers would often make a threshold wait for one more look.
 ROUND_STRETCH = 1.01
@@ -120,11 +122,13 @@ class HealthMonitor:
 
     def on_note(self, sender: int, note: HealthNote, now_ms: float) -> None:
         """Answer a peer's probe, or record its reply."""
-        own, lost_ms = self.evidence.figures[self._core.server_id], self.host.lost_ms(now_ms)
+        own = self.evidence.figures[self._core.server_id]
+        lost_ms = self.host.lost_ms(now_ms)
         if isinstance(note, Probe):
             self._ports.send(sender, ProbeReply(note.sent_ms, lost_ms, own, self._choice))
         elif (peer := self._peers.get(sender)) is not None:
-            peer.figures, peer.heard_ms = note.figures, now_ms
+            peer.figures = note.figures
+            peer.heard_ms = now_ms
             self._learn(note.choice)
             self._heard_by_others.update(note.figures.heard)
             if note.sent_ms < 0:
@@ -147,7 +151,8 @@ class HealthMonitor:
 
     def bulk_probes(self) -> list[tuple[int, Probe]]:
         """The probes that the caller must send at once as bulk traffic, with their receivers."""
-        has_looked, self._has_looked = self._has_looked, False
+        has_looked = self._has_looked
+        self._has_looked = False
         peers = self._peers.items() if has_looked else ()
         return [(server, probe) for server, peer in peers if (probe := peer.delivery.due_probe())]
 
@@ -180,9 +185,11 @@ class HealthMonitor:
         core = self._core
         led_term = core.term if core.role is Role.LEADER else 0
         if led_term != self._led_term:
-            self._led_term, self._positions = led_term, {}
+            self._led_term = led_term
+            self._positions = {}
             self._backoff.end_term(now_ms)
-            self._first_distance_ms, self._leaving_since_ms = self._latest_distance_ms(), inf
+            self._first_distance_ms = self._latest_distance_ms()
+            self._leaving_since_ms = inf
         elif now_ms < self.due_ms:
             return
         round_ms = max(int(self._thresholds.look_ms * ROUND_STRETCH), 1)
@@ -190,11 +197,13 @@ class HealthMonitor:
         self.due_ms = int(next_round(now_ms + round_ms // 2, round_ms))
         status = core.status()
         self._probe(now_ms, met)
-        figures, waits_ms = self._figures(now_ms), self._waits_ms(status, now_ms)
+        figures = self._figures(now_ms)
+        waits_ms = self._waits_ms(status, now_ms)
         learners = frozenset(core.membership.ids).difference(core.membership.voters)
         self.evidence = Evidence(figures, waits_ms, core.leader, learners)
         self.heard, self._heard_by_others, self._has_looked = set(), set(), True
-        before, self.decision = self.decision, self._judge(now_ms)
+        before = self.decision
+        self.decision = self._judge(now_ms)
         if not led_term:
             self.distance_ms = self._distance_ms(core.server_id, self._working(None))
             self._tell_core(())
@@ -211,7 +220,8 @@ class HealthMonitor:
     def _judge(self, now_ms: int) -> dict[int, Ailment]:
         """The decision on the figures, and on members that have not been well for long."""
         found = judge(self.evidence, self.decision, self._thresholds)
-        since_ms, members = now_ms - self._thresholds.recovery_ms, self._core.membership.ids
+        since_ms = now_ms - self._thresholds.recovery_ms
+        members = self._core.membership.ids
         recent_ms = {s: at for s, at in self._ailing_ms.items() if at > since_ms and s in members}
         self._ailing_ms = recent_ms | dict.fromkeys(found, now_ms)
         kept = {
@@ -224,14 +234,16 @@ class HealthMonitor:
     def _probe(self, now_ms: int, met: Mapping[int, PeerRecord]) -> None:
         if self.disk.is_idle(now_ms):
             self._ports.probe_disk()
-        earlier, self._peers = self._peers, {}
+        earlier = self._peers
+        self._peers = {}
         for server in self._core.membership.ids:
             known = met.get(server)
             if server == self._core.server_id or known is None:
                 continue
             peer = earlier.get(server)
             if peer is None or peer.incarnation != known.incarnation:
-                link, delivery = LinkMeter(self._thresholds), DeliveryMeter(self._thresholds)
+                link = LinkMeter(self._thresholds)
+                delivery = DeliveryMeter(self._thresholds)
                 peer = _Peer(known.incarnation, link, delivery, _is_loopback(known.place.address))
             self._peers[server] = peer
             if server in self.heard or server in self._heard_by_others:
@@ -263,7 +275,9 @@ class HealthMonitor:
     def _waits_ms(self, status: RaftStatus, now_ms: int) -> dict[int, float]:
         """For how long each follower that is behind, and is reached, has made no progress."""
         awake_ms = now_ms - self.host.lost_ms(now_ms)
-        earlier, self._positions, waits_ms = self._positions, {}, {}
+        earlier = self._positions
+        self._positions = {}
+        waits_ms = {}
         for seen in status.progress:
             # A snapshot may take long to write and to load, and has a note of its own.
             is_waited_for = seen.state is not ProgressState.SNAPSHOT and self._is_up(seen, now_ms)
@@ -308,7 +322,8 @@ class HealthMonitor:
         return inf if distance_ms is None else distance_ms
 
     def _tell_core(self, successors: tuple[int, ...]) -> None:
-        own, decision = self._core.server_id, self.decision
+        own = self._core.server_id
+        decision = self.decision
         blocked = {server for server, one in decision.items() if one.cause == Cause.BLOCKED_NETWORK}
         if len(self._working(None)) < majority(len(self._core.membership.voters)):
             blocked &= {own}  # a blocked leader is better than none
@@ -325,7 +340,8 @@ class HealthMonitor:
     def _situation(
         self, status: RaftStatus, met: Mapping[int, PeerRecord], working: set[int], now_ms: int
     ) -> Situation:
-        membership, own = status.membership, status.server_id
+        membership = status.membership
+        own = status.server_id
         preferred, notes = self.settings.preferred, self._ports.notes()
 
         def candidate(server: int, is_current: bool) -> Candidate:
@@ -363,7 +379,8 @@ class HealthMonitor:
         )
 
     def _move(self, situation: Situation, answering: set[int], now_ms: int) -> None:
-        core, membership = self._core, self._core.membership
+        core = self._core
+        membership = self._core.membership
         # A new leader takes all followers for answering until their first time-out.
         oldest_ms = now_ms - self._thresholds.report_age_ms_max
         gone = {server for server, one in self._peers.items() if one.delivery.heard_ms < oldest_ms}
@@ -386,7 +403,8 @@ class HealthMonitor:
 
     def _resigns(self, move: Move | None, now_ms: int, *, could_elect: bool) -> bool:
         """Whether this leader must step down now, without a successor."""
-        own, cause = self._core.server_id, self._own_cause()
+        own = self._core.server_id
+        cause = self._own_cause()
         # A transfer cannot succeed if a round trip takes about as long as an election time-out.
         is_stuck = move is not None and self._backoff.tried and cause == Cause.SLOW_NETWORK
         is_hung = own in self._hung() and self._ailing_ms.get(own) == now_ms
@@ -400,13 +418,15 @@ class HealthMonitor:
     def _log_changes(self, before: Mapping[int, Ailment], answering: set[int]) -> None:
         for server, ailment in self.decision.items():
             if server not in before or before[server].cause != ailment.cause:
-                cause, text = str(ailment.cause), ailment.text
+                cause = str(ailment.cause)
+                text = ailment.text
                 log.warning("a server is unhealthy", server=server, cause=cause, reason=text)
         for server in (before.keys() - self.decision.keys()) & answering:
             log.info("a server has recovered", server=server, cause=str(before[server].cause))
 
     def _update_announcement(self, answering: set[int]) -> None:
-        told, voters = self.announcement, self._core.membership.voters
+        told = self.announcement
+        voters = self._core.membership.voters
         ailments = {
             server: old if (old := told.ailments.get(server)) and old.cause == new.cause else new
             for server, new in self.decision.items()

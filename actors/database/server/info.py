@@ -120,7 +120,8 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
 
     No graph is opened for this, so one that was not used since the server started is not listed.
     """
-    databases, guard = machine.replica.databases, machine.executor.guard
+    databases = machine.replica.databases
+    guard = machine.executor.guard
     listed = (one for one in list(databases.open) if one.record.number >= 0)
     roots = ((one.recent_root(), one.record) for one in listed if not one.dropped)
     sizes = [(root.node_count, root.relationship_count, record) for root, record in roots]
@@ -146,7 +147,8 @@ def _overload_items(
 
     The text names the database and the statement only to a user who may see its transactions.
     """
-    executor, runtime = machine.executor, machine.executor.runtime
+    executor = machine.executor
+    runtime = machine.executor.runtime
     found = filter(None, [runtime.usage.overload, *of_readers])
     if (overload := min(found, key=attrgetter("since"), default=None)) is None:
         return [metrics.OVERLOADED_SECONDS.row(0.0)]
@@ -180,8 +182,10 @@ def storage_info(
     ``system``, which also answers a user who may not see all of a database, has a summary of all
     databases instead. ``further`` are more items, such as measured times.
     """
-    replica, pool = machine.replica, machine.executor.memory
-    load, reports = machine.executor.runtime.query_load(), [link.report for link in fleet.links]
+    replica = machine.replica
+    pool = machine.executor.memory
+    load = machine.executor.runtime.query_load()
+    reports = [link.report for link in fleet.links]
     items: list[tuple[str, Any]] = []
     if not isinstance(replica, LogOnlyReplica):
         database = replica.databases.named(request.database)

@@ -69,7 +69,8 @@ class Lane:
     def take(self) -> bool:
         """Reserve the lane for one call of ``run``, unless a step is under way."""
         with self._mailbox.lock:
-            was_taken, self.is_taken = self.is_taken, True
+            was_taken = self.is_taken
+            self.is_taken = True
         return not was_taken
 
     def run(self, finish: Finish, count: int = STEP_TASKS_MAX) -> None:
@@ -77,7 +78,8 @@ class Lane:
 
         If one of them raises, the lane stays reserved and never runs again.
         """
-        mailbox, tasks = self._mailbox, self._tasks
+        mailbox = self._mailbox
+        tasks = self._tasks
         clock = mailbox.clock
         end = clock() + self._seconds_max
         while tasks and count and clock() < end:
@@ -151,7 +153,9 @@ class Mailbox:
     def take_events(self) -> list[Any]:
         """Remove and return the Raft core's events. A new applied index comes first among them."""
         with self.lock:
-            events, self.events, self._peer_bytes = self.events, [], 0
+            events = self.events
+            self.events = []
+            self._peer_bytes = 0
             if self._applied != self._applied_taken:
                 self._applied_taken = self._applied
                 events.insert(0, Applied(self._applied))
@@ -215,7 +219,8 @@ class Mailbox:
     @confined_to(REQUESTS)
     def take_messages(self) -> dict[int, list[bytes]]:
         """Remove and return each gateway's in-sequence messages."""
-        messages, self._messages = self._messages, {}
+        messages = self._messages
+        self._messages = {}
         return messages
 
     @confined_to(REQUESTS)

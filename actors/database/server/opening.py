@@ -180,7 +180,9 @@ class OpenedState:
         This cannot wait for the ``Repairer``: a single server goes on applying writes to such a
         database, and its history would miss them.
         """
-        pasts, blocks, tried = self.replica.pasts, self.snapshots.blocks, set[bytes]()
+        pasts = self.replica.pasts
+        blocks = self.snapshots.blocks
+        tried = set[bytes]()
         while pasts.damaged and (names := blocks.damage.missing.keys() - tried):
             for reason in {blocks.damage.missing[name] for name in names}:
                 log.critical("a block is damaged", reason=reason)

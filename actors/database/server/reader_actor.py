@@ -140,7 +140,8 @@ class _ReaderLoop:
             process_memory=RealMemory(),
             spill_files=SpillFiles(directory.path),
         )
-        disk, engines = FileDisk(directory), engine_with_tasks()
+        disk = FileDisk(directory)
+        engines = engine_with_tasks()
         threads = MorselThreads(usable_cores())
         self._reader = Reader(disk, open_board(board), settings, runtime, self, engines, threads)
 
@@ -151,7 +152,8 @@ class _ReaderLoop:
         self._channels.listen("", 0)
         receive = frame_cutter(lambda frame: self._reader.receive(frame.message))
         self._poller.add(self._server, receive, partial(os._exit, 0))
-        mailbox, ended = self._mailbox, threading.Event()
+        mailbox = self._mailbox
+        ended = threading.Event()
         ServerLoop(mailbox, self._poller, self._turn, self._tick, _fail, ended).start()
 
     @property

@@ -80,7 +80,8 @@ class ActorLauncher:
     def start(
         self, board: Board | None, receive: Callable[[bytes], None], ended: Callable[[], None]
     ) -> _LaunchedReader:
-        number, process = next(self._numbers), _LaunchedReader(receive, ended)
+        number = next(self._numbers)
+        process = _LaunchedReader(receive, ended)
         slot = next(slot for slot in count(1) if slot not in self._slots)
         self._processes[number] = process
         self._slots.add(slot)

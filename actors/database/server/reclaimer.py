@@ -137,7 +137,8 @@ class Reclaimer:
         limit = self._pool.limit_bytes
         data = self._pool.unlent_bytes
         for cache, parts in ((COPIES, _COPIES_PARTS), (DECODED, _DECODED_PARTS)):
-            cached, most = cache.size_bytes, limit // parts
+            cached = cache.size_bytes
+            most = limit // parts
             room = int(_SHORT_PART * limit) - data + cached
             cache.bytes_max = min(max(room, most // parts), most)
             if cached > cache.bytes_max + most // parts:
@@ -183,7 +184,9 @@ class Reclaimer:
         DECODED.clear()
         COPIES.clear()
         self._pool.release()
-        answers, self._freeing, self._freed = self._freeing, [], False
+        answers = self._freeing
+        self._freeing = []
+        self._freed = False
         for done in answers:
             done()
 
@@ -199,7 +202,8 @@ class Reclaimer:
             self._compacting = False
             return
         databases = self._machine.replica.databases
-        waiting, long_writes = databases.uncompacted, self._machine.writer.long_writes
+        waiting = databases.uncompacted
+        long_writes = self._machine.writer.long_writes
 
         def goes_on() -> bool:
             return thorough or self._clock() < until
@@ -247,7 +251,8 @@ class Reclaimer:
 
     def _pack(self, thorough: bool) -> None:
         """Merge the mostly empty chunks of written and newly opened graphs, for a limited time."""
-        replica, until = self._machine.replica, self._clock() + _COMPACTION_SECONDS
+        replica = self._machine.replica
+        until = self._clock() + _COMPACTION_SECONDS
 
         def goes_on() -> bool:
             return thorough or self._clock() < until
@@ -257,7 +262,8 @@ class Reclaimer:
         new = [one for one in opened if thorough or one not in self._seen_open]
         asked = dict.fromkeys([one for one in new if not one.record.is_branch])
         asked = self._packing | replica.databases.uncompacted | asked
-        self._seen_open, self._packing = set(opened), {}
+        self._seen_open = set(opened)
+        self._packing = {}
         for database in asked:
             if not database.is_open or not (database.needs_packing() or thorough):
                 continue
@@ -346,7 +352,8 @@ class Reclaimer:
         return grown > max(room / _ROOM_PARTS, _GROWN_BYTES_MIN)
 
     def _limit_log(self, thorough: bool) -> None:
-        pool, now = self._pool, self._clock()
+        pool = self._pool
+        now = self._clock()
         if pool.log_bytes - self._busy_bytes > _CALM_BYTES:
             self._busy_at, self._busy_bytes = now, pool.log_bytes
             self._last_due = now + _CALM_SECONDS

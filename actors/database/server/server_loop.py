@@ -100,7 +100,9 @@ class ServerLoop:
             self._fail(error)
 
     def _loop(self) -> None:
-        mailbox, poller, has_ended = self._mailbox, self._poller, self._ended.is_set
+        mailbox = self._mailbox
+        poller = self._poller
+        has_ended = self._ended.is_set
         while not has_ended():
             receivers = poller.wait(mailbox.fall_asleep())
             mailbox.record_awake()

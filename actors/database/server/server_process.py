@@ -285,7 +285,8 @@ class ServerProcess:
         self._transport.start()
         self._actor = ray.get_runtime_context().current_actor
         # The turn is not an actor method, because Ray would trace each call.
-        turn, tick = self._assembly.turn, self._send_tick
+        turn = self._assembly.turn
+        tick = self._send_tick
         self._loop = ServerLoop(self._mailbox, self._poller, turn, tick, self._fail, self._stopping)
         self._loop.start()
         threading.Thread(target=self._housekeeping, name="housekeeping", daemon=True).start()
@@ -514,7 +515,8 @@ class ServerProcess:
                 return True
             self._refuse(newcomer, OUTDATED, text)
             return False
-        incarnation, directory = newcomer.incarnation, newcomer.directory
+        incarnation = newcomer.incarnation
+        directory = newcomer.directory
         if evidence := self._assembly.check_incarnation(
             server_id, directory, incarnation, newcomer.starts
         ):
@@ -777,7 +779,8 @@ class ServerProcess:
         if isinstance(request, requests.KeepCatalog):
             self._catalog_file.keep(Catalog.decode(request.catalog))
             return acknowledged(request, list(map(str, self._catalog_file.dropped_directories())))
-        server_id, machine = self._settings.server_id, self._assembly.machine
+        server_id = self._settings.server_id
+        machine = self._assembly.machine
         if isinstance(request, requests.Restart):
             if problem := self._start_problem():
                 return not_restarting(request, server_id, problem)

@@ -40,7 +40,8 @@ class StallDetector:
 
     def end_turn(self, deadline_ms: int) -> int:
         """Return when the loop's next turn is due, given the Raft core's deadline."""
-        core, interval_ms = self._core, self._interval_ms
+        core = self._core
+        interval_ms = self._interval_ms
         due_ms = min(deadline_ms, self._turn_ms + 2 * interval_ms)
         self._stalled_after_ms = due_ms + interval_ms
         self._write_heartbeat(due_ms, interval_ms, core.term, core.leader)

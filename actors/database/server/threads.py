@@ -160,7 +160,8 @@ class LogThread:
         if self._probe is not None and self._probe.is_written:
             self._probe.sync()
             self._is_sample &= not has_synced
-            self._is_probing, has_synced = False, True
+            self._is_probing = False
+            has_synced = True
         seconds = self._sync_log()
         # Without probes, the time of the last large write would describe an idle disk for ever.
         self._meter.end(is_sample=has_synced and self._is_sample and self._probe is not None)
@@ -174,7 +175,8 @@ class LogThread:
                 self._wal.append(None, ())
             return NOTE_SECONDS if self._committed < self._last_index else 0.0
         self._wal.sync()
-        sequences, self._unsynced = self._unsynced, []
+        sequences = self._unsynced
+        self._unsynced = []
         for sequence in sequences:
             self._post(Persisted(sequence), wakes=False)
         return NOTE_SECONDS
@@ -355,12 +357,14 @@ class MachineThread:
 
         While a snapshot waits for a large transaction to end, they are applied one at a time.
         """
-        entries, done = [run.popleft() for _ in range(len(run))], 0
+        entries = [run.popleft() for _ in range(len(run))]
+        done = 0
         # A leader executes writes before they commit, so the writer's time counts as apply work.
         writer = self.machine.writer
         while done < len(entries):
             some = entries[done : done + 1] if self._awaits_whole else entries[done:]
-            started, done = self._thread_time(), done + len(some)
+            started = self._thread_time()
+            done = done + len(some)
             self.machine.apply(some)
             self._applied_at = self._clock()
             self._compaction.work_seconds += self._thread_time() - started + writer.work_seconds
@@ -407,7 +411,8 @@ class MachineThread:
     @confined_to(MACHINE)
     def limit_log(self, bytes_max: int, kept_bytes_max: int) -> None:
         """Set the memory limits for the log."""
-        self._compaction.bytes_max, self._compaction.kept_bytes_max = bytes_max, kept_bytes_max
+        self._compaction.bytes_max = bytes_max
+        self._compaction.kept_bytes_max = kept_bytes_max
         self._maybe_save()
 
     @confined_to(MACHINE)
@@ -434,7 +439,8 @@ class MachineThread:
 
     def _record_built_indexes(self) -> None:
         """Schedule a checkpoint for indexes built in the background, which no log entry shows."""
-        replica, progress = self.machine.replica, BUILDING.progress
+        replica = self.machine.replica
+        progress = BUILDING.progress
         if self._compaction.incremental and progress != self._building_seen and not self.saving:
             self._building_seen = progress
             for database in list(replica.databases.open):
@@ -503,7 +509,8 @@ class MachineThread:
 
     @confined_to(MACHINE)
     def _maybe_save(self) -> None:
-        replica, compaction = self.machine.replica, self._compaction
+        replica = self.machine.replica
+        compaction = self._compaction
         self._awaits_whole = False
         compaction.incremental = self.machine.has_graph and compaction.is_enabled
         if not replica.may_be_saved:
@@ -598,7 +605,8 @@ class MachineThread:
         self.machine.replica.arrivals.blocks.adopt(self._snapshots.blocks.base)
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
-        archiving, archived = self.machine.archiving, self.machine.replica.archived.index
+        archiving = self.machine.archiving
+        archived = self.machine.replica.archived.index
         fetched = archiving.archived_index if archiving.has_stopped else meta.index
         if self._snapshots.blocks.frees_space:
             archived = archiving.awaited_index
@@ -624,7 +632,8 @@ class MachineThread:
         """Load a snapshot that has arrived from the leader, and take its state."""
 
         def task() -> None:
-            replica, memory = self.machine.replica, self.machine.executor.memory
+            replica = self.machine.replica
+            memory = self.machine.executor.memory
             try:
                 if not (self._snapshots.meta(name).is_checkpoint or memory.has_room_for_graph()):
                     raise Restart(

@@ -28,10 +28,13 @@ def measure_wakeup_latency(meter: HostMeter, stopping: threading.Event) -> None:
     """Measure until ``stopping`` is set."""
     while not stopping.is_set():
         seconds = random.uniform(*SLEEP_SECONDS)  # noqa: S311  # no secret
-        due, used, switches = server_clock() + seconds, time.process_time(), _switches()
+        due = server_clock() + seconds
+        used = time.process_time()
+        switches = _switches()
         meter.sleeps_until(due * 1000)
         time.sleep(seconds)
-        now, switches = server_clock(), _switches() - switches - IDLE_SWITCHES_MAX
+        now = server_clock()
+        switches = _switches() - switches - IDLE_SWITCHES_MAX
         has_computed = time.process_time() - used >= WORKING_PART * (now - due + seconds)
         has_waited_for_lock = switches * SWITCH_INTERVAL_SECONDS_MAX >= now - due
         meter.woke(now * 1000, was_working=has_computed or has_waited_for_lock)

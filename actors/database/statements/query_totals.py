@@ -65,7 +65,8 @@ def summed_rows(answers: Iterable[Iterable[Mapping[str, Any]]]) -> list[list[Any
 
 def _row(query: str, database: str, parts: list[Totals]) -> list[Any]:
     parts = sorted(parts, key=lambda totals: -totals.max_seconds)
-    calls, seconds = sum(part.calls for part in parts), sum(part.seconds for part in parts)
+    calls = sum(part.calls for part in parts)
+    seconds = sum(part.seconds for part in parts)
     return [
         query,
         calls,

@@ -4,7 +4,9 @@ The leader reports the kind as the item ``refused_writes`` of SHOW STORAGE INFO.
 the health endpoints and the web page all show the same sentence for it.
 """
 
-ALL, ADDING, LARGE = "all", "adding", "large"
+ALL = "all"
+ADDING = "adding"
+LARGE = "large"
 
 _MEMORY = "memory is nearly full. Delete data, or raise --memory_limit."
 _TEXTS = {

@@ -24,7 +24,8 @@ GIVE_WAY = signal.SIGUSR1  # asks a server to end at a moment when no statement 
 GIVE_WAY_IF_IDLE = signal.SIGUSR2  # the same, but the server stays if no such moment comes soon
 REFUSED = "refused: "  # begins a server's report that it cannot open the directory
 # The timeouts for starting, which may replay a long log, and for stopping, which saves a snapshot.
-START_SECONDS_MAX, STOP_SECONDS_MAX = 3600.0, 150.0
+START_SECONDS_MAX = 3600.0
+STOP_SECONDS_MAX = 150.0
 POLL_SECONDS = 0.05
 REPORT_CHARS_MAX = 2_000
 

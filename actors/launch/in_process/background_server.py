@@ -45,9 +45,11 @@ else:
     registry = LazyModule("rayft.actors.launch.in_process.registry")
 
 
-POLL_SECONDS, LOCK_POLL_SECONDS = 0.25, 0.02
+POLL_SECONDS = 0.25
+LOCK_POLL_SECONDS = 0.02
 # How long to wait for another server that is starting, and for an older one that is ending.
-TURN_SECONDS_MAX, REPLACE_SECONDS_MAX = 20.0, 150.0
+TURN_SECONDS_MAX = 20.0
+REPLACE_SECONDS_MAX = 150.0
 # How long a server that gives way waits for a moment without statements and open results.
 GIVE_WAY_SECONDS_MAX = 30.0
 # How long a server that lacks settings waits for such a moment, before it decides to stay.

@@ -45,7 +45,8 @@ from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer, be
 from rayft.actors.launch.in_process.stored_settings import STORED, store_settings, stored_settings
 
 SWEEP_SECONDS = 0.5
-READY_POLL_SECONDS_MIN, READY_POLL_SECONDS_MAX = 0.0005, 0.02
+READY_POLL_SECONDS_MIN = 0.0005
+READY_POLL_SECONDS_MAX = 0.02
 # How long opening waits for the leader's first writes. After that, the database serves reads even
 # if it cannot write, as on a full disk.
 FIRST_WRITES_SECONDS_MAX = 5.0
@@ -327,7 +328,8 @@ class InProcessDatabase:
 
     def _wait_until_ready(self) -> None:
         assert self.server is not None
-        pause, led_seconds = READY_POLL_SECONDS_MIN, 0.0
+        pause = READY_POLL_SECONDS_MIN
+        led_seconds = 0.0
         while not self.server.is_ready and led_seconds < FIRST_WRITES_SECONDS_MAX:
             self.server.assembly.mailbox.tick()
             if self.closing.wait(pause):

@@ -43,7 +43,8 @@ from rayft.graph.result import Result
 DIALECT = DIALECTS[-1]  # the newest Bolt dialect, which the handle uses
 _CLUSTER = Request()  # a request without a user, which has the cluster's own privileges
 # The time limit of a read with operators, and the share of the statement's timeout that it may use.
-_SHORT_SECONDS_MAX, _TIMEOUT_SHARE_MAX = 0.1, 0.01
+_SHORT_SECONDS_MAX = 0.1
+_TIMEOUT_SHARE_MAX = 0.01
 # After a direct read with operators is declined, the statement's next calls, up to this number, go
 # over Bolt.
 _CALLS_AFTER_DECLINE = 1_000
@@ -127,7 +128,8 @@ class DirectReads:
 
     def _seconds_for_operators(self, totals: TextTotals, timeout: float) -> float:
         """The time limit for a read with operators; 0 unless it is likely to be short and small."""
-        slow_seconds, calls = self._executor.settings.slow_seconds, totals.calls
+        slow_seconds = self._executor.settings.slow_seconds
+        calls = totals.calls
         seconds = min(_SHORT_SECONDS_MAX, _TIMEOUT_SHARE_MAX * timeout, slow_seconds)
         if 2 * totals.seconds > calls * seconds or totals.rows > calls * ROWS_BEFORE_COLUMNS:
             return 0.0
@@ -168,7 +170,8 @@ class DirectReads:
 
     def _encoded(self, read: _Read, result: Result, began: float) -> DirectResult | None:
         """Encode all rows. Returns None if the result should be streamed, or has a warning."""
-        rows, records = 0, b""
+        rows = 0
+        records = b""
         for count, columns in result.chunks():
             rows += count
             is_large = rows > ROWS_BEFORE_COLUMNS or len(records) > limits.REPLY_BYTES_MAX

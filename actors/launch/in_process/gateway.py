@@ -203,7 +203,8 @@ class InProcessGateway:
     def share(self, listening: socket.socket) -> None:
         """Accept handles of other processes on a Unix socket, which replaces the previous one."""
         listening.setblocking(False)
-        last, self._shared = self._shared, listening
+        last = self._shared
+        self._shared = listening
         self._call_soon(self._close_shared, last)
         self._call_soon(self._loop.add_reader, listening, self._take_guest, listening)
 

@@ -32,7 +32,8 @@ class ReadThread:
         answers: SimpleQueue[Answer | None] = SimpleQueue()
 
         def run() -> None:
-            answer, self._is_busy = None, True
+            answer = None
+            self._is_busy = True
             with suppress(Exception):  # the caller repeats the read over Bolt, which reports errors
                 answer = task()
             self._is_busy = False

@@ -77,7 +77,8 @@ class Registry:
 
     def after_fork(self) -> None:
         """Forget the parent's databases. They stay referenced, so that none is finalized."""
-        inherited, self._databases = list(self._databases.values()), {}
+        inherited = list(self._databases.values())
+        self._databases = {}
         self._lock = threading.Lock()
         self._inherited += inherited
         for database in inherited:

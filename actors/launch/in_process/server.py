@@ -130,7 +130,8 @@ class InProcessServer:
     @property
     def is_ready(self) -> bool:
         """Whether the server leads, has applied its log, and has logged the cluster's identity."""
-        core, replica = self.assembly.core, self.assembly.replica
+        core = self.assembly.core
+        replica = self.assembly.replica
         return bool(
             replica.leading_term
             and replica.cluster_id
@@ -159,7 +160,8 @@ class InProcessServer:
             request.catalog_only = not request.read_only
             request.idempotency_key = b""  # keys would grow the log, which is never compacted here
         elif type(request) not in READING_REQUESTS:
-            code, message = ACCESS_MODE.encode(), _NO_CHANGES.encode()
+            code = ACCESS_MODE.encode()
+            message = _NO_CHANGES.encode()
             reply = Reply(
                 request.id, Status.FAILED, head=code, body=message, attempt=request.attempt
             )
@@ -209,7 +211,8 @@ class InProcessServer:
         if isinstance(request, requests.RaftInfo):
             return raft_info(request, assembly.core, assembly.replica)
         if isinstance(request, requests.Restart):
-            code, message = codes.UNSUPPORTED_COMMAND.encode(), _NO_OTHER_SERVERS.encode()
+            code = codes.UNSUPPORTED_COMMAND.encode()
+            message = _NO_OTHER_SERVERS.encode()
             return Reply(request.id, Status.FAILED, head=code, body=message)
         return storage_info(request, assembly.machine, self._directory, assembly.fleet)
 

@@ -126,7 +126,8 @@ def _opened_group(parts: dict[int, ChunkRecord], shared: Shared) -> AdjacencyGro
     group = AdjacencyGroup(None, tuple(converted))
     if dead > group.size:
         raise malformed_patch()
-    group.dead, group.nodes_with_dead = dead, nodes_with_dead
+    group.dead = dead
+    group.nodes_with_dead = nodes_with_dead
     return group
 
 

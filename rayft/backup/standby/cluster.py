@@ -148,7 +148,9 @@ class StandbyCluster:
         ``confirmed`` is the code from ``--confirm``, which overrides a refusal by ``check_source``.
         Raises ``NotFollowing``, ``ServerTooOld``, or a ``QueryError`` that is not transient.
         """
-        self._report, self._replace, self._confirmed = report, replace, confirmed
+        self._report = report
+        self._replace = replace
+        self._confirmed = confirmed
         try:
             yield from persistently(self._rounds, self._wait)
         except (NotFollowing, QueryError) as error:
@@ -277,7 +279,8 @@ class StandbyCluster:
         return self._standbys[name]
 
     def _step(self, record: DatabaseRecord) -> StandbyProgress:
-        name, standby = record.name, self._standby(record.name)
+        name = record.name
+        standby = self._standby(record.name)
         step = standby.step if record.online else standby.compare
         if name not in self._begun:
             self._begin(record)
@@ -301,7 +304,8 @@ class StandbyCluster:
         return step()
 
     def _begin(self, record: DatabaseRecord) -> None:
-        name, standby = record.name, self._standby(record.name)
+        name = record.name
+        standby = self._standby(record.name)
         self._check_not_taken_over(name)
         if name != DEFAULT_DATABASE:
             self._command("CREATE DATABASE $name IF NOT EXISTS", name=name)

@@ -280,7 +280,8 @@ class Standby:
         newest = self._read_source(
             lambda at_follower: self._ask(_STATUS, at_follower).single()["newest"]
         )
-        own, now = self.newest(), time.monotonic()
+        own = self.newest()
+        now = time.monotonic()
         behind = max(0, newest - own)
         # Under steady writes the standby is always a little behind, so the lag in seconds is
         # measured from the last ``_goal`` that it has reached.

@@ -69,7 +69,8 @@ def check_source(
         )
     is_known = last is not None and last.source_cluster_id == wanted.source_cluster_id
     if last is not None and last.taken_over_at is not None:
-        danger, case = _danger_after_take_over(source, target, last, is_known), f"{last.time_ms}"
+        danger = _danger_after_take_over(source, target, last, is_known)
+        case = f"{last.time_ms}"
     elif is_known:
         return
     else:

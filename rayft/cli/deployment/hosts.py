@@ -229,7 +229,8 @@ class Shell:
         """Copy ``source`` to ``target`` on the host by rsync; return whether anything changed."""
         local = os.path.expanduser(source)
         if os.path.isdir(local):
-            local, target = local.rstrip("/") + "/", target.rstrip("/") + "/"
+            local = local.rstrip("/") + "/"
+            target = target.rstrip("/") + "/"
         remote = f"{self.place}:{target.removeprefix('~/')}"
         by_ssh = [_program("rsync"), "--rsh", shlex.join(["ssh", *self.options()])]
         done = subprocess.run(  # noqa: S603  # our own argument list, no shell

@@ -206,7 +206,8 @@ class Delivery:
         With ``away``, a follower is asked if one is near. Raises ``NotLeader`` if no server can
         answer, or ``GraphError`` if the request is not to be sent again.
         """
-        began, deadline = self._clock(), self._admit(request)
+        began = self._clock()
+        deadline = self._admit(request)
         may_offer = True
         try:
             while True:
@@ -254,9 +255,12 @@ class Delivery:
 
         Raises ``NotLeader`` or ``GraphError`` if readers have died while running its statement.
         """
-        readers, suspects, statement = self.readers, self.reader_suspects, request.statement
+        readers = self.readers
+        suspects = self.reader_suspects
+        statement = request.statement
         assert statement is not None, "a reader begins no transaction without a statement"
-        began, deadline = self._clock(), self._admit(request)
+        began = self._clock()
+        deadline = self._admit(request)
         lost: ReaderPlace | None = None
         try:
             while True:
@@ -296,7 +300,8 @@ class Delivery:
 
         Record whether its statement ran for long, and whether the reader died while running it.
         """
-        request, suspects = ask.request, self.reader_suspects
+        request = ask.request
+        suspects = self.reader_suspects
         try:
             reply: Reply = yield ask
         except ServerLost:
@@ -393,7 +398,8 @@ class Delivery:
                     )
                     reply: Reply = yield self._ask(client, leader, term, request, deadline)
                 except ServerLost:
-                    lost_term, request.repeated = term, True
+                    lost_term = term
+                    request.repeated = True
                     continue
                 except (NotLeader, TimeoutError) as error:
                     if changes and (lost_term or isinstance(error, TimeoutError)):
@@ -512,7 +518,8 @@ class Delivery:
         ``deadline`` is the time by which the request must be answered, so the wait for a leader
         ends one replication timeout earlier. Raises ``NotLeader``.
         """
-        view, now = self.view, self._clock()
+        view = self.view
+        now = self._clock()
         deadline -= self._timeout
         if now >= deadline:  # a request sent now could only end with an unknown outcome
             raise NotLeader(self._in_group(error_texts.OUT_OF_TIME))

@@ -16,7 +16,8 @@ from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.gateway.cluster.view import ClusterView
 
 # A server is late if it misses this timeout, beyond its announced round trip, in each attempt.
-LATE_SECONDS, ATTEMPTS = 0.03, 2
+LATE_SECONDS = 0.03
+ATTEMPTS = 2
 # How long a timely answer counts. Some drivers ask for a table in each session.
 TIMELY_SECONDS = 1.0
 

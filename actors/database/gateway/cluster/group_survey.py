@@ -42,7 +42,8 @@ async def serving_groups(caller: Caller) -> dict[int, GroupStatus]:
     """The status of each group whose leader answers now, and can serve its databases."""
 
     async def ask(group: Caller) -> GroupStatus | None:
-        request, seconds = ReadCatalog(read_only=True), limits.LISTING_SECONDS_MAX
+        request = ReadCatalog(read_only=True)
+        seconds = limits.LISTING_SECONDS_MAX
         status = await _ask(group, group.view.serving_leader, request, seconds)
         return status if status and (status.catalog.version or not group.group) else None
 
@@ -56,7 +57,8 @@ async def database_sizes(group: Caller, databases: Iterable[int]) -> dict[int, i
 
     Databases for which the leader does not answer are left out.
     """
-    numbers, sizes = list(databases), dict[int, int]()
+    numbers = list(databases)
+    sizes = dict[int, int]()
     for start in range(0, len(numbers), _SIZES_BATCH):
         request = ReadCatalog(read_only=True, sizes_of=numbers[start : start + _SIZES_BATCH])
         if status := await _ask(group, group.view.serving_leader, request, _SIZES_SECONDS):

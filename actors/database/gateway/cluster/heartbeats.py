@@ -61,7 +61,9 @@ class Heartbeats:
             await asyncio.sleep(seconds_to_round(INTERVAL_SECONDS))
 
     def _send_round(self) -> None:
-        earlier, self._sent, self._fetched_version = self._sent, {}, 0
+        earlier = self._sent
+        self._sent = {}
+        self._fetched_version = 0
         for router in list(self._first.routers.values()):
             view = router.view
             for server_id, server in list(view.servers.items()):
@@ -79,7 +81,8 @@ class Heartbeats:
                     heartbeat.task = asyncio.create_task(self._send(router, server_id, heartbeat))
 
     async def _send(self, router: Router, server_id: int, heartbeat: _LastHeartbeat) -> None:
-        caller, view = Caller(router), router.view
+        caller = Caller(router)
+        view = router.view
         with suppress(*FAILURES):
             try:
                 steps = router.delivery.ask(

@@ -122,7 +122,8 @@ class Locator:
         An operator must be able to reach such a database, in order to save it. Returns the first
         group if no other group has the database.
         """
-        first, catalog = self.deliveries[FIRST_GROUP], self.catalog
+        first = self.deliveries[FIRST_GROUP]
+        catalog = self.catalog
         cluster_id = first.view.servers[first.view.leader].introduction.cluster_id
         if catalog.recovered or cluster_id not in ("", catalog.cluster_id):
             for delivery in [one for one in self.by_health() if one.group and one.view.is_serving]:
@@ -153,13 +154,15 @@ class Locator:
         self, client: Client, name: str, send: Callable[[Delivery], Steps[Reply]]
     ) -> Steps[Reply]:
         """Run ``send`` in the named database's group, follow redirects, and return the reply."""
-        delivery, count = (yield from self.locate(client, name)), 0
+        delivery = yield from self.locate(client, name)
+        count = 0
         while True:
             reply = yield from send(delivery)
             other = yield from self.redirect(client, name, delivery, reply, count)
             if other is None:
                 return reply
-            delivery, count = other, count + 1
+            delivery = other
+            count = count + 1
 
     def _remember(self, client: Client, name: str, group: int, version: int) -> Delivery:
         self._hints[_key(client, name)] = group, version
@@ -177,7 +180,8 @@ def _key(client: Client, name: str) -> Hashable:
 
 def _find(delivery: Delivery, client: Client, name: str) -> Steps[Reply]:
     request = FindDatabase(database=name, read_only=True, staleness_ms_max=ANY_STALENESS)
-    server, seconds = delivery.view.best_informed, limits.INFORMATION_SECONDS_MAX
+    server = delivery.view.best_informed
+    seconds = limits.INFORMATION_SECONDS_MAX
     try:
         return (yield from delivery.ask(client, request, server, 0, seconds))
     except ServerLost, TimeoutError:

@@ -97,7 +97,8 @@ class MoveDriver:
 
         The target serves the database if it has left the source, and otherwise discards its copy.
         """
-        move, stage = self._move, MoveStage.KEPT
+        move = self._move
+        stage = MoveStage.KEPT
         if not move.failure:
             stage = (await self._ask(move.source, Advance(move, MoveStage.KEPT))).stage
         if stage is MoveStage.LEFT:
@@ -131,7 +132,8 @@ class MoveDriver:
 
     async def _check_room(self) -> None:
         """Raise ``_Decided`` if the database does not fit into the target."""
-        move, in_group = self._move, self._caller.in_group
+        move = self._move
+        in_group = self._caller.in_group
         sizes = await database_sizes(in_group(move.source), [move.database])
         room = (await read_status(in_group(move.target))).room_bytes
         if reason := shortage(move.target, needed_bytes(sizes.get(move.database, 0)), room):
@@ -178,7 +180,8 @@ class MoveDriver:
         The target must get the blocks in order, so one ``Store`` is under way at a time. Meanwhile
         the next pieces are fetched. Several go into one ``Store`` if the groups are far away.
         """
-        pace, storing = Pace(_JOINED_PIECES_MAX), None
+        pace = Pace(_JOINED_PIECES_MAX)
+        storing = None
         blocks: list[bytes] = []
         try:
             while True:
@@ -194,7 +197,8 @@ class MoveDriver:
                     await self._store(blocks, pace)
                     return piece
                 if blocks and storing is None:
-                    storing, blocks = asyncio.create_task(self._store(blocks, pace)), []
+                    storing = asyncio.create_task(self._store(blocks, pace))
+                    blocks = []
         finally:
             if storing is not None:
                 storing.cancel()

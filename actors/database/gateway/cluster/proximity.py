@@ -35,7 +35,8 @@ class ClientLocation(Struct, frozen=True):
     def of(cls, context: object, round_trip_ms: float = 0.0) -> ClientLocation:
         """Read a routing context. Whatever is not understood in it is ignored."""
         entries = context if isinstance(context, dict) else {}
-        address, policy = entries.get("address"), entries.get("policy")
+        address = entries.get("address")
+        policy = entries.get("policy")
         names = policy.split(",", POLICY_ZONES_MAX) if isinstance(policy, str) else []
         zones = tuple(filter(None, map(str.strip, names)))
         return cls(address if isinstance(address, str) else "", zones, round_trip_ms)

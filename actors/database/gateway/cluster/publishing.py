@@ -72,7 +72,8 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
 
     Raises ``GraphError`` unless the ``awaited`` groups have committed that state in time.
     """
-    awaited, seconds = set(awaited) - {FIRST_GROUP}, seconds or AWAITED_SECONDS
+    awaited = set(awaited) - {FIRST_GROUP}
+    seconds = seconds or AWAITED_SECONDS
 
     async def bring(group: int, catalog: Catalog) -> None:
         while True:
@@ -115,7 +116,8 @@ async def _problem_of(work: Awaitable[object], seconds: float) -> str:
 
 async def _bring_up(caller: Caller, group: int, wanted: Catalog) -> GroupStatus:
     """Copy the shared state to ``group`` until it has at least the catalog version ``wanted``."""
-    first, target = caller.as_cluster(FIRST_GROUP), caller.as_cluster(group)
+    first = caller.as_cluster(FIRST_GROUP)
+    target = caller.as_cluster(group)
     while (has := (status := await read_status(target)).catalog).version < wanted.version:
         # A recovery changes the cluster id and reuses version numbers, so versions are comparable
         # only if the ids are equal.

@@ -83,7 +83,8 @@ class Readers(dict[int, ReaderPlace]):
         view = self._view
         processes = (one.process for one in view.gateway_processes.values() if one.key == view.key)
         shift = next(processes, 0) + view.home
-        self._for_small, self._for_long = [], []
+        self._for_small = []
+        self._for_long = []
         # The leader's readers need not ask for a read index.
         for server_id in dict.fromkeys((view.leader, view.home)):
             own = [

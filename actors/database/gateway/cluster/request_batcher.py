@@ -59,9 +59,11 @@ class RequestBatcher:
         self._flush()
 
     def _flush(self) -> None:
-        batch, self._requests = self._requests, []
+        batch = self._requests
+        self._requests = []
         fits = 0 < len(batch) <= limits.BATCH_REQUESTS_MAX and self._bytes <= MESSAGE_BYTES_MAX
-        self._flushing, self._bytes = False, 0
+        self._flushing = False
+        self._bytes = 0
         for piece in (batch,) if fits else _messages(batch):
             try:
                 self._send(encode_requests(piece))
@@ -79,7 +81,8 @@ def _messages(batch: list[Request]) -> Iterator[list[Request]]:
         full = len(piece) == limits.BATCH_REQUESTS_MAX or size + request_bytes > MESSAGE_BYTES_MAX
         if piece and full:
             yield piece
-            piece, size = [], 0
+            piece = []
+            size = 0
         piece.append(request)
         size += request_bytes
     if piece:

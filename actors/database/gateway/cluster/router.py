@@ -227,7 +227,8 @@ class Router:
 
         A reader that is no longer listed gets no new reads, but is kept until its connection ends.
         """
-        server, readers = self.view.servers.get(listed.server_id), self._readers
+        server = self.view.servers.get(listed.server_id)
+        readers = self._readers
         if server is None or self._connect is None:
             return
         states = {endpoints: (takes_reads, busy) for endpoints, takes_reads, busy in listed.readers}
@@ -289,7 +290,8 @@ class Router:
     ) -> None:
         """Record a server's announcement of the leader: see ``ClusterView.on_announcement``."""
         view = self.view
-        before, vacant_before = (view.term, view.leader), view.vacant_term
+        before = (view.term, view.leader)
+        vacant_before = view.vacant_term
         view.on_announcement(server_id, term, leader, role, incarnation)
         at_leaders = [w for w in self._waiting.values() if w.ask.request.term]
         if view.vacant_term > vacant_before:
@@ -325,7 +327,8 @@ class Router:
             self._end(waiting, TimeoutError())
 
     def _drop_lost_servers(self) -> None:
-        readers, servers = self._readers, self.view.servers
+        readers = self._readers
+        servers = self.view.servers
         for reader in list(readers.values()):
             server = servers.get(reader.introduction.server_id)
             if server is None or server.introduction is not reader.introduction:

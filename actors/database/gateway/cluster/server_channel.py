@@ -83,7 +83,8 @@ class _ChannelProtocol(asyncio.Protocol):
     def _shake_hands(self, data: bytes) -> bytes:
         """Finish the handshake once the server's whole answer is there; return surplus bytes."""
         self._answer += data
-        answer, rest = self._answer[:ANSWER_BYTES], self._answer[ANSWER_BYTES:]
+        answer = self._answer[:ANSWER_BYTES]
+        rest = self._answer[ANSWER_BYTES:]
         if len(answer) == ANSWER_BYTES:
             self._transport.write(self._greeting.confirm(self._secret, answer))
             self._reader = FrameReader()

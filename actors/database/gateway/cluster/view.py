@@ -172,7 +172,9 @@ class ClusterView:
                 # event is "leading".
                 if term > self.term:
                     self._record("elected" if self.term else "leading", leader, term)
-                self.term, self.leader, self._term_leader = term, leader, leader
+                self.term = term
+                self.leader = leader
+                self._term_leader = leader
                 if server_id == leader:
                     self._claim = term, incarnation
         elif server_id == self._term_leader and (
@@ -312,7 +314,8 @@ class ClusterView:
 
     def recent_events(self) -> list[tuple[float, str, int, int]]:
         """Each event's age in seconds, kind, server and term, the oldest first. Thread-safe."""
-        events, now = self._events.copy(), self.clock()
+        events = self._events.copy()
+        now = self.clock()
         return [(now - at, kind, server, term) for at, kind, server, term in events]
 
     def introductions(self) -> list[Introduction]:
@@ -331,7 +334,8 @@ class ClusterView:
 
     def silent(self) -> dict[int, int | None]:
         """The unreachable members, each with the seconds since it was last heard, if known."""
-        now, since = self.clock(), self.lost_at | self.unresponsive
+        now = self.clock()
+        since = self.lost_at | self.unresponsive
         known = self.readers if self.readers is not None else frozenset(self.lost_at)
         return {
             server: round(now - since[server]) if server in since else None

@@ -169,7 +169,8 @@ def _time(time_ms: int) -> driver.DateTime | None:
 
 
 async def _show(context: CommandContext, action: c.ShowBranches) -> Table:
-    name, rows = _parent(context, action.parent), []
+    name = _parent(context, action.parent)
+    rows = []
     branches = {  # keyed by name, because two groups may list a branch that is moving
         record.name: (record, size)
         for found in await _ask_holders(context, name, requests.ShowBranches(parent=name))

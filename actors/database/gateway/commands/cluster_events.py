@@ -15,7 +15,8 @@ from rayft.actors.database.gateway.commands.context import CommandContext
 
 async def cluster_events(context: CommandContext) -> list[list[Any]]:
     """Rows of time, event, server, term and observer, the newest first."""
-    view, now = context.caller.view, datetime.now(UTC)
+    view = context.caller.view
+    now = datetime.now(UTC)
     histories = [(view.home, view.recent_events())]
     others = [one for one in view.gateway_processes.values() if one.key != view.key]
     others = [one for one in others if one.process == 0]  # the first process of each server

@@ -29,7 +29,8 @@ async def _use(context: CommandContext, action: c.UseDatabase) -> Table:
     A change is refused if the client's next statement might not run in that database.
     """
     name = requested_name(context.string(action.name))
-    wanted, obstacle = await resolved(context, name), _obstacle(context)
+    wanted = await resolved(context, name)
+    obstacle = _obstacle(context)
     if not obstacle:
         context.caller.client.database = name
     elif wanted != await resolved(context, context.step.database):

@@ -131,7 +131,8 @@ def database_rows(
         first = [record.name, kind, list(record.aliases), access]
         roles = [record.name == DEFAULT_DATABASE, record.name == listing.home, []]
         details = _details(record, listing) if with_details else []
-        view, places = caller.router.in_group(record.group).view, places_in(record.group)
+        view = caller.router.in_group(record.group).view
+        places = places_in(record.group)
         readable = sum(map(view.may_read, places))
         for server, place in places.items() or [(0, [None, "unknown", False])]:
             current = [status, ""]

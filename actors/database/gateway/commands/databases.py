@@ -146,7 +146,8 @@ async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | No
 
     The language and the change log are set by separate requests.
     """
-    name, options = name_of(context, action.name).lower(), _options(context, action.options)
+    name = name_of(context, action.name).lower()
+    options = _options(context, action.options)
     if not name:  # in a request, an empty name would mean the home database
         raise not_found(name)
     if options.group is not None:

@@ -28,7 +28,8 @@ _POLL_SECONDS: Final = 0.2
 
 
 async def _drop(context: CommandContext, action: c.DropGroup) -> Table | None:
-    caller, number = context.caller, action.number
+    caller = context.caller
+    number = action.number
     # This empty change only makes the leader check the client's rights.
     await change_groups(caller, AddMoves({}))
     first = caller.as_cluster(FIRST_GROUP)
@@ -56,8 +57,10 @@ async def _await_archive(group: Caller) -> None:
 
     If the archive does not catch up, the drop is refused only if that would lose a write.
     """
-    status, clock = await read_status(group), group.view.clock
-    last_index, deadline = status.log_index, clock() + ARCHIVE_SECONDS
+    status = await read_status(group)
+    clock = group.view.clock
+    last_index = status.log_index
+    deadline = clock() + ARCHIVE_SECONDS
     while 0 < status.archived_index < last_index:
         if status.archive_has_stopped or clock() > deadline:
             if status.last_write_index <= status.archived_index:

@@ -62,7 +62,8 @@ async def _erase(context: CommandContext, action: c.EraseDeletedData) -> Table:
 
 async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
     only = only.partition(SEPARATOR)[0].lower()  # a branch shares its parent's blocks
-    before, holders = await _places(first, only), []
+    before = await _places(first, only)
+    holders = []
     catalog = await read_catalog(first)
     for group in (one.number for one in catalog.groups):
         caller = Caller(first.router.in_group(group), first.client, SYSTEM_DATABASE)
@@ -91,7 +92,8 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
 
 async def _dropped_files(first: Caller, host: int, catalog: Catalog) -> list[list[str]]:
     """Wait for a host to delete its dropped groups. Return rows for files that may remain."""
-    cluster, deadline = first.as_cluster(FIRST_GROUP), first.view.clock() + DELETION_SECONDS
+    cluster = first.as_cluster(FIRST_GROUP)
+    deadline = first.view.clock() + DELETION_SECONDS
     while True:
         try:
             request = requests.KeepCatalog(catalog=catalog.encode())
@@ -118,7 +120,8 @@ async def _erase_in_group(caller: Caller, only: str) -> list[Any]:
     roles = {row[fields.index("id")]: row[fields.index("role")] for row in rows}
     servers = sorted(roles, key=lambda server: roles[server] != "leader")
     holders: list[Any] = []
-    after, term = 0, caller.view.term
+    after = 0
+    term = caller.view.term
     for server in (server for server in servers if roles[server] != "waiting"):
         if roles[server] == "removed":
             holders.append(["server", str(server), _REMOVED])

@@ -100,8 +100,10 @@ async def execute(caller: Caller, step: Execute) -> Reply | requests.Statement:
 
 
 async def _execute(context: CommandContext) -> Reply | requests.Statement:
-    command, statement = context.step.command, context.step.statement
-    action, dialect = command.action, DIALECTS[statement.dialect]
+    command = context.step.command
+    statement = context.step.statement
+    action = command.action
+    dialect = DIALECTS[statement.dialect]
     if isinstance(action, Invalid):
         raise action.error
     if isinstance(action, QueryWithTables):

@@ -161,7 +161,8 @@ async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncItera
     if not (caller.router.locator.has_groups and isinstance(action, c.AddServer | c.ReplaceServer)):
         yield False
         return
-    host, status = action.server_id, await read_status(caller.as_cluster(number))
+    host = action.server_id
+    status = await read_status(caller.as_cluster(number))
     is_low = host <= status.members.last_used_id
     # The first group usually needs no catalog change, because every running host already has a
     # server for it. The catalog does not list the first group's witnesses.

@@ -89,7 +89,8 @@ def _effective_privilege(found: list[HeldPrivilege]) -> tuple[str, str]:
         f"{'DENIED' if one.privilege.denied else 'GRANTED'} TO {'ROLE' if one.role else 'USER'}"
         for one in sorted(found, key=lambda one: bool(one.role))
     )
-    description, first = ", ".join(dict.fromkeys(sources)), found[0].privilege
+    description = ", ".join(dict.fromkeys(sources))
+    first = found[0].privilege
     denied = {one.privilege.key for one in found if one.privilege.denied}
     if first.action is not PrivilegeAction.MEMGRAPH or not first.element:
         return "DENY" if denied else "GRANT", description

@@ -63,7 +63,8 @@ async def _authorized(context: CommandContext) -> Caller:
 
 
 async def _move(context: CommandContext, action: c.MoveDatabase) -> Table:
-    cluster, name = await _authorized(context), context.string(action.name)
+    cluster = await _authorized(context)
+    name = context.string(action.name)
     if SEPARATOR in name or name.lower() == SYSTEM_DATABASE:
         raise refused(
             f"'{name[:100]}' cannot move by itself to another group. A branch moves with its "
@@ -89,7 +90,8 @@ async def _reallocate(context: CommandContext, action: c.ReallocateDatabases) ->
             await change_groups(context.caller, SetDraining(action.emptied, draining=True))
         earlier = (await read_catalog(cluster)).moves
         await _await_moves(cluster, {move.database for move in earlier})
-    catalog, records = await read_catalog(cluster), await _records(cluster)
+    catalog = await read_catalog(cluster)
+    records = await _records(cluster)
     groups = [cluster.in_group(one.number) for one in catalog.groups]
     await asyncio.gather(*(await_leader(one, limits.ELECTION_WAIT_SECONDS) for one in groups))
     room = {group: status.room_bytes for group, status in (await serving_groups(cluster)).items()}
@@ -109,7 +111,8 @@ def _table(records: _Records, targets: dict[int, int]) -> Table:
 
 
 async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -> Table:
-    cluster, waiting = caller.as_cluster(FIRST_GROUP), iter(targets.items())
+    cluster = caller.as_cluster(FIRST_GROUP)
+    waiting = iter(targets.items())
     pairs = {(records[number].group, target) for number, target in targets.items()}
     for group in sorted({group for pair in pairs if pair[0] != pair[1] for group in pair}):
         exists = (await read_catalog(cluster)).group(group) is not None
@@ -147,7 +150,8 @@ async def _await_moves(cluster: Caller, numbers: set[int]) -> tuple[Catalog, _Re
     Raises ``GraphError`` if a group on which the moves depend stays without a leader.
     """
     clock = cluster.view.clock
-    led_at, leaderless = clock(), [FIRST_GROUP]
+    led_at = clock()
+    leaderless = [FIRST_GROUP]
     while clock() - led_at < 4 * moving.STEP_SECONDS:
         leaderless = [FIRST_GROUP]
         with suppress(*FAILURES):

@@ -73,7 +73,8 @@ async def unknown_properties(
     """
     if action.condition is None or action.verb.startswith("REVOKE"):
         return ()
-    key, is_node = action.condition.key, NODE in action.elements
+    key = action.condition.key
+    is_node = NODE in action.elements
     current = "" if context.step.shown_database == "system" else context.step.shown_database
     databases = [*map(context.string, action.databases)] or [current]
     names = [*map(context.string, action.names)] or [""]

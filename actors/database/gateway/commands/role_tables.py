@@ -97,7 +97,8 @@ async def _roles(context: CommandContext, action: c.ShowRoles) -> Table:
             [role, name] for role, names in members.items() for name in (*names,) or (None,)
         ]
     else:
-        fields, rows = ["role"], [[role] for role in members]
+        fields = ["role"]
+        rows = [[role] for role in members]
     if context.has_yield:
         return [*fields, "immutable"], [[*row, row[0] in BUILT_IN] for row in rows]
     return fields, rows
@@ -114,7 +115,8 @@ def _role_commands(members: Mapping[str, list[str]], with_users: bool) -> Iterat
 
 
 async def _privileges(context: CommandContext, action: c.ShowPrivileges) -> Table:
-    users, roles = list(map(context.string, action.users)), list(map(context.string, action.roles))
+    users = list(map(context.string, action.users))
+    roles = list(map(context.string, action.roles))
     client = context.caller.client
     if set(users) == {client.impersonated or client.login.name}:
         return await _own_privileges(context, c.ShowOwnPrivileges(action.commands))
@@ -160,7 +162,8 @@ def _decoded(
 ) -> Iterator[HeldPrivilege]:
     """Decode and yield the privileges in ``text``, without the grants on dropped databases."""
     places = {EVERY_DATABASE: "*", HOME_DATABASE: "HOME"}
-    privileges, label_sets = decode_privileges(text), dict[str, set[str]]()
+    privileges = decode_privileges(text)
+    label_sets = dict[str, set[str]]()
     for privilege in privileges:
         if privilege.label_set:
             label_sets.setdefault(privilege.label_set, set()).add(privilege.name)
@@ -196,7 +199,8 @@ async def _table(
 
 def _row(held: HeldPrivilege) -> list[Any]:
     privilege = held.privilege
-    definition, name = DEFINITIONS[privilege.action], privilege.name or "*"
+    definition = DEFINITIONS[privilege.action]
+    name = privilege.name or "*"
     resource = {PrivilegeScope.GRAPH: "graph", PrivilegeScope.DATA: "all_data"}.get(
         definition.scope, "database"
     )
@@ -205,7 +209,8 @@ def _row(held: HeldPrivilege) -> list[Any]:
         case Qualifier.KEYS:
             resource = f"property({privilege.key})" if privilege.key else "all_properties"
         case Qualifier.LABELS:
-            resource, segment = f"label({name})" if privilege.name else "all_labels", "NODE(*)"
+            resource = f"label({name})" if privilege.name else "all_labels"
+            segment = "NODE(*)"
         case Qualifier.USERS:
             segment = f"USER({name})"
         case Qualifier.PATTERNS:
@@ -255,7 +260,8 @@ def privilege_text(held: HeldPrivilege) -> str:
         name = ", :".join(map(quoted_name, sorted(held.label_set))) or name
         names = f":{name}" if privilege.name else name
         return f"{privilege.key} ON {place} {names}" if privilege.element else privilege.key
-    words, place = definition.words, definition.scope.value
+    words = definition.words
+    place = definition.scope.value
     if definition.scope in (PrivilegeScope.DATABASE, PrivilegeScope.GRAPH):
         is_home = privilege.database == HOME_DATABASE
         place = f"HOME {place}" if is_home else f"{place} {_database(held)}"

@@ -99,7 +99,8 @@ async def _join(
     for step in steps:
         wanted = [_ids(context, step, dict(zip(names, row, strict=True))) for row in rows]
         ids = list(dict.fromkeys(chain(*wanted)))
-        columns, found = _TERMINATE_COLUMNS if step.terminates else _COLUMNS, []
+        columns = _TERMINATE_COLUMNS if step.terminates else _COLUMNS
+        found = []
         if step.terminates and not dry_run:
             found = await _terminate(context, ids)
         elif not dry_run:
@@ -171,7 +172,8 @@ async def transaction_rows(
 
 
 def _own_row(context: CommandContext) -> dict[str, Any]:
-    caller, query_id = context.caller, context.query_id
+    caller = context.caller
+    query_id = context.query_id
     return {
         "gateway": caller.view.key,
         "connection": caller.client.number,

@@ -129,7 +129,8 @@ class Admission:
 
     def leave(self, slot: ConnectionSlot) -> None:
         """Forget a connection that has closed."""
-        left, slot.left = slot.left, None
+        left = slot.left
+        slot.left = None
         if left is not None:
             left()
         if slot in self._clients:

@@ -102,7 +102,8 @@ class BoltProtocol(asyncio.Protocol):
         client.gateway_address = _address(transport.get_extra_info("sockname"))
         client.connector = transport.get_extra_info("connector", client.connector)
         client.round_trip_ms = tcp_info.round_trip_ms(transport.get_extra_info("socket"))
-        client.connected, client.transport = time.time(), transport
+        client.connected = time.time()
+        client.transport = transport
         self._router.clients[client.number] = client
         if self._services.audit is not None:
             self._trail = AuditTrail(self._services.audit, client.address)
@@ -144,7 +145,8 @@ class BoltProtocol(asyncio.Protocol):
         A login does not wait. It costs less than accepting the connection did, and nobody knows
         whose turn it would be.
         """
-        session, client = self.session, self.session.client
+        session = self.session
+        client = self.session.client
         if client.login is NOBODY:
             return None
         user = client.impersonated if impersonates(client.impersonated) else client.login.name

@@ -55,7 +55,9 @@ class Cohort:
             loop.call_soon(self._serve, loop)
 
     def _serve(self, loop: asyncio.AbstractEventLoop) -> None:
-        members, self._members, self._is_due = self._members, [], False
+        members = self._members
+        self._members = []
+        self._is_due = False
         while members:
             members = [member for member in members if member.advance()]
         if self._has_backlog:
@@ -67,13 +69,15 @@ class Cohort:
 
     def _serve_backlog(self, loop: asyncio.AbstractEventLoop) -> None:
         jobs = self._backlog.take(loop.time(), COHORT_MAX, COHORT_SECONDS)
-        seconds, now = dict.fromkeys(jobs, 0.0), self._clock()
+        seconds = dict.fromkeys(jobs, 0.0)
+        now = self._clock()
         while jobs:
             following = []
             for job in jobs:
                 if job.work.advance():
                     following.append(job)
-                began, now = now, self._clock()
+                began = now
+                now = self._clock()
                 seconds[job] += now - began
             jobs = following
         for job, used in seconds.items():

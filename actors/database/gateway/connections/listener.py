@@ -34,7 +34,8 @@ else:
 BACKLOG = 1_024
 # The limits on the connections that are accepted and set up in one turn of the loop, so that
 # existing connections are served in between.
-ACCEPTS_MAX, SETUPS_MAX = 128, 8
+ACCEPTS_MAX = 128
+SETUPS_MAX = 8
 # The pause in accepting connections when descriptors or memory have run out.
 EXHAUSTED_SECONDS = 1.0
 # How long the other end may take to close its side of TLS.
@@ -125,7 +126,8 @@ class Listener:
         """Stop accepting connections. Open ones stay as they are."""
         if self.balancer is not None:
             self.balancer.close()
-        listening, self.sockets = self.sockets, []
+        listening = self.sockets
+        self.sockets = []
         for one in listening:
             asyncio.get_running_loop().remove_reader(one)
             one.close()

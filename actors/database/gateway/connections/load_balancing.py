@@ -218,7 +218,8 @@ class Sibling:
 
     def close(self) -> None:
         """Stop receiving connections from the first process. Open connections are unaffected."""
-        link, self._link = self._link, None
+        link = self._link
+        self._link = None
         self._ended.clear()
         if link is not None:
             self._loop.remove_reader(link)
@@ -230,7 +231,8 @@ class Sibling:
         except BlockingIOError:
             return
         except OSError:
-            data, descriptors = b"", []
+            data = b""
+            descriptors = []
         ended = partial(self._end, int.from_bytes(data))
         if not data:
             self.close()

@@ -117,7 +117,8 @@ def value_of(document: Any) -> Any:
         raise ValueRefused(
             'A parameter in typed JSON has this form: {"$type": "Integer", "_value": "1"}.'
         )
-    name, content = document["$type"], document["_value"]
+    name = document["$type"]
+    content = document["_value"]
     reader = _readers().get(name) if type(name) is str else None
     if reader is None:
         raise ValueRefused(f"The type {name!r:.60} is not supported as a parameter.")

@@ -214,7 +214,9 @@ class AuditTrail:
 
     def _end(self, outcome: str, code: str = "") -> None:
         """Write the events that were held for a transaction, with the transaction's outcome."""
-        held, self._held, self._inside = self._held, [], False
+        held = self._held
+        self._held = []
+        self._inside = False
         for event in held:
             ended = {"outcome": outcome, "code": code, "address": self._address}
             self._log.note({**event, **ended})

@@ -212,7 +212,8 @@ class Authenticator:
         return await self._log_on_user(token if scheme == "basic" else {}, host)
 
     async def _log_on_user(self, token: Mapping[str, Any], host: str) -> Login:
-        name, password = token.get("principal"), token.get("credentials")
+        name = token.get("principal")
+        password = token.get("credentials")
         if not isinstance(name, str) or not isinstance(password, str):
             raise _refused("This server requires a user name and a password.")
         if len(password) > PASSWORD_BYTES_MAX:
@@ -225,7 +226,8 @@ class Authenticator:
         return True
 
     async def _prove(self, name: str, password: str, host: str) -> _UserIdentity:
-        identity, address = await self._identify(name), address_key(host)
+        identity = await self._identify(name)
+        address = address_key(host)
         if await self._prove_in_turn(identity, password, address):
             return identity
         if name not in self._waiting and len(self._waiting) >= WAITING_MAX * self._threads:
@@ -255,10 +257,12 @@ class Authenticator:
         A wrong password delays later logins. It is counted before this login waits, so an attacker
         gains nothing by opening more connections or by disconnecting early.
         """
-        known, now = self._known.get((identity.login, address)), self._clock()
+        known = self._known.get((identity.login, address))
+        now = self._clock()
         if known is None:
             return False
-        wait, digest = known.next_turn - now, self._digest(identity, password)
+        wait = known.next_turn - now
+        digest = self._digest(identity, password)
         if wait > (0.0 if self._first else TURN_SECONDS_MAX) or digest == known.last_guess:
             return False
         is_right = self._is_proven(identity, password)
@@ -267,7 +271,8 @@ class Authenticator:
             # other process sets a long delay, during which it forwards logins to the first.
             delay = FORGET_SECONDS if self._first else GUESS_SECONDS
             earliest = now - (FREE_BY_USER - 1) * GUESS_SECONDS
-            known.next_turn, known.last_guess = max(known.next_turn, earliest) + delay, digest
+            known.next_turn = max(known.next_turn, earliest) + delay
+            known.last_guess = digest
         if wait > 0:
             await asyncio.sleep(wait)
         return is_right

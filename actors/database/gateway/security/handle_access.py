@@ -165,7 +165,8 @@ class HandleListener:
 
     def close(self) -> None:
         """Close the listening sockets for Python handles."""
-        listening, self._listening = self._listening, []
+        listening = self._listening
+        self._listening = []
         for one in listening:
             asyncio.get_running_loop().remove_reader(one)
             one.close()

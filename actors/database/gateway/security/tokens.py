@@ -109,7 +109,8 @@ class TokenVerifier:
         self, token: str, header: Mapping[str, Any], keys: Iterable[Key]
     ) -> dict[str, Any] | None:
         """Verify a token, and return its claims; None if its signature matches none of ``keys``."""
-        algorithm, key_id = header["alg"], header.get("kid")
+        algorithm = header["alg"]
+        key_id = header.get("kid")
         for key in keys:
             if key_id not in (None, key.get("kid")) or key.get("alg", algorithm) != algorithm:
                 continue

@@ -57,7 +57,8 @@ def session_name(delivery: Delivery, client: Client, name: Any) -> str:
 
     For ``system@N``, return ``system`` and set ``client.system_group`` to N.
     """
-    text, client.system_group = requested_name(name), 0
+    text = requested_name(name)
+    client.system_group = 0
     if not text.startswith(_SYSTEM_OF):
         return text
     groups = {f"{_SYSTEM_OF}{group}": group for group in delivery.locator.deliveries}
@@ -88,7 +89,8 @@ def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
     """
     if found := known_name(delivery, client, name):
         return found
-    names, key = delivery.database_names, (client.login, client.impersonated, name)
+    names = delivery.database_names
+    key = (client.login, client.impersonated, name)
     asked_at = delivery.view.clock()
     try:
         ask = partial(_ask, client=client, name=name)

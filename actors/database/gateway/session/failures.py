@@ -38,7 +38,9 @@ class RequestFailed(Exception):
     @staticmethod
     def from_reply(reply: Reply) -> RequestFailed:
         """The error in a server's FAILED reply."""
-        code, message, detail = reply.head.decode(), reply.body.decode(), reply.tail.decode()
+        code = reply.head.decode()
+        message = reply.body.decode()
+        detail = reply.tail.decode()
         return RequestFailed(code, message, detail, reply.failure_diagnostics())
 
 

@@ -37,8 +37,12 @@ from rayft.actors.database.state_machine.outcomes import NAME_BYTES_MAX
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 
-LEVEL, STALENESS, ISOLATION = "rayft.read", "rayft.max_staleness_ms", "rayft.isolation"
-KEY, SNAPSHOT, PART = "rayft.transaction_id", "rayft.snapshot", "rayft.part"
+LEVEL = "rayft.read"
+STALENESS = "rayft.max_staleness_ms"
+ISOLATION = "rayft.isolation"
+KEY = "rayft.transaction_id"
+SNAPSHOT = "rayft.snapshot"
+PART = "rayft.part"
 
 _PACKER = Packer()
 
@@ -55,7 +59,8 @@ def begin_request(extra: dict[str, Any], defaults: QuerySettings, *, autocommit:
             request.bookmark = joined(request.bookmark, number) if request.bookmark else number
     if timeout_ms := extra.get("tx_timeout"):
         request.timeout_ms = min(max(timeout_ms, 0), 2**32 - 1)
-    metadata, isolation = extra.get("tx_metadata"), defaults.isolation_level
+    metadata = extra.get("tx_metadata")
+    isolation = defaults.isolation_level
     if metadata and (LEVEL in metadata or STALENESS in metadata):
         _set_read_level(request, metadata.get(LEVEL, "bookmark"), metadata.get(STALENESS))
     elif extra.get("mode") == "r":

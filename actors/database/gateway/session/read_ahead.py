@@ -63,7 +63,8 @@ class ReadAhead:
 
     def take(self, rows: int) -> Reply:
         """The reply that the server would have given to a request for ``rows`` held rows."""
-        held, start = self.held, self._offset
+        held = self.held
+        start = self._offset
         assert held is not None, "the caller has fetched rows"
         if 0 <= rows < self._rows:
             self._rows, self._offset = self._rows - rows, _skip_messages(held.body, start, rows)
@@ -76,7 +77,8 @@ class ReadAhead:
 
     def discard(self) -> Reply | None:
         """Drop the held rows. Returns the result's summary if the server has sent that already."""
-        held, self.held = self.held, None
+        held = self.held
+        self.held = None
         is_whole = held is not None and held.status is Status.DONE
         return replace(held, rows=0, body=b"") if held is not None and is_whole else None
 

@@ -153,7 +153,8 @@ class Session:
         if self.busy and connection.interrupt_pending and connection.state in INTERRUPTIBLE:
             self._effects.abandon = True
             return self.resume(_ResetReceived())
-        was_waiting, self._waiting = self._waiting, True
+        was_waiting = self._waiting
+        self._waiting = True
         return SessionEffects() if was_waiting else None
 
     def resume(self, result: Any) -> SessionEffects:
@@ -168,7 +169,8 @@ class Session:
         If this returns None, ``advance`` must be called again before the session gets any other
         event.
         """
-        effects, serving = self._effects, self._serving
+        effects = self._effects
+        serving = self._serving
         if serving is not None:
             try:
                 step = (
@@ -263,7 +265,8 @@ class Session:
         began = self.last_used
         self.last_used = self._clock()
         self.busy = False
-        request, self._request = self._request, None
+        request = self._request
+        self._request = None
         outcome = _outcome(code, interrupted) if code else "Success"
         self._measure(self._request_name, outcome, self.last_used - began)
         if self._audited:
@@ -275,7 +278,8 @@ class Session:
 
     def _end(self) -> None:
         self._drop_transaction()
-        self._serving, self._effects.close = None, True
+        self._serving = None
+        self._effects.close = True
 
     def _write(self, data: bytes) -> None:
         self._effects.output.append(self._begun + data)
@@ -293,7 +297,8 @@ class Session:
     # ----------------------------------------------------------------- the connection
 
     def _hello(self, request: bolt.Hello) -> Steps[None]:
-        connection, self._greeting = self.connection, request.extra
+        connection = self.connection
+        self._greeting = request.extra
         self.client.routed = request.extra.get("routing") is not None
         self.client.agent = str(request.extra.get("user_agent", ""))[:AGENT_CHARS_MAX]
         self._default_notifications = chosen(request.extra)
@@ -329,7 +334,8 @@ class Session:
         self._succeed({"advertised_address": gateway.address} if gateway else None)
 
     def _logoff(self, request: bolt.Logoff) -> None:
-        self.client.login, self.client.database = NOBODY, ""
+        self.client.login = NOBODY
+        self.client.database = ""
         self._succeed()
 
     def _telemetry(self, request: bolt.Telemetry) -> None:
@@ -367,7 +373,8 @@ class Session:
         """Make the transaction that the extra fields of BEGIN or RUN describe."""
         if self._transaction is not None:  # the transaction was begun by the statement BEGIN
             self._drop_transaction()
-        queries, named = self._delivery.queries, extra.get("db")
+        queries = self._delivery.queries
+        named = extra.get("db")
         self.client.act_as(extra.get("imp_user"), self.last_used)
         client = self.client
         client.system_group = 0
@@ -396,7 +403,8 @@ class Session:
 
         ``running`` means that one of the transaction's requests is still in progress.
         """
-        transaction, self._transaction = self._transaction, None
+        transaction = self._transaction
+        self._transaction = None
         if transaction is None:
             return
         begin = transaction.begin
@@ -413,12 +421,14 @@ class Session:
         if self._transaction is None:
             self._awaits_end = False
         transaction = self._open(request.extra, autocommit=False)
-        connection, snapshot = self.connection, ""
+        connection = self.connection
+        snapshot = ""
         pipelined = connection.query_follows
         if metadata := request.extra.get("tx_metadata"):
             if metadata.get(options.SNAPSHOT) is True:
                 yield from transaction.open(away=transaction.begin.read_only)
-                view, server = self._delivery.view, transaction.server
+                view = self._delivery.view
+                server = transaction.server
                 snapshot = f"{server}/{view.key}/{transaction.begin.id}"
                 snapshot += f"@{transaction.group}" if transaction.group else ""
             elif not pipelined and any(not key.startswith("rayft.") for key in metadata):
@@ -452,7 +462,8 @@ class Session:
 
     def _end_transaction(self, *, commit: bool) -> Steps[int]:
         """Commit or roll back the explicit transaction; return its bookmark as an integer."""
-        transaction, index = self._transaction, 0
+        transaction = self._transaction
+        index = 0
         assert transaction is not None
         if not commit:
             yield from transaction.rollback()
@@ -461,7 +472,8 @@ class Session:
         if commit:
             for change in self._held:  # there is one at most
                 index = yield ApplyDeferred(change)
-        self._transaction, self._held = None, []
+        self._transaction = None
+        self._held = []
         self._results.clear()
         return index
 
@@ -469,7 +481,9 @@ class Session:
 
     def _run(self, request: bolt.Run) -> Steps[None]:
         """Answer RUN, together with a pipelined PULL if one has already arrived."""
-        connection, qid, command = self.connection, request.qid, classify(request.query)
+        connection = self.connection
+        qid = request.qid
+        command = classify(request.query)
         pull = connection.peek()
         rows = pull.n if isinstance(pull, bolt.Pull) and pull.qid in (-1, qid) else 0
         if command and isinstance(command.action, TransactionControl) and qid < 0:
@@ -512,7 +526,8 @@ class Session:
         command: Command | None,
         extra: dict[str, Any],
     ) -> Steps[StatementResult]:
-        begin, database = transaction.begin, self._database
+        begin = transaction.begin
+        database = self._database
         reads_partition = begin.autocommit and options.PART in (extra.get("tx_metadata") or ())
         if use := use_clauses(statement.query):
             database = yield from self._used_database(use, reads_partition)

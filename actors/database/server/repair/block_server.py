@@ -38,12 +38,14 @@ class BlockServer:
 
     def sweep(self) -> None:
         if self._clock() - self._asked_at > limits.SNAPSHOT_LEASE_SECONDS:
-            self._offered, self._cut = {}, {}
+            self._offered = {}
+            self._cut = {}
 
     def blocks(self, peer: int, wanted: BlocksWanted) -> BlocksFound:
         self._asked_at = self._clock()
         blocks: list[bytes | None] = []
-        offset, room = wanted.offset, ANSWER_BYTES_MAX
+        offset = wanted.offset
+        room = ANSWER_BYTES_MAX
         for name in wanted.names[:NAMES_MAX]:
             data = self._cut.get(name) or self._read(peer, name)
             blocks.append(data and data[offset : offset + room])
@@ -67,7 +69,8 @@ class BlockServer:
 
         Returns None while this server is too far behind, or has no disk space for a checkpoint.
         """
-        machine, self._asked_at = self._thread.machine, self._clock()
+        machine = self._thread.machine
+        self._asked_at = self._clock()
         whole = [number for number in wanted.databases if number not in damaged]
         if not (whole and machine.has_graph):
             return CheckpointOffered(wanted.question, [])

@@ -39,13 +39,15 @@ from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 
 # A round rewrites at most ``ROUND_DATABASES``, and starts no further one after ``ROUND_BYTES``.
-ROUND_DATABASES, ROUND_BYTES = 256, 128 * 2**20
+ROUND_DATABASES = 256
+ROUND_BYTES = 128 * 2**20
 # The timeout for catching up with the leader, and for others to release this server's old files.
 PATIENCE_SECONDS = limits.SNAPSHOT_LEASE_SECONDS + 10.0
 ARCHIVE_SECONDS = 3 * NOTE_SECONDS
 _PAUSE_SECONDS = 1.0
 WAITING_MAX = 4
-_SCRATCH, _LOG = "rewriting", "raft"
+_SCRATCH = "rewriting"
+_LOG = "raft"
 _ASIDE = "diverged-", "before-recovery-"
 
 _Holder = list[str]  # something that may still hold deleted data: [kind, name, remedy]
@@ -97,7 +99,8 @@ class Erasure:
 
     def run(self) -> Job[None]:
         """Execute the oldest request. It stays in the queue if this job is cancelled."""
-        wanted, holders = self.waiting[0], list[_Holder]()
+        wanted = self.waiting[0]
+        holders = list[_Holder]()
         try:
             with self._space.using_reserve():
                 yield from self._erase(wanted, holders)
@@ -155,7 +158,8 @@ class Erasure:
 
         Returns whether the archive no longer needs those entries.
         """
-        archiving, deadline = self._thread.machine.archiving, self._clock() + ARCHIVE_SECONDS
+        archiving = self._thread.machine.archiving
+        deadline = self._clock() + ARCHIVE_SECONDS
         while archiving.lost < archiving.awaited_index < index:
             if not may_wait or archiving.has_stopped or self._clock() > deadline:
                 return False
@@ -170,7 +174,8 @@ class Erasure:
         self, purged: PurgedGraphs, numbers: list[int], holders: list[_Holder]
     ) -> Job[int]:
         """Purge as many of the databases ``numbers`` as fit in one round; return how many."""
-        graphs, format = StoredGraphs(purged.base), self._replica.format
+        graphs = StoredGraphs(purged.base)
+        format = self._replica.format
         side = SideReplica(graphs, purged.index, format, set(numbers))
         used = {database.record.number for database in self._replica.databases.open}
         with self._rebuilder.keeping(purged.index):
@@ -178,7 +183,8 @@ class Erasure:
             numbers = list(found)
             taken = yield from self._rebuilder.take_over(side, numbers)
         for database in filter(None, map(self._replica.databases.get, numbers)):
-            name, number = database.name, database.record.number
+            name = database.name
+            number = database.record.number
             if number not in taken:
                 remedy = f"It is damaged or too busy on server {self._server}. Try again."
                 holders.append(["database", name, remedy])
@@ -187,7 +193,9 @@ class Erasure:
 
     def _await_removal(self, segments: set[str], files: set[str]) -> Job[None]:
         """Take checkpoints until the log ``segments`` and the unused ``files`` are removed."""
-        disk, snapshots, deadline = self._disk, self._snapshots, self._clock() + PATIENCE_SECONDS
+        disk = self._disk
+        snapshots = self._snapshots
+        deadline = self._clock() + PATIENCE_SECONDS
         while True:
             until = self._clock() + _PAUSE_SECONDS
             while self._clock() < until:
@@ -222,7 +230,8 @@ def _purge(
     share their blocks. The ``used`` databases are opened here, because opening them in the state
     machine's thread would block writes.
     """
-    holders, tops = dict[int, list[Holder]](), dict[int, bytes]()
+    holders = dict[int, list[Holder]]()
+    tops = dict[int, bytes]()
     with closing(purged.series):
         for number in takewhile(lambda _: purged.series.size < ROUND_BYTES, numbers):
             database, past = side.databases.get(number), side.pasts.get(number)

@@ -76,7 +76,8 @@ class Fetching:
         self, peer: int, names: Sequence[bytes], take: Callable[[bytes, bytes], None]
     ) -> Job[None]:
         """Fetch the blocks ``names`` from a peer; call ``take(name, data)`` for each intact one."""
-        done, begun = 0, bytearray()
+        done = 0
+        begun = bytearray()
         while True:
             some = list(names[done : done + NAMES_MAX])
             wanted = BlocksWanted(next(self._questions), some, len(begun))
@@ -86,7 +87,8 @@ class Fetching:
                 if not (found.is_cut and count == len(found.blocks)):
                     if block_name(data := bytes(begun)) == name:
                         take(name, data)
-                    done, begun = done + 1, bytearray()
+                    done = done + 1
+                    begun = bytearray()
             if done == len(names) or not found.blocks:
                 return
             if len(begun) > limits.TRANSACTION_BYTES_MAX:
@@ -129,7 +131,8 @@ class PartialCopy:
         self._table = BlockTable()
 
     def find(self, name: bytes) -> MappedBlock | None:
-        row, draft = self._table.get(name), self._draft
+        row = self._table.get(name)
+        draft = self._draft
         return row and MappedBlock(draft.base.files.get(row.file, draft.file), row.place)
 
     def run(self, top: bytes, databases: Collection[int]) -> Job[Checkpoint]:

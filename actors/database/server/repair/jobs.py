@@ -39,7 +39,8 @@ class JobRunner:
                 self._job = None
 
     def cancel(self) -> None:
-        job, self._job = self._job, None
+        job = self._job
+        self._job = None
         if job is not None:
             job.close()
 

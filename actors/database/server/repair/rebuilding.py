@@ -38,7 +38,8 @@ class SideReplica(Replica):
         self, graphs: StoredGraphs, index: int, format: int, numbers: Collection[int]
     ) -> None:
         super().__init__()
-        self.applied_index, self.format = index, format
+        self.applied_index = index
+        self.format = format
         first, *pages = (page.contents for page in graphs.checkpoint.catalog.database_pages)
         directory = DatabaseDirectory.of_pages(pages)
         others = [record.number for record in directory if record.number not in numbers]
@@ -106,12 +107,14 @@ class Rebuilder:
 
         Returns the numbers of those swapped in. Raises ``GraphError`` if ``side`` cannot catch up.
         """
-        replica, deadline = self._machine.replica, self._clock() + QUIET_SECONDS_MAX
+        replica = self._machine.replica
+        deadline = self._clock() + QUIET_SECONDS_MAX
         waiting, taken = sorted(numbers), set[int]()  # a parent comes before its branches
         while waiting and self._clock() < deadline:
             if self._catch_up(side):
                 for number in waiting.copy():
-                    own, other = replica.databases.get(number), side.databases.get(number)
+                    own = replica.databases.get(number)
+                    other = side.databases.get(number)
                     if own is None or other is None or other.is_suspended:
                         waiting.remove(number)
                     elif self.is_quiet(own):
@@ -125,7 +128,8 @@ class Rebuilder:
 
     def _catch_up(self, side: SideReplica) -> bool:
         """Apply entries for a short time; return whether both replicas are at the same index."""
-        entries, applied = self._entries, self._machine.replica.applied_index
+        entries = self._entries
+        applied = self._machine.replica.applied_index
         until = self._clock() + STEP_SECONDS
         while side.applied_index < applied and self._clock() < until:
             if not entries or entries[0].index > side.applied_index + 1:

@@ -33,7 +33,8 @@ from rayft.actors.raft.messages import Entry, TransferLeadership
 from rayft.graph.errors import CorruptionError, GraphError
 
 # The initial and the maximum delay of the exponential backoff after a failed attempt.
-RETRY_SECONDS, RETRY_SECONDS_MAX = 0.5, 60.0
+RETRY_SECONDS = 0.5
+RETRY_SECONDS_MAX = 60.0
 # The number of failed attempts after which damaged data counts as lost. One is not enough, because
 # the other servers may be repairing it, too.
 ATTEMPTS = 3
@@ -46,7 +47,8 @@ HAND_OVER_SECONDS = 5.0
 # After a checkpoint, a suspended database's writes can no longer be replayed. So necessary
 # checkpoints wait up to ``HOLD_SECONDS`` for the replay to be tried, and optional ones wait up to
 # ``HOLD_SECONDS_MAX``.
-HOLD_SECONDS, HOLD_SECONDS_MAX = 15.0, 3600.0
+HOLD_SECONDS = 15.0
+HOLD_SECONDS_MAX = 3600.0
 _NAMED_MAX = 5
 _REMEDY = "Restore a backup of it (rayft restore --database NAME --replace), or drop it"
 
@@ -205,14 +207,16 @@ class Repairer:
         if self._runner.is_busy:
             return
         if not (self._damage.missing or self._damaged()):
-            self._failures, self._tried_in = 0, None
+            self._failures = 0
+            self._tried_in = None
             self._logged, self._uncorrected = set(), set()
             self._lost, self._replayed, self._unsavable = set(), set(), set()
             return
         peers = self._peers()
         found = set(self._damage.missing), self._databases.suspended | self._unsavable, peers
         if found != self._tried_in:
-            self._tried_in, self._failures = found, 0
+            self._tried_in = found
+            self._failures = 0
         elif self._clock() < self._retry_at and self._owners_found_for == self._owners_key():
             return
         self._runner.start(self._attempt(peers))
@@ -278,7 +282,8 @@ class Repairer:
         return {row for name in list(self._damage.missing) if (row := table.get(name))}
 
     def _find_owners(self) -> Job[None]:
-        key, base = self._owners_key(), self._snapshots.blocks.base
+        key = self._owners_key()
+        base = self._snapshots.blocks.base
         if not key:
             self._owners = set()
         elif key != self._owners_found_for or self._failures >= ATTEMPTS:
@@ -288,7 +293,8 @@ class Repairer:
 
     def _suspend_unsavable(self) -> None:
         """Suspend the damaged databases that make checkpoints fail for all databases."""
-        numbers, self._unsavable = self._unsavable, set()
+        numbers = self._unsavable
+        self._unsavable = set()
         if not self._damage.missing:
             return
         for database in map(self._databases.get, numbers):
@@ -306,7 +312,8 @@ class Repairer:
 
     def _copy(self, peer: int, numbers: set[int]) -> Job[set[int]]:
         """Rebuild databases from another server's checkpoint, and return those rebuilt."""
-        applied, host = self._machine.replica.applied_index, self._machine.host
+        applied = self._machine.replica.applied_index
+        host = self._machine.host
         try:
             with ExitStack() as kept:
                 kept.enter_context(self._rebuilder.keeping(applied))
@@ -358,7 +365,9 @@ class Repairer:
         return ", ".join(names[:_NAMED_MAX]) + more
 
     def _report(self) -> None:
-        machine, damaged, texts = self._machine, self._damaged(), []
+        machine = self._machine
+        damaged = self._damaged()
+        texts = []
         if without_past := self._databases.pasts.damaged | self._databases.pasts.lost:
             texts.append(
                 f" in the past of {self._named(without_past)}, which is no longer recorded. To "
@@ -380,12 +389,14 @@ class Repairer:
         if self.beyond_repair:
             text = f"{self.beyond_repair}. Make a backup, and restore it into a new cluster"
             notes.append(ServerNote(NoteKind.PROBLEM, text))
-        before, machine.damage = machine.damage, tuple(notes)
+        before = machine.damage
+        machine.damage = tuple(notes)
         if (before or notes) and (leader := machine.replica.soft_state.leader) in self._peers():
             self._send(leader, DamageReport(machine.damage))
 
     def _hand_over(self) -> None:
-        machine, now = self._machine, self._clock()
+        machine = self._machine
+        now = self._clock()
         if not (machine.replica.leading_term and self._damaged() - self._lost):
             self._hand_over_at = inf
             return

@@ -93,7 +93,8 @@ class Space:
         thread = self._thread
         while thread.saving:
             yield
-        count, deadline = thread.saved_count, self._clock() + BEGIN_SECONDS_MAX
+        count = thread.saved_count
+        deadline = self._clock() + BEGIN_SECONDS_MAX
         while thread.saved_count == count:
             if not thread.saving:
                 if not self._snapshots.has_room():
@@ -105,7 +106,8 @@ class Space:
 
     def punch_files(self, runner: JobRunner) -> Job[set[int]]:
         """Punch holes over unused blocks where possible; return the files that now have none."""
-        blocks, disk = self._blocks, self._snapshots.disk
+        blocks = self._blocks
+        disk = self._snapshots.disk
         used = blocks.base.manifest.used
         large = frozenset(number for number, size in used.items() if size >= PUNCHED_BYTES_MIN)
         if not large or not self._machine.has_graph:  # a witness writes no checkpoints
@@ -120,7 +122,8 @@ class Space:
         deadline = self._clock() + DIGEST_SECONDS_MAX
         while files and self._machine.watch.is_busy and self._clock() < deadline:
             yield
-        deadline, collected_at = self._clock() + RELEASE_SECONDS, self._clock()
+        deadline = self._clock() + RELEASE_SECONDS
+        collected_at = self._clock()
         while self._clock() < deadline and any(disk.is_shared(f.path) for f in files.values()):
             if self._clock() >= collected_at:
                 # Collect even when embedded in a user's program: old states have reference cycles.
@@ -135,7 +138,8 @@ class Space:
 
         Returns the files that could not be emptied for lack of disk space.
         """
-        blocks, manifest = self._blocks, self._blocks.base.manifest
+        blocks = self._blocks
+        manifest = self._blocks.base.manifest
         sizes = manifest.lengths.items()
         left = frozenset(n for n, size in sizes if size - manifest.used[n] > dead_part * size)
         left = left.difference(kept)
