@@ -1,4 +1,6 @@
-"""One connection, seen from the server: bytes in, events out; responses in, bytes out.
+"""The server's side of one Bolt connection, as a state machine without I/O.
+
+It turns the client's bytes into requests, and the server's responses into bytes:
 
     connection.receive_data(data)          # what the socket gave; b"" when the peer closed
     event = connection.next_event()        # a request, NEED_DATA, PAUSED, or RemoteProtocolError
@@ -74,7 +76,7 @@ _NEWEST = PROTOCOLS[PREFERENCE[0]].dialect
 
 
 class ServerConnection:
-    """The server's side of one Bolt connection. Not for use by two threads at a time."""
+    """The server's side of one Bolt connection. It is not thread-safe."""
 
     def __init__(self, *, preference: Sequence[tuple[int, int]] = PREFERENCE) -> None:
         """``preference`` lists the versions to accept, best first; by default all known ones."""

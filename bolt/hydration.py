@@ -1,4 +1,4 @@
-"""Graph, temporal and spatial values as PackStream structures, and back.
+"""Converts graph, temporal and spatial values to and from PackStream structures.
 
 The tag says what a structure is; :class:`~bolt.versions.Dialect` says which of two shapes it has.
 

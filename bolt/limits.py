@@ -1,4 +1,4 @@
-"""Bounds on everything a client can make grow.
+"""The limits on everything that a Bolt client can make grow, such as the size of a message.
 
 Two sets: an unauthenticated client may send little more than a greeting; an authenticated one may
 send queries. The larger set stays in force after LOGOFF, because a driver that changes users

@@ -1,4 +1,4 @@
-"""Values to PackStream. The format is described in :mod:`bolt.packstream`.
+"""Encodes Python values as PackStream, Bolt's binary format (see :mod:`bolt.packstream`).
 
 A packer is a table from ``type(value)`` to a function that returns bytes, so a scalar costs one
 lookup and one call, and a list is one ``join`` of its items' bytes. The bytes of small integers, of

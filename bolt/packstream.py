@@ -1,4 +1,4 @@
-"""PackStream, versions 1 and 2: the format, and reading it. Writing is in :mod:`bolt.packer`.
+"""Decodes PackStream, the binary format of Bolt's values. :mod:`bolt.packer` encodes it.
 
 A value begins with a marker byte that holds its type and, for small ones, its size or the value
 itself:

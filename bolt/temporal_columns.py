@@ -1,4 +1,6 @@
-"""A column of times, date-times or durations as the integers of a ``TemporalVector``.
+"""Encodes and decodes a result column of times, date-times or durations, as arrays of integers.
+
+The arrays are those of the engine's ``TemporalVector``.
 
 Its data in a COLUMNS message (``columns.py``) is the number of its ``TemporalType``, the names of
 its zones with null for a plain offset, and a buffer for each of the four fields. A buffer has 8

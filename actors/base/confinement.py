@@ -1,8 +1,11 @@
-"""Marks that say where in a server a method may be called.
+"""Decorators that say which thread or task queue of a server may call a method.
 
-The tasks of one lane never overlap, so the data that only one lane uses needs no lock
-(``actors/DESIGN.md``). A mark returns its function or class itself, and so costs nothing in a call.
-The tests and the simulator check the marks (``tests/support/confinement.py``).
+A server runs its work in *lanes*: task queues whose tasks never overlap (``actors/DESIGN.md``). So
+data that only one lane uses needs no lock. ``@confined_to`` documents that lane, and
+``@any_thread`` marks an exception.
+
+The decorators return their function or class unchanged, and cost nothing in production. The tests
+and the simulator check them (``tests/support/confinement.py``).
 """
 
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""The CSV reader of LOAD CSV, and of those parts of an import that are not strictly RFC 4180.
+"""A lenient CSV parser, used by LOAD CSV and for imports that are not strictly RFC 4180.
 
 Text is split in bulk, without a Python loop over its characters. A regular expression takes the
 quoted cells out, and leaves one quote in the place of each. What remains is split at its line ends

@@ -77,7 +77,7 @@ class Outdated(DirectoryRefused):
 
 
 class Diverged(RayftError):
-    """This server's graph differs from the others'.
+    """This server's graph differs from that of the other servers.
 
     The process ends, and the next one is in quarantine until it has another server's state
     (``quarantine.py``).
@@ -115,8 +115,8 @@ class NoDiskRoom(RayftError):
 class DiskFailure(RayftError):
     """A write or a sync has failed, so the page cache cannot be trusted any more.
 
-    The process ends, and the next one starts from what is on the disk (PostgreSQL's fsync lesson,
-    2018).
+    The process ends, and the next one starts from what is on the disk. PostgreSQL has done the same
+    since 2018.
     """
 
 

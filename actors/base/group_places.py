@@ -1,4 +1,8 @@
-"""The data directories of servers in Raft groups other than the first."""
+"""Locates the data directories of a host's servers in the additional Raft groups.
+
+A host runs one server for each group to which it belongs. The directory of each additional one is
+found from that of the host's server in the first group.
+"""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What a supervisor reports about its host, and which hosts are outside the common Ray cluster.
+"""The facts that a supervisor reports about its host, such as whether it runs a Ray of its own.
 
 The report maps names to texts. The host's servers show those of ``SHOWN_ITEMS`` that are not empty
 in SHOW STORAGE INFO, from where ``rayft status`` and rolling restarts read them.

@@ -1,4 +1,4 @@
-"""The versions of what a server runs on, which SHOW SERVERS shows."""
+"""Finds the versions of the software on which a server runs, for SHOW SERVERS."""
 
 import platform
 import sys

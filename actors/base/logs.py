@@ -212,6 +212,8 @@ class OwnLog:
 
 
 class _ThreadLogger(threading.local):
+    """Holds the log to which the current thread writes."""
+
     own_log: OwnLog | None = None
 
 

@@ -1,8 +1,9 @@
-"""Sizes the steps of a stream whose protocol waits for each answer before the next request.
+"""Chooses the size of each request in a stream that waits for every answer before it asks again.
 
-A step takes a round trip, and a time that grows with its size. While a step takes little longer
-than the fastest one so far, the round trip dominates, and the next step is twice as large. So steps
-stay small between near hosts and on thin links, and grow until they fill a long link.
+A request takes a round trip, plus a time that grows with its size. As long as a request takes
+little longer than the fastest one so far, the round trip dominates, and the next request is twice
+as large. So requests stay small between near hosts and on thin links, and grow until they fill a
+long link.
 """
 
 from math import inf
@@ -14,7 +15,10 @@ _STEADY_FACTOR_MAX = 3.6
 
 
 class Pace:
-    """``scale`` is the size of the next step, as a multiple of the first, up to ``scale_max``."""
+    """Adapts the size of a stream's requests to their durations.
+
+    ``scale`` is the size of the next request as a multiple of the first, up to ``scale_max``.
+    """
 
     __slots__ = ("_fastest_seconds", "_scale_max", "scale")
 

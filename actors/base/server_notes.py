@@ -1,4 +1,8 @@
-"""The notes in SHOW SERVERS. Programs decide by a note's kind; its text is for people."""
+"""The remarks that SHOW SERVERS shows about each server, in its columns ``note`` and ``notes``.
+
+Most notes warn of a problem, such as a full disk, and some report progress. Programs such as
+``rayft status`` and rolling restarts decide by a note's kind. Its text is only for people.
+"""
 
 from collections.abc import Iterable, Mapping
 from enum import StrEnum

@@ -1,7 +1,7 @@
-"""Lists and removes folders in which a desktop or a file system may have left files.
+"""Lists and removes folders, ignoring the files that desktops and file systems leave there.
 
-Such a *stray* is not ours, and never a reason to refuse or to wait. Every listing of a folder
-leaves strays out by these functions. One that only describes its folder is deleted with that
+Such a *stray* file is not ours, and is never a reason to refuse or to wait. So every listing of a
+folder goes through these functions. A stray that only describes its folder is deleted with that
 folder. Any other may hold somebody's data, or cannot be deleted, so it stays, and its folder too.
 """
 

@@ -1,4 +1,4 @@
-"""Finds the state that a moment names, in a log whose timestamps may be out of order.
+"""Finds the log index at which the clock showed a given time, for time travel and restores.
 
 The log orders the states. Their timestamps come from the leaders' wall clocks, which differ and are
 sometimes stepped. A *stretch* is a part of the log in which the clock ran evenly. A stretch ends
@@ -62,6 +62,8 @@ class _Pause(NamedTuple):
 
 
 class _Stretch(Struct):
+    """A section of the log in which the leaders' clocks ran evenly."""
+
     readings: list[Reading]
     begin_ms: int
     end_ms: int

@@ -1,4 +1,4 @@
-"""``Child``: a supervised server or gateway, and the detection of its exit.
+"""Watches one server or gateway that the supervisor has started, and detects its exit.
 
 The supervisor keeps a long-running ``watch`` call open to each child. That call fails when the
 child's process dies, but also when only the connection breaks, as during a long pause. The child

@@ -1,4 +1,8 @@
-"""Declares and parses the flags of ``rayft``. CONTRIBUTING.md says how to add one."""
+"""The class ``Flag``, with which each command-line flag of a server is declared once, and parsed.
+
+A declaration has the flag's name, its help text, its parser and the setting that receives its
+value. The ``*_options.py`` modules have the declarations. CONTRIBUTING.md says how to add one.
+"""
 
 import os
 from collections.abc import Callable, Iterable, Mapping

@@ -1,4 +1,8 @@
-"""Plans a host's servers in Raft groups other than the first, from its copy of the catalog."""
+"""Decides which servers a host runs in the additional Raft groups.
+
+The host's copy of the catalog lists the hosts of each group (``database/groups/DESIGN.md``). The
+supervisor starts a server for each plan that is returned here.
+"""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Asks what runs at a host's RPC port, and says whether this host can use it as Ray's head.
+"""Probes another host's RPC port, and decides whether this host can join the Ray head there.
 
 An open port proves nothing. It may belong to a node manager, or to a head that has other versions,
 another token, or no memory of this host.
@@ -30,7 +30,7 @@ class NoHead(Enum):
 
 @dataclass(frozen=True, slots=True)
 class HeadAnswer:
-    """What a head says about its Ray cluster."""
+    """The facts that a Ray head has reported about its cluster."""
 
     cluster: str  # the id, which lasts as long as the head's tables
     versions: str  # as ``own_versions`` writes them

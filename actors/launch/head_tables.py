@@ -1,8 +1,10 @@
-"""The tables of a Ray head on disk, and the decision whether a starting head may resume them.
+"""Decides whether Ray's head may restart with the tables that it has stored on disk.
 
-With its tables, a restarted head gets its hosts back. But it also tells each of them to end the
-actors that the tables lack, as those of a restored disk do. So a record beside the tables lists the
-actors that the head has known. Empty tables harm nobody, since that head knows no host.
+Ray's head keeps the cluster's nodes and actors in tables. With them, a restarted head gets its
+hosts back. But it also tells each host to end the actors that the tables lack, which would kill
+running servers if the tables came from a restored disk. So a record beside the tables lists the
+actors that the head has known. Empty tables do no harm, because a head without tables knows no
+host.
 """
 
 import shutil

@@ -1,4 +1,4 @@
-"""The Ray of a host that runs one server: which cluster it joins, and whether it still works.
+"""Manages the Ray node of a host: chooses the Ray cluster to join, and watches that it works.
 
 The common Ray cluster is a convenience. A host that cannot join it runs a Ray of its own, and its
 server reaches the others over the bridge (``rpc/bridge.py``). Only servers on loopback addresses,

@@ -1,4 +1,6 @@
-"""Gathers the facts for ``start_decision.decide``, and carries out its decision.
+"""Decides whether this host may start its server, and waits or refuses if it may not.
+
+This module gathers the facts for ``hosts/start_decision.py``, and carries out its decision.
 
 Until its server starts, a host answers at its channel port (``hosts/report_listener.py``). So hosts
 that boot together learn of one another's data, and an empty host hears from members that its file

@@ -1,8 +1,9 @@
-"""Gathers the reports of the members' hosts while a member is missing, for ``rayft status``.
+"""Gathers the reports of the other hosts while a member is missing, for ``rayft status``.
 
-That command may run anywhere, and has a login but no token. So each supervisor asks the other hosts
-in its place, and its servers show the reports in SHOW STORAGE INFO. While all members are connected
-and have a leader, nobody is asked.
+A host answers only callers that have the cluster's token. ``rayft status`` may run anywhere, and
+has a login but no token. So each supervisor asks the other hosts in its place, and its servers show
+the reports in SHOW STORAGE INFO. While all members are connected and have a leader, nobody is
+asked.
 """
 
 import threading

@@ -1,4 +1,8 @@
-"""Chooses which hosts a starting one asks, and gathers their reports for ``decide``."""
+"""Asks the other hosts for their reports before this host starts its server.
+
+The reports say which hosts have data, and of which cluster. This module chooses whom to ask, and
+``hosts/start_decision.py`` decides from the answers whether to start, wait or refuse.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import wait

@@ -21,8 +21,8 @@ from rayft.actors.base.private_files import replace_file
 # The name of the token's file in the durability directory.
 NAME = "auth_token"
 _MODE = "RAY_AUTH_MODE"
-_TOKEN = "RAY_AUTH_TOKEN"
-_TOKEN_PATH = "RAY_AUTH_TOKEN_PATH"
+_TOKEN = "RAY_AUTH_TOKEN"  # noqa: S105  # the name of a variable
+_TOKEN_PATH = "RAY_AUTH_TOKEN_PATH"  # noqa: S105  # the name of a variable
 # The variable by which a command that restarts unasked hands its token to the next start.
 HELD_TOKEN = "RAYFT_HOST_HELD_TOKEN"  # noqa: S105  # a variable's name
 

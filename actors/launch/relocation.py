@@ -1,4 +1,4 @@
-"""Keeps a directory that starts at a new address away from the cluster that it was copied from.
+"""Keeps a copy of a data directory, started at a new address, from disturbing the original cluster.
 
 A copy of a directory cannot be told from the directory itself. If it called the addresses in its
 log, the servers there would take it for a newer incarnation of the original, and drop the original.

@@ -1,4 +1,8 @@
-"""The directory, the ports and the group of a server that is about to start."""
+"""The description of one server that the ``rayft`` command is about to start.
+
+``options.py`` builds these plans from the flags and the data directories, and ``supervisor.py``
+starts a server for each.
+"""
 
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Finds out whether a running host would start again, before anything is stopped for that.
+"""Checks that a running host could start again, before anything is stopped for a restart.
 
 Whatever a start reads may vanish or change while the host runs. So the check is a *rehearsal* of
 the start: a new process runs the host's own command with ``--check_only``, in the environment of

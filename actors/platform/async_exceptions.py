@@ -1,6 +1,7 @@
 """Raises an exception in another thread.
 
-This is the only way to stop a user's Python function that loops (``watchdog.py``).
+That is the only way to stop a user's Python function that loops for ever. The watchdog of
+statements uses it (``database/execution/watchdog.py``).
 """
 
 import ctypes

@@ -1,4 +1,4 @@
-"""Files of Linux that belong to no file system, and end with their last process.
+"""Creates anonymous files in memory on Linux, which vanish with the last process that has them.
 
 This calls libc, because Pythons that are built for old versions of it, such as conda-forge's, lack
 ``os.memfd_create``.

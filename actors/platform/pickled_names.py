@@ -1,4 +1,8 @@
-"""Unpickles registered functions, which may name a class where any release had it."""
+"""Unpickles the functions that users have registered, including those stored by older releases.
+
+A pickle names the modules of the classes that it uses, and some of Rayft's modules have moved
+since. The unpickler here maps each former module to its present place.
+"""
 
 import io
 import pickle
@@ -32,6 +36,8 @@ _MOVED = {
 
 
 class _Unpickler(pickle.Unpickler):
+    """An unpickler that finds classes whose modules have moved."""
+
     def find_class(self, module: str, name: str) -> Any:
         for former, present in _MOVED.items():
             if f"{module}.".startswith(f"{former}."):

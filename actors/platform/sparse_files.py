@@ -1,4 +1,6 @@
-"""Punches holes in files, and tracks by locks which hard links of a file are in use. Linux only.
+"""Frees disk space inside files by punching holes, and tracks which hard links are in use.
+
+This works only on Linux.
 
 Each name of a file is hashed to a byte offset. Whoever uses the file under that name holds a shared
 lock on that byte. These are locks of open file descriptions (``fcntl(2)``). So they also conflict

@@ -1,4 +1,7 @@
-"""Configuration of one Raft core: identity, time-outs and a limit for everything that can grow."""
+"""The configuration of a Raft core: its server's id, its timeouts, and its limits.
+
+Everything that can grow in the core has a limit here.
+"""
 
 from dataclasses import dataclass
 from typing import Protocol
@@ -22,7 +25,7 @@ class Randomness(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class CoreConfig:
-    """Settings of one core; the same on every server except for ``server_id``."""
+    """The settings of a Raft core. Apart from ``server_id``, all servers should have the same."""
 
     # This server's id: positive, and never used again for a server with another history.
     server_id: int

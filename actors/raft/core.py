@@ -1,15 +1,17 @@
-"""The Raft core: a pure step function.
+"""The Raft core: one server's consensus algorithm as a state machine without I/O.
 
-    step(message)  takes one message, of a peer or of the own server, and changes state
-    ready()        takes what has accumulated: what to write, send, apply and answer
+The server loop (``database/server/event_loop.py``) uses it through two methods:
 
-No clock, no randomness, no input or output of its own: time comes with ``Tick`` and
-``advance_clock``, randomness from the object given, and the effects are a value (``ready.py``). The
-same messages in the same order give the same Readys, which is what makes simulation possible.
+* ``step(message)`` takes one message, from a peer or from the local server, and changes the state.
+* ``ready()`` returns the accumulated effects: what to write, send, apply and answer (``ready.py``).
 
-``step`` never fails for anything that a peer can send; impossible messages are dropped and counted.
-It raises AssertionError if the local server violates its contract, for example by confirming a
-write that was never handed out: carrying on would risk the data.
+The core reads no clock and draws no random numbers by itself. Time arrives with ``Tick`` and
+``advance_clock``, and the source of randomness is passed in. So the same messages in the same order
+give the same effects, which makes simulation possible.
+
+``step`` never fails for anything that a peer can send: impossible messages are dropped and counted.
+It raises ``AssertionError`` if the local server violates its contract, for example by confirming a
+write that was never requested, because going on would risk the data.
 """
 
 from collections.abc import Callable
@@ -72,7 +74,10 @@ from rayft.actors.raft.validation import is_possible
 
 
 class RaftCore:
-    """One server's Raft. Not thread-safe: one loop owns it."""
+    """Runs the Raft algorithm for one server.
+
+    It is not thread-safe: only the server loop steps it.
+    """
 
     __slots__ = ("_done_steps", "_state", "steps")
 
@@ -122,6 +127,7 @@ class RaftCore:
             raise AssertionError(f"{kind.__name__} is not a message of the core")
 
     def _step_peer(self, message: PeerMessage) -> None:
+        """Validate a peer's message, compare its term with this server's, and handle it."""
         state = self._state
         if (
             message.receiver != state.id
@@ -330,12 +336,14 @@ class RaftCore:
 
 
 def _is_known(state: State, sender: int) -> bool:
+    """Whether the sender is a member, or a removed server to which this leader still sends."""
     if state.leadership is not None:
         return sender in state.leadership.progress
     return state.membership.get(sender) is not None
 
 
 def _has_outgoing(state: State) -> bool:
+    """Whether any message, reply or snapshot request waits for the next ``Ready``."""
     return bool(
         state.outbox
         or state.after_persist

@@ -1,4 +1,7 @@
-"""Elections: time-outs, pre-votes, votes (paper, 5.2 and 5.4.1; dissertation, 4.2.3 and 9.6).
+"""Leader election: timeouts, pre-votes and votes (Raft paper, 5.2 and 5.4.1).
+
+``core.py`` calls ``campaign`` when the election timeout has passed, and the ``handle_`` functions
+for the messages of other servers. See also sections 4.2.3 and 9.6 of Ongaro's dissertation.
 
 A server that hears no leader first asks whether it could win (pre-vote, which changes no term),
 then raises its term and asks for votes. Its requests leave, and its own vote counts, only when
@@ -120,6 +123,10 @@ def campaign(state: State) -> None:
 
 
 def _become_candidate(state: State, *, transfer: bool = False) -> None:
+    """Enter the next term, vote for this server, and request the other voters' votes.
+
+    The requests are sent only after the term and the vote are durable.
+    """
     state.become_follower(state.term + 1, 0)
     state.role = Role.CANDIDATE
     state.vote = state.id
@@ -147,6 +154,7 @@ def own_vote_persisted(state: State) -> None:
 
 
 def _count_vote(state: State, voter: int, *, granted: bool) -> None:
+    """Record a vote or pre-vote, and change the role if it decides the election."""
     # The first answer counts; a duplicate says the same.
     state.votes.setdefault(voter, granted)
     result = _vote_result(state)
@@ -211,12 +219,12 @@ def _campaign_soon(state: State, delay_ms: int = 0) -> None:
 
 
 def _jitter_ms(state: State) -> int:
-    """A short random delay, so that not all servers campaign at once."""
+    """Return a short random delay, so that the servers do not all campaign at once."""
     return state.random.randint(1, max(1, state.config.heartbeat_interval_ms // 4))
 
 
 def handle_timeout_now(state: State, message: TimeoutNow) -> None:
-    """The leader wants this server to take over: campaign at once, without a pre-vote."""
+    """Campaign at once and without a pre-vote, because the leader transfers its leadership."""
     if not follower.heard_leader(state, message.sender):
         return
     if (

@@ -1,4 +1,4 @@
-"""Errors of the wire and storage forms that the core defines."""
+"""The error that is raised when a Raft message or a stored membership cannot be decoded."""
 
 
 class CodecError(ValueError):

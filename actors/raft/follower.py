@@ -1,4 +1,6 @@
-"""What a follower does with a leader's messages (paper, 5.3 and 7).
+"""The follower's role in Raft: handles the leader's heartbeats, entries and snapshots.
+
+See sections 5.3 and 7 of the Raft paper.
 
 By the time these functions run, the message's term is this server's term, and the sender is its
 leader. Acknowledgements and rejections are sent only after pending writes are durable.
@@ -23,7 +25,7 @@ from rayft.actors.raft.state import Receiving, State
 
 
 def answer_old_leader(state: State, sender: int) -> None:
-    """Tell a stale leader the current term, by a refusal at index 0 without other effect.
+    """Tell a stale leader the current term, with a refusal that has no other effect.
 
     Without this answer a server whose term ran ahead could never be reached again.
     """
@@ -104,7 +106,10 @@ def handle_append(state: State, message: Append) -> None:
 
 
 def _store(state: State, entries: tuple[Entry, ...]) -> bool:
-    """Append new entries, truncating only at a conflict. False if that would undo a commit."""
+    """Append new entries, and truncate the log only where it conflicts with them.
+
+    Returns False, and changes nothing, if that would remove a committed entry.
+    """
     log = state.log
     fresh = _first_missing(log, entries)
     if fresh == len(entries):
@@ -120,7 +125,7 @@ def _store(state: State, entries: tuple[Entry, ...]) -> bool:
 
 
 def _first_missing(log: RaftLog, entries: tuple[Entry, ...]) -> int:
-    """Position of the first entry that the log does not hold with the same term."""
+    """Return the position of the first entry that the log does not hold with the same term."""
     if entries and entries[0].index > log.last_index:
         return 0
     for position, entry in enumerate(entries):
@@ -146,6 +151,7 @@ def _reply_success(state: State, index: int) -> None:
 
 
 def _reply_refusal(state: State, previous_index: int, previous_term: int) -> None:
+    """Refuse an Append, with a hint at the last index at which the two logs may match."""
     log = state.log
     hint = log.find_conflict_by_term(previous_index, previous_term)
     if hint.index < log.commit_index:
@@ -233,7 +239,7 @@ def handle_snapshot_restored(state: State, message: SnapshotRestored) -> None:
 
 
 def handle_snapshot_refused(state: State, message: SnapshotRefused) -> None:
-    """The snapshot was invalid: restart its transfer when the leader next asks."""
+    """Discard a snapshot that could not be loaded. The leader's next message restarts it."""
     installing = state.installing
     assert installing is not None, f"{message}: no snapshot is being installed"
     assert installing.mark == SnapshotMark(message.index, message.term), message

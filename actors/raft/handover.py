@@ -1,4 +1,4 @@
-"""Handing leadership over (dissertation, 3.10): before a clean stop, on request, after removal.
+"""Leadership transfer (dissertation, 3.10): before a clean stop, on request, or after removal.
 
 The leader takes no more proposals, waits until its chosen successor has the whole log, and tells it
 to campaign at once (TimeoutNow); ``election.py`` has the receiver's part. The vote request is
@@ -44,7 +44,7 @@ def handle_transfer(state: State, message: TransferLeadership) -> None:
 
 
 def handle_step_down(state: State, message: StepDown) -> None:
-    """Stop leading, so that the others elect a leader after their time-out."""
+    """Stop leading, so that the other servers elect a leader after their timeout."""
     if state.leadership is not None:
         state.become_follower(state.term, 0)
 
@@ -67,9 +67,10 @@ def _refuse(state: State, token: int, reason: RefusalReason) -> None:
 
 
 def _successor(state: State, leadership: Leadership, among: tuple[int, ...] = ()) -> int:
-    """The first of ``Fitness.successors`` that could take over now; 0 if no voter could.
+    """Return the best voter that could take over now, or 0 if there is none.
 
-    Voters that the server has not ranked yet come last, the most up-to-date one first.
+    The order is that of ``Fitness.successors``. Voters that the server has not ranked yet come
+    last, the most up-to-date one first.
     """
     ranked = state.fitness.successors
 
@@ -88,6 +89,7 @@ def _successor(state: State, leadership: Leadership, among: tuple[int, ...] = ()
 
 
 def _may_succeed(state: State, progress: Progress) -> bool:
+    """Whether a follower is replicating, has answered recently, and is not hung."""
     silent_ms = state.now_ms - progress.heard_ms
     return (
         progress.state is ProgressState.REPLICATE
@@ -97,7 +99,7 @@ def _may_succeed(state: State, progress: Progress) -> bool:
 
 
 def relinquish(state: State, leadership: Leadership) -> None:
-    """If this leader is a witness: let a server that has the whole log take over.
+    """Transfer the leadership to a server that has the whole log, if this leader is a witness.
 
     Called when a follower acknowledges, and at each heartbeat, because the message may be lost.
     """

@@ -1,4 +1,4 @@
-"""What must hold in every core after every step; tests call ``check`` after each event.
+"""The invariants that a Raft core must keep. Tests call ``check`` after each step.
 
 Cheap invariants are also asserted where the state changes, mostly in ``log.py``. The checks here
 read the whole log, and are meant for tests and simulation.

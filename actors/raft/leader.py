@@ -1,8 +1,8 @@
-"""What a leader does: heartbeats, replication, commitment, reads (paper, 5.3 and 5.4).
+"""The leader's role in Raft: heartbeats, log replication, commitment and reads.
 
-Steps only record what happened. Sending is decided once for each Ready, in ``prepare``. Thus
-several proposals become one Append for each follower, and an Append carries the newest commit
-index.
+See sections 5.3 and 5.4 of the Raft paper. The ``handle_`` functions only record what has happened.
+``prepare`` decides what to send, once for each ``Ready``. So several proposals become one Append
+for each follower, and each Append carries the newest commit index.
 """
 
 from collections.abc import Callable
@@ -36,7 +36,7 @@ from rayft.actors.raft.state import Leadership, State
 
 
 def become_leader(state: State) -> None:
-    """The election is won: probe every follower and append this term's first entry."""
+    """Become the leader: probe each follower, and append the term's first entry."""
     assert state.role is Role.CANDIDATE
     state.role = Role.LEADER
     state.leader = state.id
@@ -84,7 +84,7 @@ def quorum_contact_ms(state: State) -> int:
 
 
 def tick(state: State, leadership: Leadership) -> None:
-    """Step down if cut off; send heartbeats and lost snapshot chunks when due."""
+    """Step down if no majority answers. Otherwise send the heartbeats and retries that are due."""
     config = state.config
     now_ms = state.now_ms
     cut_off = config.check_quorum and (
@@ -209,6 +209,7 @@ def advance_commit(state: State) -> None:
 
 
 def _heard(state: State, peer: int) -> Progress | None:
+    """Record that a follower has answered, and return its progress, or None on a non-leader."""
     if state.leadership is None:
         return None
     progress = state.leadership.progress[peer]
@@ -338,6 +339,7 @@ def _may_start_reads(state: State, leadership: Leadership, rounds_max: int) -> b
 
 
 def _confirm_reads(state: State, leadership: Leadership) -> None:
+    """Release the reads whose heartbeat round a majority has answered."""
     confirmed = _quorum_value(state, leadership, leadership.context, _context_acked)
     state.reads.extend(leadership.reads.confirm(confirmed))
 
@@ -395,6 +397,10 @@ def _send_commit(state: State, leadership: Leadership, lacking_commit: list[Prog
 
 
 def _send_entries(state: State, progress: Progress, slices: dict[int, tuple[Entry, ...]]) -> None:
+    """Send a follower as many entries as its window allows.
+
+    ``slices`` caches the batches by their first index, so that followers share them.
+    """
     log = state.log
     config = state.config
     sent = False
@@ -424,6 +430,7 @@ def _send_entries(state: State, progress: Progress, slices: dict[int, tuple[Entr
 
 
 def _send_probe(state: State, progress: Progress) -> None:
+    """Send an empty Append to find where the follower's log matches, or switch to a snapshot."""
     if state.log.term_at(progress.next_index - 1) == UNKNOWN_TERM:
         progress.become_snapshot(state.log.snapshot)
         return

@@ -1,4 +1,4 @@
-"""The log in memory: entries since the last compaction, and how far each stage has come.
+"""The Raft log in memory: the entries since the last compaction, and these positions in it.
 
     base_index   entries up to here are compacted; its term is kept
     snapshot     newest local snapshot; at or after base_index
@@ -52,7 +52,7 @@ class Configuration(NamedTuple):
 
 
 class RaftLog:
-    """In-memory view of the log. Not a store: the server writes what ``take_unwritten`` gives."""
+    """Holds the Raft log in memory. The server writes to disk what ``take_unwritten`` returns."""
 
     def __init__(self, restored: Restored, bootstrap: Membership = _NOBODY) -> None:
         """Load the ``restored`` log. ``bootstrap`` is the membership to use if it contains none.

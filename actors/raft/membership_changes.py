@@ -1,4 +1,4 @@
-"""A leader's part in changes of membership (dissertation, chapter 4).
+"""Changes the cluster's membership on the leader, one server at a time (dissertation, chapter 4).
 
 One server is added, removed or given another role at a time, by an entry that holds the whole new
 membership and is in force as soon as it is appended. What makes that safe:

@@ -11,6 +11,8 @@ from rayft.actors.raft.ready import HardState
 
 
 class _PendingWrite:
+    """A disk write that was requested, and has not been confirmed yet."""
+
     __slots__ = ("hard_state", "last_index", "sequence")
 
     def __init__(self, sequence: int, last_index: int, hard_state: HardState) -> None:
@@ -20,7 +22,7 @@ class _PendingWrite:
 
 
 class Persistence:
-    """The queue of writes handed out and not yet confirmed."""
+    """Tracks the disk writes that the core has requested and the server has not yet confirmed."""
 
     __slots__ = ("_writes", "durable", "issued", "sequence")
 

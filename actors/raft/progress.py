@@ -1,4 +1,4 @@
-"""A leader's view of one follower, and the window of what is in flight to it.
+"""Tracks how far a leader has replicated its log to one follower, and what is in flight.
 
     PROBE --success--> REPLICATE          one empty Append at a time until the logs are known
       ^  <--refusal---    |               to match somewhere, then entries are pipelined
@@ -42,7 +42,7 @@ class Transfer:
 
 
 class Progress:
-    """State of replication to one follower."""
+    """The leader's record of the replication to one follower."""
 
     def __init__(self, peer: int, next_index: int, now_ms: int, config: CoreConfig) -> None:
         self._config = config

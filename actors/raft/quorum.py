@@ -5,7 +5,7 @@ from enum import IntEnum
 
 
 class VoteResult(IntEnum):
-    """State of a ballot."""
+    """Whether an election is won, lost or still undecided."""
 
     PENDING = 0
     WON = 1

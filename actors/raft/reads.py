@@ -15,7 +15,7 @@ from rayft.actors.raft.ready import ReadReady
 
 
 class ReadQueue:
-    """Reads of one leadership that are waiting to be confirmed."""
+    """Holds a leader's reads until a majority has confirmed that it still leads."""
 
     __slots__ = ("_batches", "_fresh", "pending")
 

@@ -244,7 +244,7 @@ class Ready:
 
 @dataclass(frozen=True, slots=True)
 class ProgressStatus:
-    """A leader's view of one follower. ``heard_ms``: time of its last answer."""
+    """A leader's view of one follower. ``heard_ms`` is the time of the follower's last answer."""
 
     peer: int
     state: ProgressState
@@ -259,7 +259,7 @@ class ProgressStatus:
 
 @dataclass(frozen=True, slots=True)
 class RaftStatus:
-    """A core at one moment, for SHOW and for metrics."""
+    """The state of a Raft core at one moment, for SHOW commands and metrics."""
 
     server_id: int
     role: Role

@@ -1,17 +1,17 @@
-"""Stalls: a live server handles no messages for a while, because one call holds the GIL.
+"""Keeps a stall of a live server from causing an election.
 
-To its peers a stalled server is as silent as a dead one, and when it wakes they seem to have been
-silent, too. Neither is a reason for an election:
+A server *stalls* when one call holds the GIL, so that it handles no messages for a while. To its
+peers it is then as silent as a dead server, and when it wakes they seem to have been silent, too.
+Two mechanisms prevent a needless election:
 
-* **Its host sends proxy heartbeats for it** (``PeerBusy``). Followers then go on waiting for their
-  leader, and a leader goes on counting its follower for CheckQuorum. Their sender must stop after a
-  bounded time, and must send none for a server that is dead or stopped
+* **The server's gateway sends proxy heartbeats for it** (``PeerBusy``). Followers then go on
+  waiting for their leader, and a leader goes on counting its follower for CheckQuorum. The gateway
+  must stop after a bounded time, and must send none for a server that is dead or stopped
   (``gateway/cluster/proxy_heartbeats.py``).
-* **It does not count the time that it lost** (``Stalled``) against others.
+* **The server does not count the lost time** (``Stalled``) against its peers.
 
 Both mechanisms only postpone timeouts, and Raft's safety does not depend on timeouts. Neither
-confirms a read, and neither extends a lease: a leader that was stalled may have been replaced
-meanwhile.
+confirms a read or extends a lease, because a stalled leader may have been replaced meanwhile.
 """
 
 from rayft.actors.raft.messages import PeerBusy, Stalled

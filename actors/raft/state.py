@@ -1,4 +1,4 @@
-"""The mutable state of a core and the transitions that every role shares.
+"""The mutable state of a Raft core, and the transitions that all roles share.
 
 ``election.py``, ``follower.py`` and ``leader.py`` are functions over this state, with one file per
 concern; ``core.py`` is the entry point. Nothing here sends, writes or waits: output accumulates in
@@ -274,11 +274,11 @@ class State:
 
     @property
     def hard_state(self) -> HardState:
-        """Term and vote as of now."""
+        """The current term and vote, which may not be durable yet."""
         return HardState(self.term, self.vote)
 
     def reset_election_deadline(self, *, may_hurry: bool = True) -> None:
-        """Draw a new time-out (paper, 5.2: randomised again, so that split votes do not repeat)."""
+        """Choose a new random election timeout, so that split votes do not repeat (paper, 5.2)."""
         shortest = self.config.election_timeout_min_ms
         longest = self.config.election_timeout_max_ms
         if may_hurry and (self.hurried_campaigns or self.now_ms < self.hurried_until_ms):
@@ -288,7 +288,10 @@ class State:
         self.election_deadline_ms = self.now_ms + self.random.randint(shortest, longest)
 
     def become_follower(self, term: int, leader: int) -> None:
-        """Follow ``leader`` (0: nobody yet) in ``term``, which is this one or a later one."""
+        """Become a follower in ``term``, which is the current or a later one.
+
+        ``leader`` is 0 if the term's leader is not known.
+        """
         assert term >= self.term, (term, self.term)
         if term > self.term:
             self.term = term

@@ -1,4 +1,6 @@
-"""Sending snapshots, with a window of chunks in flight (paper, 7).
+"""Sends a snapshot to a follower that is too far behind for the log (Raft paper, section 7).
+
+Several chunks are in flight at once. Each passes through these stages:
 
     wanted -> (server reads) -> chunk in flight -> wanted ... -> replies -> complete -> AppendReply
 

@@ -1,4 +1,8 @@
-"""The table of migrations, after Pebble's ``format_major_version.go``, and what runs them."""
+"""Lists the migrations that bring the data of older formats up to date, and runs them.
+
+Each row of the table names a format, and what data from before that format needs. The design
+follows ``format_major_version.go`` of the storage engine Pebble.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,7 @@ FILES_FORMAT: Final = "files_format"
 
 
 class Migration(NamedTuple):
-    """What the data of the formats before ``format`` needs."""
+    """The steps that data needs if it was written in a format before ``format``."""
 
     format: int
     # Writes the newest checkpoint again before the server runs, and returns its new graphs.

@@ -1,4 +1,8 @@
-"""What a replica knows about old data, and the one interface through which it is migrated."""
+"""Tracks which of a server's data was written by older releases and still needs migration.
+
+The state machine reaches the migrations of this package only through the class ``Upgrade``
+(``DESIGN.md``).
+"""
 
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, nullcontext

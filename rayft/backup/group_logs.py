@@ -30,6 +30,8 @@ def of_group(group: int, text: str) -> str:
 
 
 class _WithGroupLog:
+    """A view of a backup folder in which the log files are those of one additional group."""
+
     def __init__(self, location: Location, group: int) -> None:
         self._location = location
         self._folder = f"group_{group}"

@@ -1,4 +1,8 @@
-"""What backups and the archived log tell their cluster about themselves."""
+"""Tracks the progress of a backup job or a log archiver, which is reported to its cluster.
+
+The cluster keeps these reports, so that ``rayft status`` and the metrics can warn when backups fail
+or stop (``actors/database/jobs/DESIGN.md``).
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

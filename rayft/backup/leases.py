@@ -37,6 +37,8 @@ _NAME = re.compile(r"rayft-[0-9a-f]{16}\.lease")
 
 
 class _Intent(msgspec.Struct, frozen=True):
+    """The contents of a lease file: what its program is about to write or delete."""
+
     time: float  # the time of the last renewal, in seconds since 1970
     backup: str = ""  # the name of the backup that is being made
     doomed: tuple[str, ...] = ()  # the files that are being deleted

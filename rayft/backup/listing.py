@@ -1,4 +1,4 @@
-"""Reads the headers of the files in a location, without reading their data.
+"""Lists the backups and log files in a folder by their headers, without reading their data.
 
 A location may hold the files of several clusters, for instance when a cluster was lost and an empty
 one has started at its address. A backup's header names the cluster in which its graph began, and

@@ -74,6 +74,8 @@ def resolve(text: str) -> tuple[Location, str]:
 
 
 class _LocalDirectory:
+    """A ``Location`` that is a directory of this machine."""
+
     def __init__(self, path: Path) -> None:
         self._path = path
 

@@ -65,7 +65,7 @@ SECTION_BYTES = 4 * 2**20
 
 @dataclass(frozen=True, slots=True)
 class AnswerOfLog:
-    """A row of ``BACKUP LOG``."""
+    """The row with which the leader answers ``BACKUP LOG``."""
 
     cluster_id: str
     begin: int

@@ -1,4 +1,9 @@
-"""Makes backups of a running cluster, into a file or into a folder."""
+"""Makes backups of a running cluster, into a single file or into a folder of backups.
+
+``rayft backup`` and ``Database.backup`` both use this module. The servers stream the backup through
+a client connection. ``files.py`` writes and verifies a file, and ``incremental.py`` stores only the
+blocks that a folder lacks.
+"""
 
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
@@ -68,7 +73,10 @@ class BackupOptions:
 
 @dataclass(slots=True)
 class BackupStart:
-    """How far a command has come. A mistake in its arguments must not raise an alarm."""
+    """Records whether a backup has begun, or was refused for a mistake in its arguments.
+
+    Such a mistake must not raise an alarm in the cluster's list of jobs.
+    """
 
     has_begun: bool = False  # a server has accepted a request
     is_refused: bool = False  # the file's name is taken, or a server has rejected the request

@@ -1,4 +1,7 @@
-"""Reads a cluster's list of databases as a client, and builds statements that change it."""
+"""Reads a cluster's list of databases as a client, and builds the statements that change it.
+
+Restores and standbys use this to give a database the settings and aliases of its original.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final

@@ -117,7 +117,7 @@ class RestoreOptions:
 
 @dataclass(frozen=True, slots=True)
 class RestoreSummary:
-    """What a restore has done."""
+    """The result of a restore, as it is reported to the user."""
 
     names: tuple[str, ...]  # the names of the restored databases in the cluster
     remarks: tuple[str, ...]  # notes for the user

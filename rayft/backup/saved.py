@@ -1,4 +1,8 @@
-"""Reads the graphs of a backup, whether they are in its file or in the blocks beside it."""
+"""Reads the graphs of a backup, for a restore or a verification.
+
+A backup either contains its graphs, or lists blocks that are in the pack files beside it
+(``packs.py``). The classes here give both forms the same interface.
+"""
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager

@@ -1,4 +1,4 @@
-"""Lets a client work on graphs that are larger than its memory, as a server does.
+"""Lets a client, such as a restore that replays a log, work on graphs larger than its memory.
 
 Whenever the graphs have grown by ``GROWN_BYTES``, they are written as a checkpoint to a temporary
 directory, and are read from its mapped files from then on. Small graphs never touch the disk.

@@ -1,4 +1,8 @@
-"""Finds the archived writes that a restore does not use, so that none is lost unnoticed."""
+"""Finds the archived writes that a restore does not use, so that the user can be warned.
+
+The archived log may go on after the restored state, and may hold the databases of groups that were
+dropped. None of that should be lost unnoticed.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime

@@ -1,7 +1,7 @@
-"""The rights of an agent: those of its login, narrowed to the data and schema of one database.
+"""Narrows a user's rights to the data and schema of one database, for a client such as an AI agent.
 
-A client asks for them by impersonating ``Confinement.name``, which no user can have, since it
-contains a colon. That needs no privilege, because it only takes rights away.
+The client asks for this by impersonating ``Confinement.name``. No user can have that name, because
+it contains a colon. The request needs no privilege, since it only takes rights away.
 """
 
 import re
@@ -27,6 +27,8 @@ _KEPT: Final = frozenset({_P.ACCESS, _P.EXECUTE_PROCEDURE, _P.EXECUTE_FUNCTION})
 
 
 class Confinement(Struct, frozen=True):
+    """A client's request to have its rights narrowed to one database."""
+
     database: str  # the real name of the one database or branch that is open to the agent
     files: bool = False  # whether it keeps the privilege LOAD
     functions: bool = False  # whether it may call registered functions and procedures
@@ -53,6 +55,8 @@ def impersonates(impersonated: str) -> bool:
 
 
 class _Narrowed(Allowed):
+    """A user's permissions, reduced to those that a ``Confinement`` leaves."""
+
     def __init__(self, allowed: Allowed, confinement: Confinement) -> None:
         super().__init__(allowed.privileges, is_branch=allowed.is_branch)
         self._confinement = confinement

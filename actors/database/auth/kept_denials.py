@@ -1,4 +1,4 @@
-"""Keeps the denials on a database with its names, when those pass to another database.
+"""Keeps DENY privileges in force when a database's name passes to another database.
 
 Clients reach data by a name, and a grant ON GRAPH * opens whatever has it. So a database that gets
 a name, or an alias, also gets the denials of the database that last had it. That covers a

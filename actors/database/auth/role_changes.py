@@ -51,6 +51,8 @@ AT_ONCE_MAX: Final = 10_000
 
 
 class CreateRole(Struct, frozen=True):
+    """A request to create a role."""
+
     name: str
     original: str | None = None  # AS COPY OF
     replaces: bool = False
@@ -58,12 +60,16 @@ class CreateRole(Struct, frozen=True):
 
 
 class RenameRole(Struct, frozen=True):
+    """A request to rename a role."""
+
     name: str
     new_name: str
     if_there: bool = False
 
 
 class DropRole(Struct, frozen=True):
+    """A request to drop a role."""
+
     name: str
     if_there: bool = False
 

@@ -29,6 +29,8 @@ HOME_CHARS_MAX = 255
 
 
 class CreateUser(Struct, frozen=True):
+    """A request to create a user."""
+
     name: str
     password: str  # hashed
     change_required: bool = True
@@ -50,22 +52,30 @@ class AlterUser(Struct, frozen=True):
 
 
 class RenameUser(Struct, frozen=True):
+    """A request to rename a user."""
+
     name: str
     new_name: str
     if_there: bool = False
 
 
 class DropUser(Struct, frozen=True):
+    """A request to drop a user."""
+
     name: str
     if_there: bool = False
 
 
 class GrantRoles(Struct, frozen=True):
+    """A request to give roles to users."""
+
     roles: tuple[str, ...]
     names: tuple[str, ...]
 
 
 class RevokeRoles(Struct, frozen=True):
+    """A request to take roles away from users."""
+
     roles: tuple[str, ...]
     names: tuple[str, ...]
 

@@ -1,6 +1,7 @@
-"""Privileges whose conditions compare with a date-time in a named zone.
+"""Handles the privileges whose condition compares a property with a date-time in a named zone.
 
-Such a constant keeps the offset that it had when the privilege was given.
+The rules of a time zone can change. So such a constant keeps the UTC offset that it had when the
+privilege was given.
 """
 
 from collections.abc import Collection, Iterable

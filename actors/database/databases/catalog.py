@@ -1,6 +1,8 @@
-"""The immutable catalog of a cluster's groups, which is part of the database directory.
+"""The catalog of a cluster's Raft groups: which groups exist, and which hosts run them.
 
-See ``groups/DESIGN.md``.
+A cluster may spread its databases over several groups (``groups/DESIGN.md``). The catalog is an
+immutable value in the replicated state, and part of the database directory (``directory.py``). It
+also has the queue of databases that move between groups.
 """
 
 from collections.abc import Container

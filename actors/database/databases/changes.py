@@ -57,10 +57,14 @@ class IfTaken(Enum):
 
 
 class _DatabaseChange(Struct, frozen=True, omit_defaults=True, tag=True):
+    """The base class of the statements about databases, aliases and branches."""
+
     name: str
 
 
 class CreateDatabase(_DatabaseChange, frozen=True):
+    """A request to create a database."""
+
     if_taken: IfTaken = IfTaken.FAIL
     language: int = 5
     memory_bytes_max: int = 0
@@ -96,6 +100,8 @@ class AlterDatabase(_DatabaseChange, frozen=True):
 
 
 class ResetDatabase(_DatabaseChange, frozen=True):
+    """A request to reset a database to one of its past states."""
+
     to: str  # the timestamp or bookmark to roll back to (``positions.py``)
 
 
@@ -115,30 +121,40 @@ class RevertConflicts(Revert, frozen=True):
 
 
 class ErasePast(_DatabaseChange, frozen=True):
-    pass
+    """A request to erase past states that a database retains."""
 
 
 class RenameDatabase(_DatabaseChange, frozen=True):
+    """A request to rename a database."""
+
     new_name: str
 
 
 class DropDatabase(_DatabaseChange, frozen=True):
+    """A request to drop a database."""
+
     if_exists: bool = False
     with_aliases: bool = False
     branches: tuple[str, ...] = ()  # some of the database's branches, if another group holds it
 
 
 class CreateAlias(_DatabaseChange, frozen=True):
+    """A request to create another name for a database."""
+
     target: str
     if_taken: IfTaken = IfTaken.FAIL
 
 
 class AlterAlias(_DatabaseChange, frozen=True):
+    """A request to point an alias at another database."""
+
     target: str
     if_exists: bool = False
 
 
 class DropAlias(_DatabaseChange, frozen=True):
+    """A request to drop an alias."""
+
     if_exists: bool = False
 
 
@@ -151,20 +167,26 @@ class BranchChange(_DatabaseChange, frozen=True):
 
 
 class CreateBranch(BranchChange, frozen=True):
+    """A request to create a branch of a database."""
+
     if_taken: IfTaken = IfTaken.FAIL
     lifetime_ms: int = 0  # 0 for no limit
     as_of: str = ""  # the timestamp or bookmark of AS OF, if any
 
 
 class ResetBranch(BranchChange, frozen=True):
-    pass
+    """A request to discard a branch's changes, and to fork it from its parent again."""
 
 
 class DropBranch(BranchChange, frozen=True):
+    """A request to drop a branch."""
+
     if_exists: bool = False
 
 
 class MergeBranch(BranchChange, frozen=True):
+    """A request to apply a branch's changes to its parent."""
+
     keep: str = ""  # "parent" or "branch", if that side is to win conflicts
     keeps_writes: ClassVar[bool] = True
 

@@ -168,6 +168,8 @@ class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
 
 
 class _StoredDirectory(Struct):
+    """The form in which the directory of databases is stored."""
+
     records: list[DatabaseRecord]
     next_number: int
     inherited: bool

@@ -40,6 +40,8 @@ _SMALL_ROWS_MAX: Final = 256
 
 
 class _QuotaMeasurement(Struct):
+    """The result of measuring a database's size, which later checks reuse."""
+
     limit: int
     size: int
     shared: int  # the upper bound ``shared_bytes`` at the time of the measurement

@@ -1,4 +1,6 @@
-"""The stalls that a leader has observed in the background work of one database.
+"""Records why a database's background work, such as a trigger's backlog, makes no progress.
+
+The leader observes these *stalls*, and status reports show them.
 
 Stalls are not replicated, because the next leader runs into them again. They are never cleared
 explicitly either. Each stall has a *mark*, a counter or a time, which ``execution/state_parts.py``

@@ -1,7 +1,8 @@
-"""One Bolt gateway: sockets on one side, channels to the servers on the other.
+"""The gateway: the process on each host that serves clients and forwards their requests to servers.
 
-All of it is asyncio code in one event loop, which ``GatewayActor`` runs. It puts the parts
-together, listens for clients, and watches the servers and the other gateways.
+``Gateway`` builds the gateway's components, listens for clients, and watches the servers and the
+other gateways. All of it is asyncio code in one event loop, which ``GatewayActor`` runs.
+``DESIGN.md`` follows one request through the package.
 """
 
 import asyncio
@@ -72,7 +73,7 @@ from rayft.actors.database.rpc.introduction import Introduction, ProcessKey
 from rayft.actors.database.rpc.peer_decisions import IncarnationName
 from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.database.rpc.shared_heartbeat import HeartbeatReader
-from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
+from rayft.actors.database.rpc.transport import PROBE_INTERVAL_SECONDS
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.incarnations_file import stored_last_seen
@@ -92,7 +93,7 @@ _STILL_REQUIRED = "clients must log on, because this cluster has run with --auth
 
 
 class Gateway:
-    """One Bolt gateway, in front of server ``home``. Belongs to one event loop."""
+    """The gateway on the host of the server ``home``. It belongs to one event loop."""
 
     def __init__(
         self,
@@ -500,7 +501,7 @@ class Gateway:
     async def _is_found_again(self, other: Introduction) -> bool:
         """Wait until an unreachable process answers (True), or is known to have ended (False)."""
         while True:
-            await asyncio.sleep(LOOK_AGAIN_SECONDS)
+            await asyncio.sleep(PROBE_INTERVAL_SECONDS)
             try:
                 described = await other.handle.describe.remote()
                 # A call to another Ray cluster reaches whichever server has that port now.

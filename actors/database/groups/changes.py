@@ -1,4 +1,8 @@
-"""Statements such as CREATE GROUP, which the first group's leader turns into catalog changes."""
+"""Turns statements about Raft groups, such as CREATE GROUP, into changes of the catalog.
+
+A gateway sends the statement as one of the structs here. The leader of the first group checks it
+against the catalog (``databases/catalog.py``), and computes the new one. The functions are pure.
+"""
 
 from collections import Counter
 from typing import Final
@@ -26,6 +30,8 @@ _GROUPS_PER_HOST_MAX: Final = 32
 
 
 class CreateGroup(Struct, frozen=True, tag=True):
+    """A request to create a Raft group."""
+
     uuid: str
     hosts: dict[int, str]  # the addresses of the running hosts that may hold graphs, by server id
     servers: tuple[int, ...] = ()  # empty selects the least loaded hosts of different zones
@@ -33,6 +39,8 @@ class CreateGroup(Struct, frozen=True, tag=True):
 
 
 class DropGroup(Struct, frozen=True, tag=True):
+    """A request to drop a Raft group."""
+
     number: int
     if_exists: bool = False
 

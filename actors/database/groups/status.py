@@ -1,4 +1,8 @@
-"""A group's status, and the groups that the reply to a change must wait for."""
+"""The status that a Raft group reports to gateways, and the groups for which a change must wait.
+
+Some changes in the first group, such as a revoked privilege, are acknowledged only after other
+groups have applied them. The reply to such a change lists those groups (``DESIGN.md``).
+"""
 
 from collections.abc import Iterable
 from math import inf

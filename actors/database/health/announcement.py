@@ -1,4 +1,7 @@
-"""What a leader tells the gateways about the health of its group."""
+"""The message in which a leader tells the gateways about the health of its group's servers.
+
+Gateways use it to keep reads away from unhealthy servers, and for their health pages and metrics.
+"""
 
 from msgspec import Struct
 
@@ -6,7 +9,7 @@ from rayft.actors.database.health.decision import Ailment
 
 
 class GroupHealth(Struct, frozen=True):
-    """The leader's decision. It is sent as MessagePack whenever it changes."""
+    """The health of a group according to its leader. It is sent as MessagePack on each change."""
 
     term: int = 0
     ailments: dict[int, Ailment] = {}  # by server id; each text is as of the ailment's beginning

@@ -1,4 +1,7 @@
-"""Judges the servers of a group by their figures. ``judge`` is the only place that does.
+"""Decides from measurements which servers of a group are unhealthy, and why.
+
+``judge`` is the only place that decides this. ``server/health_monitor.py`` gathers the measurements
+(``figures.py``), and acts on the result.
 
 A server is *hung* if it answers, but stores nothing or has a blocked network. It then counts for no
 majority. A server is *slow* if it is much slower than the best other one. So a fault that all
@@ -27,7 +30,7 @@ _WAKE_UPS = 6
 
 
 class Cause(StrEnum):
-    """Why a server is ailing. The values are labels of metrics."""
+    """The reason why a server is unhealthy. The values are labels of metrics."""
 
     HUNG_DISK = "hung_disk"
     NO_PROGRESS = "no_progress"
@@ -67,7 +70,7 @@ class Ailment(Struct, array_like=True, frozen=True):
 
 
 class Evidence(Struct, frozen=True):
-    """All that is known about the members of a group."""
+    """The measurements of a group's members, from which ``judge`` decides."""
 
     # The figures of the members that have reported lately.
     figures: Mapping[int, Figures]
@@ -187,7 +190,7 @@ def _is_much_faster(own: Timing, other: Timing) -> bool:
 
 
 class _Case(Struct, frozen=True):
-    """The examination of one server."""
+    """Checks the measurements of one server for each kind of health problem."""
 
     server: int
     evidence: Evidence

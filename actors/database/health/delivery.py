@@ -1,4 +1,6 @@
-"""Measures whether what a server sends to one peer arrives. Callers pass in the time.
+"""Measures whether a server's messages reach one peer, to detect a blocked link.
+
+Callers pass in the time, so this module reads no clock.
 
 A link may pass heartbeats and hold up everything else: a tunnel drops large packets, or one of the
 two connections stalls, is reset again and again, or trickles. So both kinds of traffic are watched.

@@ -1,4 +1,6 @@
-"""The times that a server measures, and the notes in which servers exchange them.
+"""The latencies that a server measures for its disk, its host and its network links.
+
+Servers exchange these *figures* in probes, so that each can compare the members (``decision.py``).
 
 Fields are serialized by position, so append new ones, with defaults.
 """
@@ -7,7 +9,7 @@ from msgspec import Struct
 
 
 class Timing(Struct, array_like=True, frozen=True):
-    """How long something has taken lately."""
+    """The recent duration of some repeated operation, such as a sync of the disk."""
 
     usual_ms: float = 0.0  # the median of the last seconds
     latest_ms: float = 0.0  # the last one that has ended

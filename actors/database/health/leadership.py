@@ -1,8 +1,10 @@
-"""Decides who should lead: health first, then the operator's preference, proximity, and balance.
+"""Decides which server should lead a group, and when the leadership is transferred.
 
-``ranking`` orders the servers that could take over, for a leader that has to hand over anyway.
-``better_leader`` says whether one of them is so much better that an election is worth its cost.
-``TransferBackoff`` makes sure that the reason lasts, and that the leadership comes to rest.
+Candidates are ordered by health, then by the operator's preference, their distance to a majority,
+and the balance between groups. ``ranking`` orders them for a leader that has to hand over anyway.
+``better_leader`` says whether one of them is so much better that a transfer is worth its cost.
+``TransferBackoff`` requires that the reason lasts, so that the leadership does not move back and
+forth.
 """
 
 from collections.abc import Collection, Mapping, Sequence

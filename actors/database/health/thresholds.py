@@ -1,11 +1,14 @@
-"""The times by which servers are measured and judged. ``DESIGN.md`` explains how they add up."""
+"""The durations beyond which a server counts as slow, hung or blocked.
+
+``DESIGN.md`` explains how they add up to the time that a fault lasts.
+"""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Thresholds:
-    """Durations in milliseconds. They are no options; only the simulator uses others."""
+    """The thresholds of the health checks, in milliseconds. Only the simulator changes them."""
 
     # Measuring.
     look_ms: float = 250  # between two decisions, and between two probes of a peer

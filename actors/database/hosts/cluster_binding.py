@@ -1,8 +1,11 @@
-"""Which cluster a gateway serves, in each group.
+"""Decides which cluster a gateway serves, separately for each Raft group.
 
-It is the one of the host's own directory, unless that was refused. A host without a log of some
-group follows the first cluster that it hears of, unless that is foreign to the host. It leaves that
-only for a cluster that was recovered from it, or when it gets a log.
+A gateway may hear from the servers of several clusters, for example after a recovery. It serves the
+cluster of its host's own data directory, unless that directory was refused.
+
+If the host has no log of some group, the gateway binds to the first cluster that it hears of and
+that is not foreign to the host. It changes that binding only to a cluster that was recovered from
+the bound one, or when the host gets a log.
 """
 
 from collections.abc import Callable
@@ -18,9 +21,10 @@ from rayft.actors.database.storage.start_records import stored_refusal
 
 
 class ClusterBinding:
-    """The clusters of the gateway beside ``directory``, the first one of server ``home``.
+    """Tracks the cluster that a gateway serves in each Raft group.
 
-    ``on_left`` is called with a group in which the gateway has left one cluster for another.
+    ``directory`` is the data directory of the server ``home`` in the first group. ``on_left`` is
+    called with the number of a group in which the gateway has left one cluster for another.
     """
 
     def __init__(self, directory: Path, home: int, on_left: Callable[[int], None]) -> None:
@@ -43,7 +47,7 @@ class ClusterBinding:
         return self._served.get(group, NO_NAME).cluster_id
 
     def name(self, group: int) -> ClusterName:
-        """The name with which those of a group's processes are compared."""
+        """Return the cluster name with which the names of a group's processes are compared."""
         family = self._family or self._served.get(0, NO_NAME).family
         return self._served.get(group, NO_NAME)._replace(family=family)
 
@@ -64,7 +68,7 @@ class ClusterBinding:
         self._family = ClusterName.of_family(self._family, ids, catalog.cluster_ids).family
 
     def hear(self, group: int, theirs: ClusterName) -> bool:
-        """Take the name of a group's server; return whether the gateway serves another log now."""
+        """Consider the cluster of a group's server, and return whether the binding has changed."""
         before = self.cluster_id(group)
         if group in self._own or theirs.cluster_id in ("", before):
             return False

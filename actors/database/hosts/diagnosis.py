@@ -1,4 +1,4 @@
-"""The one decision about a cluster: a pure function of its hosts' reports.
+"""Diagnoses a cluster from the reports of its hosts, as a pure function.
 
 ``diagnose`` says which hosts have data, in which state each member is, whether the group works,
 where its newest data is, and what an operator does next. Three callers decide from that:

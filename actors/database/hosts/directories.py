@@ -1,7 +1,8 @@
-"""Reads a host's data directories, whose ids may differ from those of its coordination file.
+"""Reads the data directories that a host has, and maps them to its coordination file.
 
-With ``--replace_if_empty``, ``--server_id`` names an entry of the file, that is, an address. The
-server there may have succeeded the listed one under a new id. Its directory has that id.
+The ids of the two may differ. With ``--replace_if_empty``, ``--server_id`` names an entry of the
+file, that is, an address. The server at that address may have replaced the listed one under a new
+id, and its directory then has the new id.
 """
 
 from collections.abc import Iterable

@@ -1,8 +1,9 @@
 """Keeps the servers and gateways of other clusters away from a server.
 
-An introduction is written when its process starts, which may be before that has a cluster. So the
-gatekeeper asks such a process for its present name before it admits it, and again in each sweep
-until it has one. It asks foreign processes, too, and reports those servers that still answer.
+A process writes its introduction when it starts, which may be before it belongs to a cluster. So
+the gatekeeper asks such a process for its current cluster before admitting it, and asks again
+periodically until the process has one. It goes on asking foreign processes, too, and reports the
+foreign servers that still answer.
 """
 
 from collections.abc import Callable
@@ -21,7 +22,7 @@ SILENT_SWEEPS_MAX = 10
 
 @dataclass(slots=True)
 class _Candidate:
-    """One incarnation of a server or gateway."""
+    """One incarnation of a server or gateway that has asked to be admitted."""
 
     introduction: Introduction  # with the newest known name
     is_admitted: bool = False

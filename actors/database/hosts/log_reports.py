@@ -1,4 +1,8 @@
-"""Describes Raft logs for a host's report: that of a running server, and those on its disk."""
+"""Describes a host's Raft logs for its report (``report.py``).
+
+It describes the log of a running server, and reads the logs of stopped servers from disk. ``rayft
+status`` and ``rayft recover`` compare these descriptions to find the newest data.
+"""
 
 import os
 import zlib

@@ -1,4 +1,4 @@
-"""Chooses what an operator does next about a group that is not whole, from its diagnosis.
+"""Chooses the next step that ``rayft status`` advises for a group with missing or failed members.
 
 The order protects data. A recovery is advised only when every member has reported, and only for the
 replica that lacks least. No step deletes a directory, or has the flag that discards newer data.

@@ -1,4 +1,8 @@
-"""Whether ``rayft recover`` may go on with a directory, by the diagnosis of its group."""
+"""Decides whether ``rayft recover`` may make a new cluster from a data directory.
+
+The decision follows from the diagnosis of the directory's group (``diagnosis.py``). A recovery is
+refused while that group still works, and when another host has data that the directory lacks.
+"""
 
 from msgspec import Struct
 

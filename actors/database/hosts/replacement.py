@@ -1,4 +1,6 @@
-"""The leader's decisions about empty servers that start with ``--replace_if_empty``.
+"""Lets an empty host replace the lost member at its address (``--replace_if_empty``).
+
+This module has the leader's decisions.
 
 Such a host first asks for an unused id (``Offers``), and starts a server with it. That server says
 in its introduction that it is a *replacement*. The leader then proposes what ``REPLACE SERVER``

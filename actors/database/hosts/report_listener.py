@@ -1,8 +1,11 @@
-"""The channel port of a host that runs no server: it is starting, waits, or was refused.
+"""Answers at a host's channel port while the host runs no server.
 
-It takes only bridged calls, with the usual proof of the token. It gives callers the host's report
-(``report.py``), and tells the cluster that the actors which it knew at this address have died. It
-notes the callers that have data, and those that have another token.
+The host may be starting, be waiting, or have been refused. Other hosts must still learn that it is
+there and what data it has. So the listener gives callers the host's report (``report.py``), and
+tells them that the actors which they knew at this address have died.
+
+It takes only bridged calls (``rpc/bridge.py``) from callers that prove the cluster's token. It
+records which callers have data, and which have another token.
 """
 
 import itertools

@@ -1,30 +1,32 @@
-"""Notices a data directory that was put back to an earlier state, as by a disk snapshot.
+"""Detects a data directory that was rolled back to an earlier state, as by a disk snapshot.
 
-Such a server has forgotten entries that it acknowledged, so its vote can elect a leader without
-them. Its directory has the right id, and restarts raise its incarnation. So each directory lists
-its *incarnations*, each with a random id and the end of the log that it found. Each server keeps a
-*last-seen record* of every peer: the last incarnation that it met, and a committed index that was
-durable there. A directory was rolled back if it does not have the incarnation that was seen, or if
-its next incarnation found a shorter log.
+The server of such a directory has forgotten entries that it acknowledged, so its vote could elect a
+leader that lacks them. The directory's id is still right, so that does not reveal it. Two records
+do:
 
-No crash can cause either. An incarnation is durable before a peer hears of it, and a committed
-entry is never truncated. An incarnation that finds entries lost to damage is exempt, since its
-floor protects them.
+* Each directory lists its *incarnations*, which are the runs of its server. Each has a number, a
+  random id, and the index at which the log ended when it began.
+* Each server keeps a *last-seen record* of every peer: the last incarnation that it met, and a
+  committed index that was durable there.
 
-A peer ignores a suspect, which keeps that vote out of all of the peer's majorities. It also sends
-the suspect the last-seen record. One of two things follows:
+A directory was rolled back if it lacks the incarnation that a peer has seen, or if its next
+incarnation found a shorter log. No crash can cause either, because an incarnation is durable before
+a peer hears of it, and a committed entry is never truncated. An incarnation that finds entries lost
+to damage is exempt, since its floor protects them (``raft/election.py``).
 
-* The suspect has had no leader since the rollback. It has then nothing that others lack, and
-  retires its directory, before it can form a majority with servers that know nothing.
-* It has *gone on* with a majority, which may have acknowledged writes. Then it stays, and the
-  histories have forked. A leader sends its ``History`` to the members that do not follow it. One
-  that ignores this leader, or has committed other entries, is in the minority, and retires. So
-  does a suspect that has gone on, once it has no leader but the one that sends the last-seen
-  record. The only voter of an old log has elected itself, which shows no majority, so it never
-  stays.
+A peer ignores such a *suspect*, which keeps its vote out of all the peer's majorities. The peer
+also sends the suspect its last-seen record. One of two things follows:
 
-A starting host collects its peers' last-seen records, and its server hears them before it can elect
-itself.
+* The suspect has had no leader since the rollback. It then has nothing that the others lack, and
+  retires its directory before it can form a majority with servers that know nothing.
+* The suspect has gone on with a majority, which may have acknowledged writes. Then it stays, and
+  the histories have forked. A leader sends its ``History`` to the members that do not follow it. A
+  member that ignores this leader, or has committed other entries, is in the minority, and retires.
+  So does a suspect that has gone on, once it has no leader but the sender of the record. The only
+  voter of an old log has elected itself, which shows no majority, so it never stays.
+
+A starting host collects its peers' last-seen records, and its server checks them before it can
+elect itself.
 """
 
 import threading
@@ -93,7 +95,7 @@ def _found_after_rollback(seen: LastSeen, incarnations: Sequence[IncarnationReco
 
 
 def committed_terms(raft_log: RaftLog) -> tuple[tuple[int, int], ...]:
-    """The ``terms`` of a leader's ``History``."""
+    """Return the first index and the term of the newest runs of committed entries."""
     terms: list[tuple[int, int]] = []
     last = raft_log.commit_index
     while last >= max(raft_log.base_index, 1) and len(terms) < TERMS_MAX:
@@ -225,7 +227,9 @@ class RollbackGuard:
     def hear(
         self, last_seen: Sequence[LastSeen], last_index: int, leader: int, *, is_only_voter: bool
     ) -> None:
-        """Take a peer's last-seen records, given the end of this server's log, and its leader or 0.
+        """Check a peer's last-seen records against this directory.
+
+        ``last_index`` is the end of this server's log, and ``leader`` is its leader or 0.
 
         Raises ``RolledBack`` if one contradicts this directory, unless the server has gone on with
         others. A leader ends its last-seen records with its own, and speaks for a majority.

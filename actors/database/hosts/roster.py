@@ -1,11 +1,13 @@
-"""Which of the introduced servers and gateways a gateway works with.
+"""Decides which of the known servers and gateways a gateway works with.
 
-A gateway judges no directory, rollback or membership. It works with the incarnations of servers
-that its own server has accepted, and with the gateways that the same commands have started.
+Several processes may claim one server id, such as a restarted server and its predecessor, or a
+server and a restored copy of its disk. Only servers can tell which is legitimate
+(``rollbacks.py``). So a gateway works with the incarnations that its own server has accepted, and
+with the gateways that were started together with those.
 
-It keeps that list while its server is down or hangs. A server that restarts meanwhile counts once
-another one has accepted it. In a group in which the host has no server, and for an id that the list
-lacks, it is enough that nobody has refused it.
+The gateway keeps that list while its own server is down or hangs. A server that restarts meanwhile
+counts as soon as another server has accepted it. In a group in which the host has no server, and
+for an id that the list lacks, it is enough that nobody has refused the server.
 """
 
 from collections import defaultdict
@@ -25,7 +27,7 @@ CANDIDATES_MAX = 8
 
 @dataclass(slots=True)
 class _Group:
-    """What the servers of one group have said."""
+    """The decisions that the servers of one group have announced about one another."""
 
     own: PeerDecisions | None = None  # the last word of the gateway's own server
     # By server id: what that server has accepted in any of its incarnations, and what the gateway
@@ -38,7 +40,7 @@ class _Group:
 
 
 class Roster:
-    """The processes that the gateway of server ``home`` may use. Only ``cluster_binding`` does I/O.
+    """Chooses the processes that the gateway of the server ``home`` may use. It does no I/O itself.
 
     Args:
         command: the gateway's ``Introduction.command``, by which it knows its own server.

@@ -1,4 +1,6 @@
-"""What a host does at its start: a pure function of its directories, its files and its peers.
+"""Decides what a host does when it starts: run a server, wait, or refuse.
+
+The decision is a pure function of the host's directories, its files and its peers' reports.
 
 ``launch/host_start.py`` gathers these facts, and carries the decision out. A rehearsal of the
 next start and the test with a randomized operator call the same function, ``decide``.

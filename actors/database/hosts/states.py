@@ -1,4 +1,4 @@
-"""The one table of the states in which a host, or one of its data directories, can be.
+"""The table of the states in which a host, or one of its data directories, can be.
 
 A host gives its own state in its report (``report.py``). Only ``CLOSED`` and ``SILENT`` are chosen
 by the one who asks. ``diagnosis.py`` decides from this table, and ``rayft status`` prints from it.

@@ -1,8 +1,8 @@
-"""Asks hosts for their reports, at their channel ports.
+"""Asks other hosts for their reports (``report.py``), at their channel ports.
 
-A host without a server answers ``vacant_address`` (``report_listener.py``). A running server
-answers ``status`` and ``introductions``. Both need the cluster's token, so a host with another one
-only shows that it is there.
+A host without a server answers the call ``vacant_address`` (``report_listener.py``). A running
+server answers ``status`` and ``introductions``, from which a report is built here. All these calls
+need the cluster's token, so a host with another token only shows that it is there.
 """
 
 import socket

@@ -1,4 +1,6 @@
-"""Measures the ages of stamps, although wall clocks differ between servers and are stepped.
+"""Measures how old the timestamps in job records are, although wall clocks differ and jump.
+
+A *stamp* is a reading of the leader's wall clock (``records.py``).
 
 A server reads the wall clock when it first sees a stamp, and counts on with its monotonic clock.
 If the wall clock is stepped, either the earlier reading or the present one is wrong. The age is
@@ -13,7 +15,7 @@ from rayft.actors.base.timeline import SKEW_MS
 
 
 class StampAges:
-    """One thread calls ``observe``, and any thread may call ``age``."""
+    """Tracks the ages of timestamps. One thread calls ``observe``, and any may call ``age``."""
 
     def __init__(self, time_of_day: Callable[[], float], clock: Callable[[], float]) -> None:
         self._time_of_day = time_of_day

@@ -1,4 +1,8 @@
-"""Decides whether a job works. Status, notes, the page and the metrics all show this decision."""
+"""Decides whether a job, such as a backup schedule or a standby, is healthy.
+
+The decision follows from the job's record (``records.py``) and its age. ``rayft status``, SHOW
+SERVERS, the web UI and the metrics all show the same result.
+"""
 
 from datetime import UTC, datetime
 from typing import Final, NamedTuple

@@ -1,8 +1,8 @@
-"""The job reports that two other kinds of log entries imply.
+"""Derives job records from the log entries of standbys and log archivers.
 
-A standby logs which source it follows (``databases/standby_reports.py``), and an archive how far it
-has got. Every release sends these entries, in every format of the log. Each server turns them into
-records as it applies them, so these jobs are also seen during an upgrade, and with older tools.
+A standby logs which source it follows (``databases/standby_reports.py``), and an archiver logs how
+far it has got. Each server turns these entries into job records as it applies them. So these jobs
+are listed even if they send no report of their own, as in a log of an older format.
 """
 
 from msgspec import structs

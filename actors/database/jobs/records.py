@@ -1,7 +1,9 @@
-"""What a group of servers remembers of each job, and how a report changes that.
+"""The replicated records of jobs, and how a job's report changes its record.
 
-Records are part of the replicated state. Their times are *stamps*: readings of the leader's wall
-clock, in milliseconds since 1970. Stamps are only shown. Every decision takes an ``Age`` instead.
+A *job* is a program that works on the cluster from outside, such as a backup schedule or a standby.
+The times in its record are *stamps*: readings of the leader's wall clock, in milliseconds since
+1970. Clocks may be wrong, so stamps are only shown. Every decision uses an ``Age`` instead
+(``ages.py``).
 """
 
 import hashlib

@@ -1,4 +1,4 @@
-"""What a job tells a cluster about itself.
+"""The report in which a job, such as a backup schedule or a standby, tells a cluster its state.
 
 A report has no time of day, only durations, so the clock of the job's host cannot mislead. Its
 texts are shown to operators, and stay in the log. So both ends remove secrets and control
@@ -31,7 +31,7 @@ _SECRETS: Final = (
 
 
 class JobKind(StrEnum):
-    """What a job does."""
+    """The kind of work that a job does."""
 
     BACKUP = "backup"
     ARCHIVE = "archive"  # archives the log of one group
@@ -40,7 +40,7 @@ class JobKind(StrEnum):
 
 
 class JobState(StrEnum):
-    """What a job says that it is doing."""
+    """The state of a job, as the job itself reports it."""
 
     RUNNING = "running"
     WAITING = "waiting"  # it cannot go on until something else has happened

@@ -1,4 +1,7 @@
-"""The columns of ``rayft.cluster.jobs()``, which are also the fields of a job in JSON."""
+"""Formats a job as a row of the procedure ``rayft.cluster.jobs()``.
+
+The columns are also the fields of a job in JSON output.
+"""
 
 from datetime import UTC, datetime
 from typing import Any, Final

@@ -1,4 +1,6 @@
-"""Chooses the fewest moves that empty the draining groups, or that even all groups out.
+"""Plans which databases to move between Raft groups, to empty some groups or to balance them all.
+
+The plan has as few moves as possible.
 
 Groups are compared by their numbers of databases, as they are for a new database. The newest
 databases move first, since they tend to be the smallest. A database goes only to a group that has

@@ -1,4 +1,8 @@
-"""The metadata that a group needs, besides blocks, to take over another group's database."""
+"""The description of a database that moves from one Raft group to another.
+
+The database's data is copied as blocks. The manifest has all else that the target group needs to
+take the database over (``DESIGN.md``).
+"""
 
 from msgspec import Struct, structs
 

@@ -1,4 +1,7 @@
-"""The steps of a move, and the stages through which they take its two groups (``DESIGN.md``).
+"""The protocol by which a database moves from one Raft group to another (``DESIGN.md``).
+
+A gateway drives the move (``gateway/cluster/moving.py``). It sends the steps that are defined here,
+which take the source and the target group through the stages of ``MoveStage``.
 
 Each group keeps its last move in its own log, as a ``Transit``. Any step may come twice, late, or
 from several gateways. It takes effect only if ``advanced`` allows that.
@@ -47,6 +50,8 @@ class Transit(Struct, frozen=True):
 
 
 class _MoveStepBase(Struct, frozen=True, tag=True):
+    """The fields that all steps of a database move have."""
+
     move: Move
 
 

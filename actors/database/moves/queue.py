@@ -32,6 +32,8 @@ class AddMoves(Struct, frozen=True, tag=True):
 
 
 class SetDraining(Struct, frozen=True, tag=True):
+    """Record whether a group is being drained, so that it gets no new databases."""
+
     group: int
     draining: bool
 

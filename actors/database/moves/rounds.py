@@ -1,7 +1,8 @@
-"""Decides after each copy round of a move whether to freeze the database for the last round.
+"""Decides when a moving database is frozen for its last round of copying.
 
-A round copies what was written during the one before. So the duration of the last round predicts
-for how long a freeze would stop writes.
+A database is copied to another Raft group in rounds, while it still takes writes. Each round copies
+what was written during the one before. So the duration of the latest round predicts for how long a
+freeze would stop the writes.
 """
 
 from math import inf

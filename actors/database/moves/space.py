@@ -1,4 +1,7 @@
-"""The free disk space that a move needs in its target group, so that writes there can continue."""
+"""Computes the free disk space that a Raft group needs before a database moves into it.
+
+The move must not fill the disks so far that the group refuses writes.
+"""
 
 from typing import Final
 

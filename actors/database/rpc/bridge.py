@@ -1,4 +1,4 @@
-"""Calls to actors of another Ray cluster, by way of the server on their host.
+"""Forwards calls to actors that run in another Ray cluster, by way of the server on their host.
 
 A Ray handle works only inside one Ray cluster. A host that cannot reach Ray's head runs its own Ray
 cluster, but its server and gateways must still talk to those of the other hosts. So a
@@ -93,6 +93,8 @@ class RemoteActor:
 
 @dataclass(frozen=True, slots=True)
 class _Method:
+    """A method of a ``RemoteActor``, which is called like that of a Ray handle."""
+
     actor: RemoteActor
     name: str
 

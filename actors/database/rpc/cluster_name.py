@@ -1,8 +1,11 @@
-"""The name of a cluster, and the one check of whether a message comes from another.
+"""Identifies clusters, so that a process can ignore the messages of another cluster.
 
-A log gets its id from its first leader, and ``rayft recover`` gives it a new one. Each group has a
-log, and so an id, of its own. Introductions and announcements carry a whole ``ClusterName``.
-Envelopes have the id in their head, and other encoded messages have it in a label before them.
+A Raft log gets a random id from its first leader, and ``rayft recover`` gives it a new one. Each
+group has its own log, and so its own id. ``is_foreign`` is the one check of whether two processes
+belong to different clusters.
+
+Introductions and announcements carry a whole ``ClusterName``. Envelopes have the id in their
+header, and other encoded messages have it in a prefix, called a *label*.
 """
 
 from collections.abc import Iterable
@@ -35,6 +38,7 @@ Named = tuple[Any, ...]
 
 
 def split_named(named: Named) -> tuple[int, ClusterName]:
+    """Return the number and the cluster name that a ``Named`` argument carries."""
     return named[0], ClusterName(*named[1])
 
 
@@ -50,7 +54,10 @@ def is_foreign(ours: ClusterName, theirs: ClusterName) -> bool:
 
 
 def speaks_for(ours: ClusterName, theirs: ClusterName) -> bool:
-    """Whether a server's word about our cluster counts. It does not, if only we have a log."""
+    """Whether to believe what a server says about our cluster.
+
+    A foreign server is not believed, and neither is one without a log if we have one.
+    """
     return not is_foreign(ours, theirs) and bool(theirs.cluster_id or not ours.cluster_id)
 
 

@@ -1,4 +1,8 @@
-"""Encodes a merge's conflicts for a gateway, and formats them for an error message."""
+"""Encodes the conflicts that prevent a branch's merge or a revert.
+
+The leader finds the conflicts. A gateway shows them as the rows of a result, and a refused
+statement lists them in its error message.
+"""
 
 import hashlib
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,8 @@
-"""Opens an authenticated channel to a server, for a peer, a reader or another Ray cluster."""
+"""Opens a channel to a server, and performs the connecting side of its handshake.
+
+Other servers, reader processes and the bridge between Ray clusters connect in this way.
+``frames.py`` describes the handshake, and ``channels.py`` is the listening side.
+"""
 
 import ssl
 from collections.abc import Sequence

@@ -1,4 +1,8 @@
-"""Numbers the Bolt dialects, so that a request can say how to encode values for its client."""
+"""Numbers the Bolt dialects, so that a request can say how to encode values for its client.
+
+A *dialect* is the way in which one Bolt version encodes results (``bolt/versions.py``). Servers
+encode the results themselves, and the gateway only copies the bytes to the client.
+"""
 
 from rayft.bolt.versions import PROTOCOLS, Dialect
 

@@ -1,4 +1,6 @@
-"""The envelope around messages between servers: the sender, its cluster and incarnation.
+"""The envelope around messages between servers, and the checks of their sender.
+
+The envelope's header names the sender, its incarnation, its cluster and its data directory:
 
     version u8 | bytes in this head u16 | sender u32 | incarnation u64
     | cluster 16 bytes (zeros: not known yet) | directory 8 bytes | format u16 | ...

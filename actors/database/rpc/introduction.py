@@ -1,6 +1,9 @@
-"""The record by which servers and gateways are introduced to one another.
+"""The record by which servers and gateways learn of one another.
 
-This module has few imports: the command that starts the actors does not need their code.
+Each actor describes itself when it has started: who it is, which cluster it belongs to, and how to
+reach it. The supervisor passes that description to the other actors as an ``Introduction``.
+
+This module has few imports, because the ``rayft`` command loads it without the actors' code.
 """
 
 from collections.abc import Mapping
@@ -72,7 +75,7 @@ class Introduction:
 
     @property
     def process_key(self) -> ProcessKey:
-        """What tells this incarnation from all others, of any cluster."""
+        """The key that distinguishes this incarnation from all others, in any cluster."""
         place = self.directory or self.address
         who = self.kind, self.group, self.server_id, self.process
         return *who, place, self.incarnation, self.incarnation_name[-1]

@@ -1,6 +1,8 @@
-"""Which incarnations of its peers a server has accepted or refused. Its announcements carry this.
+"""Records which incarnations of its peers a server has accepted or refused.
 
-Only servers judge one another. A gateway takes their word (``hosts/roster.py``).
+An *incarnation* is one run of a server's process. A server refuses one if, for example, its data
+directory was rolled back. Only servers make these decisions. Each announcement to the gateways
+carries them, and a gateway follows them (``hosts/roster.py``).
 """
 
 from typing import Any, NamedTuple
@@ -15,7 +17,10 @@ IncarnationName = tuple[int, str, int, str]
 
 
 class PeerDecisions(NamedTuple):
-    """The decisions of one server's process."""
+    """The incarnations that one server process, the ``judge``, has accepted and refused.
+
+    It travels as a plain tuple, so append new fields.
+    """
 
     judge: IncarnationName
     command: str = ""  # see ``Introduction.command``
@@ -23,6 +28,7 @@ class PeerDecisions(NamedTuple):
     refused: tuple[IncarnationName, ...] = ()
 
     def accepting(self, incarnation: IncarnationName) -> PeerDecisions:
+        """Return a copy in which this incarnation is the accepted one of its server id."""
         accepted = sorted(
             [incarnation, *(one for one in self.accepted if one[0] != incarnation[0])]
         )
@@ -30,6 +36,7 @@ class PeerDecisions(NamedTuple):
         return self._replace(accepted=tuple(accepted), refused=refused)
 
     def refusing(self, incarnation: IncarnationName) -> PeerDecisions:
+        """Return a copy in which this incarnation is refused."""
         if incarnation in self.refused:
             return self
         accepted = tuple(one for one in self.accepted if one != incarnation)

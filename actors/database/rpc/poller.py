@@ -1,4 +1,8 @@
-"""Lets one thread wait for data on all channels at once. Other threads can wake it."""
+"""Lets the server loop wait for data on all its channels at once.
+
+So a message wakes only the thread that handles it. Other threads can end the wait when they bring
+work.
+"""
 
 import selectors
 import socket

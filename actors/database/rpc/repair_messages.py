@@ -1,4 +1,7 @@
-"""The notes by which servers repair each other's files (``server/repair/``)."""
+"""The messages with which a server fetches good copies of its damaged blocks from a peer.
+
+``server/repair/`` sends and handles them. They are not part of Raft, and may be lost.
+"""
 
 from typing import Annotated
 

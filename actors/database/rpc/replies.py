@@ -17,7 +17,7 @@ from rayft.graph.gql import DEFAULT, Diagnostics
 
 
 class Status(IntEnum):
-    """How a request ended."""
+    """The outcome of a request, or the kind of a notification that is not an answer."""
 
     DONE = 0  # all rows are here, and ``tail`` is the final summary
     MORE = 1  # the rows that were asked for are here, and there are more

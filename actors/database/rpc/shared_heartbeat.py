@@ -1,4 +1,4 @@
-"""A server's heartbeat: a heartbeat in shared memory, from which its gateway detects stalls.
+"""A server's heartbeat in shared memory, from which its gateway detects that the server stalls.
 
 The server loop publishes the deadline of its next turn. A stalled server cannot report its stall,
 but another process on the host can see that the deadline has passed. Both use ``server_clock``.

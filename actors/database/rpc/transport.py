@@ -97,9 +97,10 @@ def _size(reply: Reply) -> int:
 
 
 def look_up(other: Introduction) -> Future[Introduction | None]:
-    """Ask a process to describe itself again. The result is None if it has ended.
+    """Ask a process to describe itself again, and return the future of its introduction.
 
-    The future has a ``ConnectionError`` if the process is out of reach.
+    The result is None if the process has ended. The future has a ``ConnectionError`` if the process
+    is out of reach.
     """
     found: Future[Introduction | None] = Future()
 
@@ -213,6 +214,7 @@ class Transport:
             return [one for one in self._gateways.values() if one.server_id == self._server_id]
 
     def send(self, peer: int, data: bytes, traffic: Traffic) -> None:
+        """Send a message to another server: by a channel if one is open, and else by a Ray call."""
         if self._channels is not None and self._channels.send(peer, data, traffic):
             return
         known = self._peers.get(peer)
@@ -230,6 +232,7 @@ class Transport:
             self._on_unreachable(peer)
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
+        """Send replies to a gateway, or buffer them while it is unknown or unreachable."""
         if self._channels is not None and self._channels.reply(gateway, replies):
             return
         known = self._gateways.get(gateway)
@@ -264,7 +267,7 @@ class Transport:
         self._tell_gateways("announce_unheard", term, members)
 
     def announce_health(self, health: GroupHealth) -> None:
-        """Tell the leader's decision to all gateways."""
+        """Tell all gateways which members the leader considers unhealthy."""
         self._tell_gateways("announce_health", msgpack.encode(health))
 
     def _tell_gateways(self, method: str, *arguments: Any) -> None:
@@ -317,6 +320,7 @@ class Transport:
         return future
 
     def _watch(self) -> None:
+        """Run the thread that notices when peers die or become unreachable."""
         while True:
             self._probe_unreachable()
             with self._lock:

@@ -1,4 +1,6 @@
-"""Statements about the cluster, executed by the leader: changes of membership, transfer, SHOW.
+"""Executes the statements about servers: ADD SERVER, leadership transfers, SHOW SERVERS and others.
+
+Only the leader executes them. ``administration_table.py`` builds the rows of SHOW SERVERS.
 
 The ``Administrator`` belongs to the server loop's thread and receives all events there: requests,
 introductions of servers and gateways, what the core proposed or refused, and, after each batch of

@@ -1,4 +1,4 @@
-"""Switches databases from in-memory data to the mapped files of each new checkpoint.
+"""Frees memory after a checkpoint, by switching databases to the checkpoint's mapped files.
 
 After a checkpoint, the databases that it has written *adopt* their blocks: they read from the
 mapped files the data that they held in memory. So do the open databases whose blocks a merge of
@@ -32,6 +32,8 @@ STEP_SECONDS = 0.02
 
 
 class _Reopened(NamedTuple):
+    """A database's graph as a checkpoint has written it, and as it was opened from the files."""
+
     database: ServerDatabase
     written: Root
     opened: Root

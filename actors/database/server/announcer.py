@@ -1,4 +1,8 @@
-"""Tells gateways and other servers who leads, which members answer, and how healthy they are."""
+"""Tells gateways and other servers who leads, which members answer, and how healthy they are.
+
+Gateways route their requests by these announcements, and never poll for them. The server loop calls
+the announcer after each batch of events that may have changed one of these facts.
+"""
 
 from collections.abc import Callable
 from typing import Any

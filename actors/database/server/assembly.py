@@ -1,10 +1,11 @@
-"""Assembles one server from its parts, with all effects passed in.
+"""Builds one server from its components, and connects them.
 
-``Assembly`` opens a data directory and builds everything between the disk and the network: log,
-snapshots, core, state machine, queries, and the loop that connects them. It does not use Ray,
-starts no thread of its own and reads no clock: time, randomness, threads and network links are
-handed in as ``ServerEnvironment`` and ``ServerLinks``. ``ServerActor`` hands in the real ones; the
-simulator hands in its own and so runs the very same code.
+``Assembly`` opens a data directory and builds everything between the disk and the network: the log,
+snapshots, the Raft core, the state machine and the query executor.
+
+It does not use Ray, starts no thread and reads no clock by itself. Time, randomness, threads and
+network links are passed in as ``ServerEnvironment`` and ``ServerLinks``. ``ServerProcess`` passes
+in the real ones. The simulator passes in its own, and so runs the same code.
 """
 
 from collections import deque
@@ -388,6 +389,7 @@ class Assembly:
         return encode_note(LastSeenRecords(evidence))
 
     def _hear_evidence(self, note: LastSeenRecords | History) -> None:
+        """Check a peer's evidence that this server's directory was rolled back or has forked."""
         core = self.core
         if core.leader:
             self.rollbacks.has_had_leader = True

@@ -1,4 +1,8 @@
-"""What a server is given from outside: its data directory, links, clocks and threads."""
+"""The interfaces through which a server reaches the outside: disk, network, clocks and threads.
+
+``assembly.py`` builds a server from these. A real server, ``rayft.open`` and the simulator each
+pass in their own implementations.
+"""
 
 import random
 import uuid

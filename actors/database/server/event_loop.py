@@ -1,12 +1,13 @@
-"""The Raft core's part of the server loop: events in, effects out.
+"""Drives the Raft core in the server loop: feeds it events, and carries out its effects.
 
-``advance`` takes the events of the mailbox: messages of peers, ticks, proposals, reads, completions
-of the disk and of the state machine. It steps the core, and hands what comes out to three ports:
-``Log`` (the disk), ``Machine`` (the state machine) and ``PeerNetwork``. It touches no thread, clock
-or socket, so a simulator can drive the very same code.
+``RaftServer.advance`` takes the events from the mailbox: messages of peers, ticks, proposals,
+reads, and completions of the disk and the state machine. It steps the core, and passes the output
+to three interfaces: ``Log`` (the disk), ``Machine`` (the state machine) and ``PeerNetwork``. It
+uses no thread, clock or socket, so the simulator can run the same code.
 
-Only this module implements the contract of a Ready (``raft/ready.py``): state to persist goes to
-the log first, and the messages that depend on it wait in ``_held`` until it is durable.
+Only this module implements the contract of a ``Ready`` (``raft/ready.py``). State that must be
+persisted goes to the log first, and the messages that depend on it are held back until it is
+durable.
 """
 
 from collections import deque
@@ -168,7 +169,7 @@ class PeerNetwork(Protocol):
 
 
 class RaftServer:
-    """The Raft core, with the code that carries out its decisions.
+    """Steps the Raft core, and carries out its decisions.
 
     Args:
         administrator: executes statements about the cluster.
@@ -270,6 +271,7 @@ class RaftServer:
     # ----------------------------------------------------------------- events
 
     def _take(self, event: Event) -> None:
+        """Handle one event. The frequent events of reads and writes are tested first."""
         if isinstance(event, FromPeer):
             self._from_peer(event.data)
         elif isinstance(event, Persisted):
@@ -321,6 +323,7 @@ class RaftServer:
             self._dismiss(sender)
 
     def _from_peer(self, data: bytes) -> None:
+        """Open the envelope of another server, and handle each message in it."""
         sender = self._sender.sender_of(data)
         if not sender:  # see ``Assembly.check_incarnation``
             if is_about_directories(evidence := self._sender.without_label(data)):
@@ -385,6 +388,7 @@ class RaftServer:
         self._network.send(peer, self._sender.seal(messages), Traffic.BULK)
 
     def _propose(self, proposal: WriteProposal) -> None:
+        """Propose a batch of writes, unless an earlier batch on which it builds was refused."""
         if proposal.generation == self._refused_generation:
             return  # the reported refusal also covers the later proposals of its generation
         if self.core.role is not Role.LEADER or self.core.term != proposal.term:
@@ -405,10 +409,12 @@ class RaftServer:
     # ----------------------------------------------------------------- effects
 
     def _drain(self) -> None:
+        """Carry out all effects that the core has pending."""
         while (ready := self.core.ready()) is not None:
             self._carry_out(ready)
 
     def _carry_out(self, ready: Ready) -> None:
+        """Perform the effects of one ``Ready``: persist, apply, send, and answer."""
         self._post(ready.committed)
         if ready.soft_state is not None:
             self._needs_administration = True
@@ -460,6 +466,7 @@ class RaftServer:
                 self._administrator.refused(token, RefusalReason.NOT_LEADER)
 
     def _persist(self, ready: Ready) -> None:
+        """Start the disk write of a ``Ready``, and hold back the messages that depend on it."""
         self._held.append((ready.sequence, ready.messages_after_persist))
         if (
             ready.hard_state is None

@@ -1,4 +1,8 @@
-"""A server's report to a gateway about its group: the catalog, free space, and the archive."""
+"""Builds a server's answer to a gateway that asks for the status of its Raft group.
+
+The answer has the catalog of groups, the free disk space, and how far the log is archived. Gateways
+use it for the commands about groups, and to move databases between groups.
+"""
 
 from msgspec import structs
 

@@ -1,9 +1,11 @@
-"""Gathers the figures of a group's servers, has them judged, and acts on the decision.
+"""Measures the health of a group's servers, and moves the leadership away from an unhealthy one.
 
-The monitor belongs to the server loop. At each *look*, it probes the other members and an idle
-disk, and calls ``judge``. Every server does so, and a new leader therefore knows the decision at
-once. Only the leader's decision is shown, logged and announced, and only the leader moves the
-leadership. ``health/DESIGN.md`` has the whole picture.
+The monitor runs in the server loop. At regular intervals it probes the other members and, if it is
+idle, its own disk. It then passes the measurements to ``health.decision.judge``. Every server does
+this, so a new leader knows the result at once. Only the leader's result is shown, logged and
+announced, and only the leader transfers the leadership.
+
+The decisions are pure functions in ``health/``, whose ``DESIGN.md`` explains them.
 """
 
 from collections.abc import Callable, Mapping, Sequence

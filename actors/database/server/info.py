@@ -1,4 +1,8 @@
-"""The replies about a server itself: SHOW RAFT INFO, SHOW STORAGE INFO, RESTART SERVER."""
+"""Builds the replies about a server itself: SHOW RAFT INFO, SHOW STORAGE INFO and RESTART SERVER.
+
+It also builds the status that the server's supervisor polls. Each server answers these by itself,
+so they work without a leader.
+"""
 
 import os
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,9 @@
-"""A server's policy for damaged files: repair the block, enter quarantine, or fail the read."""
+"""Decides what a server does when it finds one of its own files damaged.
+
+It can repair the block from another server, go into quarantine until it has another server's state,
+or fail the read. The storage layer reports damage through the interface ``Keeper``, which this
+module implements.
+"""
 
 import threading
 from collections.abc import Callable

@@ -1,9 +1,11 @@
-"""A server's single inbox, fed by channels, Ray calls, an embedding program or the simulator.
+"""The mailbox: the one place through which all work reaches a server.
 
-The mailbox holds the events of the Raft core, and a *lane* of tasks for each other part of the
-server. The server loop takes them in turns (``Assembly.turn``). Nothing here starts a thread or
-waits. One lock guards all fields, and whoever brings work wakes the loop only if it would sleep for
-too long.
+Sockets, Ray calls, an embedding program and the simulator all put their messages here. The mailbox
+holds the events for the Raft core, and one task queue, called a *lane*, for each other component.
+In each iteration, the server loop runs one step of every lane that has work (``Assembly.turn``).
+
+Nothing here starts a thread or waits. One lock guards all fields. A thread that adds work wakes the
+loop only if the loop would otherwise sleep for too long.
 """
 
 import threading
@@ -138,6 +140,7 @@ class Mailbox:
         return max(until - self.clock(), 0.0)
 
     def record_awake(self) -> None:
+        """Record that the loop is awake, so that new work need not wake it."""
         with self.lock:
             self.sleeps_until = _NOW
 
@@ -146,6 +149,7 @@ class Mailbox:
         return self.sleeps_until == _NOW or self.statements.is_taken or self.machine.is_taken
 
     def wake(self) -> None:
+        """End the loop's sleep."""
         self.record_awake()
         self._wake()
 
@@ -184,9 +188,11 @@ class Mailbox:
             self._applied = index
 
     def tick(self) -> None:
+        """Queue a ``Tick`` with the current time for the Raft core."""
         self.post(Tick(int(self.clock() * 1000)))
 
     def unreachable(self, peer: int) -> None:
+        """Tell the Raft core that a message to a peer could not be sent."""
         self.post(Unreachable(peer))
 
     def deliver(self, data: bytes) -> None:

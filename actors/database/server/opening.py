@@ -1,4 +1,8 @@
-"""Opens a server's data directory: loads the newest snapshot, and reads and salvages the log."""
+"""Opens a server's data directory at its start, and builds the state from which it continues.
+
+It loads the newest snapshot, reads the write-ahead log, salvages what it can of a damaged log, and
+creates the Raft core. ``assembly.py`` builds the rest of the server around the result.
+"""
 
 from dataclasses import replace
 from typing import Any

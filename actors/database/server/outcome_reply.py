@@ -1,7 +1,8 @@
-"""The answer to a gateway that asks whether a write was committed (``requests.Outcome``).
+"""Answers a gateway that asks whether one of its writes was committed (``requests.Outcome``).
 
-The write's leader was lost before it answered. The request has passed a linearizable read, so a
-write that is not in the replicated table by now was never committed, and never will be.
+A gateway asks the new leader when the old one was lost before it answered. The replicated state has
+a table of committed writes. The question has passed a linearizable read, so a write that is not in
+that table by now was never committed, and never will be.
 """
 
 from rayft.actors.database.execution.context import RequestContext

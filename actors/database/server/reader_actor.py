@@ -1,4 +1,8 @@
-"""A reader as a Ray actor: the real threads, socket and disk around a ``Reader``."""
+"""The Ray actor of a reader: an additional process that answers reads for a server on its host.
+
+``readers/reader.py`` has the reader's logic. This module gives it real threads, a socket to its
+server, and the disk.
+"""
 
 import os
 import sys

@@ -1,4 +1,9 @@
-"""What a server does for its state machine (``state_machine/host.py``)."""
+"""The services that a real server offers to its state machine.
+
+The state machine reaches its server only through the interface ``Host``
+(``state_machine/host.py``), so that tests can run it without one. This module implements that
+interface.
+"""
 
 from collections.abc import Callable, Collection
 

@@ -1,9 +1,12 @@
-"""The server loop's threads, which wait for sockets, the mailbox and the timer, and run tasks.
+"""The threads of the server loop, which waits for sockets, the mailbox and the timer.
 
-The log's steps wait for the disk, so they have a thread of their own, and a spare thread runs a
-step that is known to be long. All others run in the loop. One of those may turn out long, too, as
-when a trigger blocks. So a step that outlasts ``PATIENCE_SECONDS`` keeps its thread, and a spare
-thread goes on with the loop, as in Go's scheduler after a blocked system call.
+A *step* runs the queued tasks of one lane (``mailbox.py``). Most steps run in the loop's own
+thread. The steps of the log wait for the disk, so they have a thread of their own. A step that is
+known to be long runs in a spare thread.
+
+Any other step may turn out long, too, as when a trigger blocks. A step that outlasts
+``PATIENCE_SECONDS`` therefore keeps its thread, and a spare thread takes over the loop. Go's
+scheduler does the same after a blocked system call. So long work never delays a heartbeat.
 """
 
 import queue
@@ -100,6 +103,7 @@ class ServerLoop:
             self._fail(error)
 
     def _loop(self) -> None:
+        """Wait for work and run it, until the server ends or another thread takes over."""
         mailbox = self._mailbox
         poller = self._poller
         has_ended = self._ended.is_set
@@ -116,6 +120,7 @@ class ServerLoop:
                 return
 
     def _run_step(self, lane: Lane, finish: Finish) -> bool:
+        """Run or schedule one step. Return whether this thread still runs the loop afterwards."""
         is_log = lane is self._mailbox.log
         if is_log or lane.is_long:
             jobs = self._syncs if is_log else self._jobs

@@ -1,10 +1,11 @@
-"""The process of a Raft server: its threads, data directory and transport around ``RaftServer``.
+"""The process of a Raft server: its threads, its data directory and its network transport.
 
-A thread watches the peers' ``watch`` calls: when a peer's process dies the core is told at once
-(``PeerDown``), which is much faster than an election time-out.
+``server_actor.py`` is the Ray actor around it, and ``assembly.py`` builds the components that need
+neither Ray nor threads.
 
-``assembly.py`` builds all parts of the server other than Ray and threads. The process ends itself
-when a thread fails, when the disk fails, and when its supervisor is gone.
+A thread keeps a ``watch`` call open to each peer. When a peer's process dies, the Raft core is told
+at once (``PeerDown``), which is much faster than an election timeout. The process ends itself when
+a thread fails, when the disk fails, or when its supervisor is gone.
 """
 
 import os

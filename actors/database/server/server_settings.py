@@ -1,4 +1,8 @@
-"""A server's settings, in a module with few imports, since the starting command loads it."""
+"""The settings with which the supervisor creates a server.
+
+They have a module of their own with few imports, because the ``rayft`` command loads it before
+anything is started. They are pickled by position, so append new fields, with defaults.
+"""
 
 from dataclasses import dataclass
 

@@ -1,9 +1,12 @@
-"""Detects stalls of the server loop, and publishes when its next iteration, or *turn*, is due.
+"""Detects that the server loop was stalled, for example by a call that held the GIL.
 
-The loop has a turn at least every two heartbeat intervals, triggered by the timer if there is no
-event. A turn that comes much later than it was due reveals a stall, of which the Raft core is
-notified before any other event (``raft/stalls.py``). The gateway detects a stall while it lasts,
-from the server's liveness record (``rpc/shared_heartbeat.py``).
+The loop runs an iteration, or *turn*, at least every two heartbeat intervals, because its timer
+fires if there is no event. A turn that comes much later than it was due reveals a stall. The Raft
+core is told before any other event, so that it does not blame its peers for the silence
+(``raft/stalls.py``).
+
+The detector also publishes when the next turn is due (``rpc/shared_heartbeat.py``). From that, the
+gateway detects a stall while it lasts.
 """
 
 from collections.abc import Callable

@@ -1,6 +1,8 @@
-"""The tasks of the log's lane and of the state machine's lane (``mailbox.py``).
+"""The work of a server's two stateful lanes: writing the log, and running the state machine.
 
-Each lane owns its data, and reports to the Raft core through the mailbox.
+A *lane* is a task queue of the server loop (``mailbox.py``). ``LogThread`` appends entries to the
+write-ahead log and syncs them. ``MachineThread`` applies committed entries, and takes and installs
+snapshots. Each lane owns its data, and reports its progress to the Raft core through the mailbox.
 """
 
 import threading

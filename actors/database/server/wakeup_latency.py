@@ -1,9 +1,13 @@
-"""A thread that sleeps again and again, and tells a ``HostMeter`` how late it wakes up.
+"""Measures how late a sleeping thread wakes up, to detect an overloaded host.
 
-Every thread of the server, the loop included, suffers the same delays. They have two kinds of
-causes. The host may not run the process, because it is overloaded, throttled or suspended. Or the
-server's own work holds the interpreter's lock, and would do so on any other host, too. A thread
-that waits for that lock wakes up at each switch interval, which tells the two apart.
+A thread sleeps again and again, and reports its delays to a ``HostMeter``. Every thread of the
+server, including the loop, suffers the same delays. They have two kinds of causes:
+
+* The host does not run the process, because it is overloaded, throttled or suspended.
+* The server's own work holds the GIL, and would do so on any other host, too.
+
+Only the first kind is the host's fault. A thread that waits for the GIL wakes up at each switch
+interval, which tells the two apart.
 """
 
 import random

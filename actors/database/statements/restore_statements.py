@@ -63,6 +63,8 @@ from rayft.graph.errors import GraphError
 
 
 class BeginRestore(Struct, frozen=True):
+    """The parameters of RESTORE DATABASE BEGIN."""
+
     replace: bool  # whether an existing graph may be overwritten
     blocks: str  # the graph's UUID, or "" if it has none
     branches: tuple[DatabaseRecord, ...] = ()
@@ -71,17 +73,23 @@ class BeginRestore(Struct, frozen=True):
 
 
 class PartOfRestore(Struct, frozen=True):
+    """The parameters of RESTORE DATABASE PART."""
+
     restore: str
     offset: int
     data: bytes
 
 
 class EndRestore(Struct, frozen=True):
+    """The parameters of RESTORE DATABASE END."""
+
     restore: str
     tops: tuple[bytes, ...] = ()
 
 
 class StandbyStatus(Struct, frozen=True):
+    """The parameters of RESTORE DATABASE STATUS."""
+
     report: StandbyReport | None
 
 
@@ -102,6 +110,8 @@ class FollowedState(Struct, frozen=True):
 
 
 class CancelRestore(Struct, frozen=True):
+    """The parameters of RESTORE DATABASE CANCEL."""
+
     restore: str
 
 

@@ -59,6 +59,8 @@ LIFE_SECONDS_MIN = 2.0
 
 
 class _BackgroundServer:
+    """The running background server of one shared directory."""
+
     def __init__(self, root: Path, settings: Mapping[str, Any], idle_seconds: float) -> None:
         self._root = root
         self._settings = settings

@@ -1,4 +1,4 @@
-"""The arguments of ``rayft.open`` that change the meaning of data, and so stay with the directory.
+"""Stores those arguments of ``rayft.open`` that change the meaning of data, in the directory.
 
 A program that leaves them out gets the values that were last given.
 """

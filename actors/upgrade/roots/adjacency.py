@@ -1,4 +1,6 @@
-"""Reads storage version 2, which has an adjacency for each type and direction.
+"""Reads the relationship lists of a graph in storage version 2, which release 0.3.0 wrote.
+
+That version has a separate adjacency structure for each relationship type and direction.
 
 There, the entries of one type in a group of nodes are a part (``stored/chunk_directories.py``) of
 their own::

@@ -1,4 +1,6 @@
-"""Labels and properties in stored roots of version 2, where each name has an array of its own.
+"""Reads the labels and properties of a graph in storage version 2, which release 0.3.0 wrote.
+
+In that version, each label and each property key has an array of its own.
 
 An array is listed by its *place* in this sequence: the nodes that exist, each label, the
 relationship table, each key of nodes, each key of relationships. Opened arrays are dense, and

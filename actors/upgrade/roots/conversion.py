@@ -1,4 +1,6 @@
-"""Writes the newest checkpoint again, with every root in the current version.
+"""Converts the graphs that release 0.3.0 has stored, by writing the newest checkpoint again.
+
+A *root* is one version of a graph. Each root is rewritten in the current storage version.
 
 That includes closed databases, the bases of branches, and past states. The checkpoint keeps its log
 index and its contents, so no other server needs to know. New blocks go to new files, which are

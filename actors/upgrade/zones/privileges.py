@@ -1,4 +1,8 @@
-"""Gives offsets to the date-times with which the conditions of privileges compare."""
+"""Adds UTC offsets to the date-times in the conditions of privileges.
+
+Releases up to 0.9.0 stored date-times in named zones without their offsets. ``leader.py`` describes
+the migration of which this is one step.
+"""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""``rayft check``: do ``cluster.yaml``, the coordination file and the hosts agree?
+"""``rayft check``: verifies that ``cluster.yaml``, the coordination file and the hosts agree.
 
 There are three checks, none of which changes anything. ``cluster.yaml`` is validated against Ray's
 schema. Its hosts are compared with the coordination file that its start commands name. All hosts

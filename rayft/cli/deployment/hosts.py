@@ -75,12 +75,16 @@ class HostFailed(RayftError):
 
 
 class _Provider(Struct):
+    """The section ``provider`` of a ``cluster.yaml``."""
+
     type: str
     head_ip: str = ""
     worker_ips: tuple[str, ...] | None = None
 
 
 class _Auth(Struct):
+    """The section ``auth`` of a ``cluster.yaml``, which says how to log in by ssh."""
+
     ssh_user: str
     ssh_private_key: str | None = None
 

@@ -1,4 +1,4 @@
-"""``rayft config``: a ``cluster.yaml`` for ``ray up``, from the coordination file.
+"""``rayft config``: generates the ``cluster.yaml`` for ``ray up`` from the coordination file.
 
 The file is meant to be read, edited and kept, so it comes from a template with comments. A test
 checks that the repository's own ``cluster.yaml`` equals the output for three hosts.

@@ -1,4 +1,9 @@
-"""Passes on the announcements of the servers in the gateway's roster, and holds back the others."""
+"""Filters what servers announce to a gateway, such as who leads.
+
+A gateway must not follow a server that belongs to another cluster, or whose data directory was
+rolled back. So an announcement reaches the gateway's ``ClusterView`` only once its sender is in the
+gateway's roster (``hosts/roster.py``). Until then it is held back.
+"""
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
@@ -29,9 +34,10 @@ class _Announcement:
 
 
 class Announcements:
-    """Takes servers' announcements. ``on_change`` is called when one has changed the roster.
+    """Receives the servers' announcements, and passes on those of accepted servers.
 
-    A server announces only changes, and may do so before it is accepted. So its last word is kept.
+    A server announces only changes, and may do so before it is accepted. So its last announcement
+    about each subject is kept. ``on_change`` is called when an announcement has changed the roster.
     """
 
     def __init__(
@@ -90,13 +96,13 @@ class Announcements:
     def of_health(
         self, data: bytes, group: int, sender: ClusterName, decisions: PeerDecisions
     ) -> None:
-        """Record the leader's decision on the members."""
+        """Record which members the leader considers unhealthy."""
         health = msgpack.decode(data, type=GroupHealth)
         record = partial(self._in_group(group).view.on_health, health)
         self._take(group, ("health", health.term), _Announcement(sender, decisions, record))
 
     def review(self) -> None:
-        """Follow a change of the roster: undo the word of refused servers, and take what is due."""
+        """Apply a change of the roster: undo what refused servers said, and pass on what is due."""
         for group, kept in self._kept.items():
             senders = (one.decisions for one in kept.values() if one.is_recorded)
             if any(self._roster.is_refused(group, one.judge) for one in senders):

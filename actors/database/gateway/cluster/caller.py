@@ -1,4 +1,8 @@
-"""Requests to servers as coroutines, for the gateway's code that runs in tasks."""
+"""Lets coroutines send requests to the servers.
+
+A session's own requests are generators of steps (``delivery.py``). Commands, logins and background
+work run in asyncio tasks instead, and ``Caller`` offers them the same requests as coroutines.
+"""
 
 from collections.abc import Callable
 from typing import Any

@@ -1,8 +1,9 @@
-"""Checks that the servers which are announced as near still are, before a driver is told so.
+"""Checks that servers are still near before a routing table lists them as near.
 
-Announced round trips are some seconds old, and a driver keeps its routing table for minutes. So
-the gateway asks each such server for a sign of life. A busy server may answer late, too, and a
-table that leaves out a late one therefore has a short lifetime.
+The leader announces the round trips between servers, but those figures are some seconds old, and a
+driver keeps its routing table for minutes. So the gateway pings each server that is said to be
+near. A busy server may answer late, too. A table that leaves out a late server therefore has a
+short lifetime.
 """
 
 from collections.abc import Callable

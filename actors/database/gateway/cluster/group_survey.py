@@ -1,4 +1,7 @@
-"""Status queries to groups. Their timeouts are short, so a failing group delays no statement."""
+"""Asks the Raft groups of a cluster for their status, for the gateway's commands about groups.
+
+The timeouts are short, so that a failing group delays no statement.
+"""
 
 import asyncio
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""Decides which servers are near a host, and near which hosts a client is.
+"""Decides which servers are near a host or a client, so that reads can stay close by.
 
 The distances are the round trips between a group's members that its leader announces
 (``GroupHealth.round_trips_ms``). There are none on one machine. A server whose distance is unknown
@@ -25,7 +25,7 @@ POLICY_ZONES_MAX = 16
 
 
 class ClientLocation(Struct, frozen=True):
-    """What is known about the place of a client that asks for a routing table."""
+    """What a gateway knows about the location of a client that asks for a routing table."""
 
     address: str = ""  # the host:port in its URL
     zones: tuple[str, ...] = ()  # the zones that it wants to read in, the most wanted first

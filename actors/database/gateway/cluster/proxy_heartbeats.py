@@ -1,12 +1,12 @@
-"""Reports a stalled server as alive to its peers ("proxy heartbeats"), so that it is not timed out.
+"""Sends heartbeats on behalf of a stalled server, so that its peers do not time it out.
 
-One call that holds the interpreter's lock, such as a sort or a user's function, stops all threads
-of a server, and so its heartbeats. The gateway is another process. It checks the server's heartbeat
-in shared memory (``rpc/shared_heartbeat.py``), a little over a heartbeat interval after it
-was due. If the heartbeat is late and the process runs, it tells the other servers once in each
-interval. They then do not time the server out (``raft/stalls.py``).
+One call that holds the GIL, such as a sort or a user's function, stops all threads of a server, and
+so its Raft heartbeats. The gateway is another process on the same host. It reads the server's
+heartbeat in shared memory (``rpc/shared_heartbeat.py``), a little over a heartbeat interval after
+it was due. If that is late and the process runs, the gateway tells the other servers once in each
+interval. They then go on waiting (``raft/stalls.py``).
 
-Nobody sends proxy heartbeats for a server that is dead or stopped, or for longer than
+No proxy heartbeats are sent for a server that is dead or stopped, or for longer than
 ``STALL_SECONDS_MAX``. If the host is cut off or loses power, the gateway's messages are lost like
 the server's own.
 """

@@ -1,7 +1,8 @@
-"""Replicates the first group's shared state to other groups, and its catalog to the hosts.
+"""Copies the state that all Raft groups share from the first group to the others.
 
-Each step may be repeated, and any number of gateways may perform the same step concurrently
-(``groups/DESIGN.md``).
+That state is the users, the list of databases and the registered functions (``groups/copies.py``).
+Gateways carry the copies, and also give each host the catalog of groups. Each step may be repeated,
+and any number of gateways may perform the same step at once (``groups/DESIGN.md``).
 """
 
 import asyncio

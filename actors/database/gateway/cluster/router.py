@@ -1,11 +1,12 @@
-"""Performs the steps of ``steps.py``: sends requests, matches replies, and keeps deadlines.
+"""Sends a gateway's requests to the servers, matches their replies, and enforces deadlines.
 
-The router decides nothing about retries; ``delivery.py`` does. The router reports cluster events to
-the ``ClusterView``, and fails the steps that can no longer succeed, for example because their
-server is lost. It belongs to one event loop.
+The gateway's logic is written as generators that yield *steps*, such as "ask this server"
+(``steps.py``). The router performs those steps in the event loop. It decides nothing about retries;
+``delivery.py`` does. It also reports cluster events to the ``ClusterView``, and fails the steps
+that can no longer succeed, for example because their server is lost.
 
-A gateway has one router for each group. Each passes on the steps, notices and introductions that
-are for another group, so most code needs only the first one.
+A gateway has one router for each Raft group. Each router passes on whatever is meant for another
+group, so most code needs only the first one.
 """
 
 import asyncio
@@ -327,6 +328,7 @@ class Router:
             self._end(waiting, TimeoutError())
 
     def _drop_lost_servers(self) -> None:
+        """Close the outboxes of lost servers and readers, and fail their pending requests."""
         readers = self._readers
         servers = self.view.servers
         for reader in list(readers.values()):
@@ -355,6 +357,7 @@ class Router:
         self._timer = self.loop.call_at(deadline, self._expire) if deadline < inf else None
 
     def _expire(self) -> None:
+        """Fail the requests whose deadline has passed, and set the timer for the next one."""
         now = max(self.loop.time(), self._timer_at)
         for waiting in [w for w in self._waiting.values() if w.ask.deadline <= now]:
             # A server will run the request instead, so the reader must drop it in case it starts it

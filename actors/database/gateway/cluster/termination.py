@@ -1,4 +1,4 @@
-"""The gateway's part in TERMINATE TRANSACTIONS.
+"""Stops a gateway from retrying a statement that TERMINATE TRANSACTIONS has named.
 
 A gateway sends a statement again when its server is lost or deposed. So terminating the statement
 on a server is not enough. Its gateway is first told to stop retrying, and reports which server has

@@ -1,4 +1,4 @@
-"""A gateway's view of the cluster: the live servers and gateways, and the leader.
+"""A gateway's view of the cluster: which servers and gateways are alive, and who leads.
 
 The view is built from introductions and from what servers announce. Nothing is looked up on the
 path of a query.
@@ -209,11 +209,11 @@ class ClusterView:
 
     @property
     def health(self) -> GroupHealth:
-        """The decision of the newest leader. It is empty if that leader has announced none."""
+        """The members' health according to the newest leader; empty if it has said nothing."""
         return self._health if self._health.term >= self.term else _NO_DECISION
 
     def is_shunned(self, server_id: int) -> bool:
-        """Whether a server is ailing, while a healthy one can answer reads in its place."""
+        """Whether a server is unhealthy, and a healthy one can answer reads in its place."""
         ailments = self.health.ailments
         return server_id in ailments and any(
             other not in ailments and other not in self.unheard and self.may_read(other)

@@ -12,6 +12,8 @@ from rayft.bolt.packstream import unpack
 
 
 class ConnectedClient(NamedTuple):
+    """A Bolt client of some gateway, as that gateway has described it."""
+
     address: str
     metadata: dict[str, Any]  # the metadata of the client's latest transaction
 

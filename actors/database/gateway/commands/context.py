@@ -1,4 +1,8 @@
-"""The context that is passed to the function that executes a command."""
+"""The context that a gateway passes to the handler of a command.
+
+A *command* is a statement that the gateway executes itself, such as SHOW USERS or CREATE DATABASE.
+``execution.py`` finds its handler, which uses the context to read parameters and to ask servers.
+"""
 
 import asyncio
 from dataclasses import dataclass

@@ -1,4 +1,7 @@
-"""Memgraph's commands that choose and show the database of a connection."""
+"""Executes Memgraph's commands that choose and show the current database of a connection.
+
+USE DATABASE is one of them. The choice is stored in the gateway, with the client's connection.
+"""
 
 from typing import Any, Final
 

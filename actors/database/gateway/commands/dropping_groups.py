@@ -1,4 +1,8 @@
-"""DROP GROUP: removes an empty group once its log is archived. FORCE abandons a lost group."""
+"""Executes DROP GROUP, which removes a Raft group from the cluster.
+
+The group must have no databases, and is removed once its log is archived. With FORCE, the command
+gives up a group that is lost.
+"""
 
 import asyncio
 import secrets

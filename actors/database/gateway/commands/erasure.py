@@ -1,4 +1,6 @@
-"""ERASE DELETED DATA: has each server rewrite its files (``server/repair/erasure.py``).
+"""Executes ERASE DELETED DATA, which has each server remove deleted values from its files.
+
+``server/repair/erasure.py`` does the work on one server.
 
 The servers take turns, so that only one is busy. The leader is first: it knows every acknowledged
 deletion, and the checkpoints that it may send to the others are clean afterwards.

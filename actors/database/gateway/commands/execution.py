@@ -1,4 +1,9 @@
-"""Executes a gateway command: checks that it is allowed, calls its handler, builds the reply."""
+"""Executes a command in the gateway: checks it, calls its handler, and builds the reply.
+
+A *command* is an administrative statement, such as SHOW USERS or CREATE DATABASE, as opposed to a
+query of a graph. ``statements/rules.py`` says where and by whom each may be run. The other modules
+of this package have the handlers.
+"""
 
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress

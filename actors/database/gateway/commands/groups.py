@@ -1,4 +1,7 @@
-"""CREATE GROUP and SHOW GROUPS, and the extra steps that other commands need with groups."""
+"""Executes CREATE GROUP and SHOW GROUPS, and adapts other commands to a cluster with groups.
+
+A cluster may spread its databases over several Raft groups (``groups/DESIGN.md``).
+"""
 
 import asyncio
 import secrets

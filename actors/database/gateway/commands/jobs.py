@@ -1,4 +1,8 @@
-"""The procedures that list, forget and report jobs (``jobs/DESIGN.md``)."""
+"""The procedures that list, forget and report jobs.
+
+A *job* is a program that works on the cluster from outside, such as a backup schedule or a standby.
+It reports its state to the cluster, so that ``rayft status`` can show it (``jobs/DESIGN.md``).
+"""
 
 import asyncio
 from typing import Any

@@ -1,4 +1,8 @@
-"""Commands about servers: membership, leadership, and each server's own status."""
+"""Executes the commands about servers: membership, leadership, and each server's own status.
+
+Changes of the membership or the leadership go to the leader (``server/administration_server.py``).
+Questions about status go to the servers themselves.
+"""
 
 import asyncio
 from typing import Any, Final, get_args

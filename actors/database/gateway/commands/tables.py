@@ -1,4 +1,8 @@
-"""Applies YIELD, WHERE and RETURN to the rows of a command, and describes its plan."""
+"""Applies YIELD, WHERE and RETURN to the rows of a command, as in ``SHOW USERS YIELD user``.
+
+The command's handler produces a table, and the gateway evaluates these clauses on it with a Cypher
+engine. This module also describes the plan of a command.
+"""
 
 import asyncio
 import threading

@@ -1,4 +1,7 @@
-"""Commands that show users."""
+"""Executes the commands that show users, such as SHOW USERS and SHOW CURRENT USER.
+
+The gateway fetches the users from a server, and formats them as rows.
+"""
 
 import hashlib
 from collections.abc import Mapping, Sequence

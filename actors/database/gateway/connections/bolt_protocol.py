@@ -1,8 +1,11 @@
-"""Runs a ``Session`` on an asyncio transport: feeds it events, and performs its effects.
+"""Connects a client's socket to its ``Session``: feeds the session bytes, and performs its effects.
+
+This is where a client's request enters the gateway. The session (``session/session.py``) does no
+I/O, and returns what to write and which step to perform next.
 
 The transport is a socket, a WebSocket, or the Query API's client in the same process. A request to
-a server is sent in the event loop iteration after the client's bytes arrive (``cohort.py``), and
-the result is written while the server's reply is read. Only logins and commands run in a task.
+a server is sent in the event loop iteration after the client's bytes arrive (``cohort.py``). The
+result is written while the server's reply is read. Only logins and commands run in an asyncio task.
 """
 
 import asyncio
@@ -165,6 +168,7 @@ class BoltProtocol(asyncio.Protocol):
         return False
 
     def _perform(self, effects: SessionEffects) -> None:
+        """Carry out a session's effects: write its output, and start its next step."""
         transport = self._transport
         assert transport is not None
         if effects.abandon:
@@ -190,6 +194,7 @@ class BoltProtocol(asyncio.Protocol):
                 transport.pause_reading()
 
     def _start(self, step: GatewayStep) -> None:
+        """Start the step for which the session waits. ``_resume`` is called with its result."""
         self._step = step
         if isinstance(step, _ROUTED):
             self._router.start(step, self._resume)
@@ -226,6 +231,7 @@ class BoltProtocol(asyncio.Protocol):
                 self._resume(result)
 
     def _abandon(self) -> None:
+        """Cancel the step in progress, because the session no longer waits for it."""
         if self._task is not None:
             self._task.cancel()
         elif self._step is not None:

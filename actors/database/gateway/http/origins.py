@@ -1,4 +1,4 @@
-"""Which web pages may send requests to the Query API.
+"""Decides which web pages may send requests to the Query API.
 
 Browsers let any page send a request, and name the page's site in the ``Origin`` header. Only the
 page that this port serves can read the response. So the origin must equal the address that the

@@ -1,4 +1,4 @@
-"""The files that the web page imports (``POST /db/{name}/import``) and saves (``POST /export``).
+"""Handles the web UI's file imports (``POST /db/{name}/import``) and exports (``POST /export``).
 
 The gateway neither parses nor writes the files. It passes a request's body to a child process
 (``transfer/upload.py`` or ``download.py``), and streams that process's output back. The importer

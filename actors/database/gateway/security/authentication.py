@@ -566,6 +566,8 @@ ENTRIES_MAX = 10_000
 
 
 class _UserRecord(Struct):
+    """The recent failed logins under one key of ``LoginFailures``, and the wait that they cause."""
+
     count: int = 0
     last: float = 0.0
     until: float = 0.0

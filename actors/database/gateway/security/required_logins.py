@@ -1,8 +1,10 @@
-"""The file in a server's directory which says that clients must log on.
+"""Stores in a server's directory that clients must log on.
 
-It is not in the replicated state, because a gateway must know it before any server has replayed
-its log, and also in a cluster without a leader. It is written only once somebody can log on, so
-that a start without the flag undoes a start that has named no administrator.
+The fact is not in the replicated state, because a gateway must know it before any server has
+replayed its log, and also in a cluster without a leader.
+
+The file is written only once somebody can log on. So if a start has turned logins on without naming
+an administrator, a later start without the flag turns them off again.
 """
 
 from pathlib import Path

@@ -1,4 +1,9 @@
-"""A session's output to its runner: ``SessionEffects``, and the steps that need the event loop."""
+"""The values that a ``Session`` returns to the code that runs it.
+
+A session does no I/O. It returns ``SessionEffects``: the bytes to write, and at most one *step* for
+which it waits. This module defines the steps that ``connections/bolt_protocol.py`` performs itself.
+The steps that reach a server are in ``cluster/steps.py``.
+"""
 
 from collections.abc import Awaitable, Callable
 from typing import Any

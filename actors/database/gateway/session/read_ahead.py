@@ -1,4 +1,4 @@
-"""Fetches a long result from another host in fewer round trips than its client would need.
+"""Prefetches the rows of a long result, so that a distant server needs fewer round trips.
 
 A reply is small, and drivers ask for a thousand rows at a time. That is right for a server on the
 gateway's host, but would move only so much in each round trip to a distant one. So the requests for

@@ -1,4 +1,6 @@
-"""One client's session, as a state machine without I/O::
+"""One client's Bolt session, as a state machine without I/O.
+
+``connections/bolt_protocol.py`` calls these methods, and performs the effects that they return::
 
     effects = session.receive(data)     # bytes from the client
     effects = session.advance()         # after None: the next phase (``connections/cohort.py``)
@@ -262,6 +264,7 @@ class Session:
             self._report()
 
     def _report(self, code: str = "", user: str | None = None, interrupted: bool = False) -> None:
+        """Record that the current request has ended, for the metrics and the audit log."""
         began = self.last_used
         self.last_used = self._clock()
         self.busy = False
@@ -349,6 +352,7 @@ class Session:
         raise RequestFailed(request.code, request.message, diagnostics=request.diagnostics)
 
     def _route(self, request: bolt.Route) -> Steps[None]:
+        """Answer ROUTE with the routing table of a database."""
         self.client.act_as(request.imp_user, self._clock())
         try:
             name = session_name(self._delivery, self.client, request.db)
@@ -418,6 +422,7 @@ class Session:
         self._held = []
 
     def _begin(self, request: bolt.Begin) -> Steps[None]:
+        """Answer BEGIN. A server usually begins the transaction only with its first statement."""
         if self._transaction is None:
             self._awaits_end = False
         transaction = self._open(request.extra, autocommit=False)
@@ -526,6 +531,7 @@ class Session:
         command: Command | None,
         extra: dict[str, Any],
     ) -> Steps[StatementResult]:
+        """Choose a statement's database, and run it as a gateway's command or on a server."""
         begin = transaction.begin
         database = self._database
         reads_partition = begin.autocommit and options.PART in (extra.get("tx_metadata") or ())

@@ -1,4 +1,7 @@
-"""Serves blocks and checkpoints to other servers that are repairing their files."""
+"""Serves blocks and checkpoints to other servers that are repairing their files.
+
+``fetching.py`` is the other end, and ``rpc/repair_messages.py`` defines the messages.
+"""
 
 from collections.abc import Callable, Collection
 from contextlib import suppress
@@ -23,7 +26,10 @@ NAMES_MAX = 256
 
 @confined_to(MACHINE)
 class BlockServer:
-    """Serves verified blocks, even if others are damaged."""
+    """Answers peers' requests for blocks.
+
+    It sends only verified blocks, even if others are damaged.
+    """
 
     def __init__(
         self, thread: MachineThread, snapshots: SnapshotStore, clock: Callable[[], float]

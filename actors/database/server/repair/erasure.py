@@ -1,4 +1,4 @@
-"""One server's part of ERASE DELETED DATA.
+"""Executes ERASE DELETED DATA on one server: removes deleted values from its files for good.
 
 A deleted value can survive in three places: as garbage in live blocks (in a heap, beneath a patch,
 in an index), in the dead blocks of files, and in the log. So each graph is purged, which rewrites
@@ -54,6 +54,8 @@ _Holder = list[str]  # something that may still hold deleted data: [kind, name, 
 
 
 class _ErasureRequest(NamedTuple):
+    """A request for an erasure that has not been answered yet."""
+
     database: int | None  # the number of the database to rewrite; None for all
     request: EraseDeletedData
     done: Callable[[int, list[_Holder]], None]

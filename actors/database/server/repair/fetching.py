@@ -1,4 +1,8 @@
-"""Fetches single blocks, or the blocks of whole databases, from another server."""
+"""Fetches blocks from another server, to replace those that are damaged in this server's files.
+
+It can fetch single blocks, or all blocks of some databases from a peer's checkpoint.
+``block_server.py`` is the other end, and ``repairing.py`` decides what to fetch.
+"""
 
 import itertools
 from collections.abc import Callable, Collection, Sequence

@@ -1,4 +1,8 @@
-"""Long work of the state machine's thread, written as generators that yield when they must wait."""
+"""Runs long maintenance work in the state machine's thread, without blocking that thread.
+
+Each job, such as a repair or an erasure, is a generator that yields whenever it must wait. The
+thread goes on applying log entries meanwhile, and resumes the job later.
+"""
 
 from collections.abc import Callable, Generator
 from concurrent.futures import Future

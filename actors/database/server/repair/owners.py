@@ -1,4 +1,7 @@
-"""Finds the databases to which the blocks of a checkpoint belong."""
+"""Finds the databases to which some blocks of a checkpoint belong.
+
+A repair needs this to know which databases a damaged block affects.
+"""
 
 from collections.abc import Set
 from functools import cache

@@ -1,4 +1,8 @@
-"""Repairs a server's damaged blocks while it serves. ``DESIGN.md`` explains the four strategies."""
+"""Repairs the damaged blocks of a server's checkpoint, while the server goes on serving.
+
+This module chooses among four strategies, which ``DESIGN.md`` explains. ``fetching.py`` gets blocks
+from other servers, and ``rebuilding.py`` rebuilds databases from a checkpoint and the log.
+"""
 
 from collections.abc import Callable, Collection
 from contextlib import ExitStack, suppress

@@ -185,7 +185,7 @@ def test_a_gateway_that_is_back_is_told_who_leads(watcher: Watcher) -> None:
 def in_gateway(
     monkeypatch: pytest.MonkeyPatch, test: Callable[[Gateway], Coroutine[Any, Any, None]]
 ) -> None:
-    monkeypatch.setattr(gateway, "LOOK_AGAIN_SECONDS", 0.0)
+    monkeypatch.setattr(gateway, "PROBE_INTERVAL_SECONDS", 0.0)
 
     async def run() -> None:
         await test(
