@@ -90,7 +90,7 @@ class ReplayedBackup(Replica):
         self.apply(entry)
         if self._scratch.is_due(len(entry.data)):
             heads = {one.record.number: one.head for one in self.databases.open}
-            kept = self.pasts.shelf.changes.items()
+            kept = self.pasts.version_store.changes.items()
             heads |= {n: root for n, root in kept if isinstance(root, Root)}
             arriving = {ARRIVAL: self.arrivals.blocks} if self.arrivals.blocks.names else {}
             self._scratch.store({**heads, **arriving})
