@@ -62,4 +62,4 @@ class ProbeReply(Struct, array_like=True, frozen=True, tag=2):
     choice: Choice  # the newest one that the replying server knows of
 
 
-HealthNote = Probe | ProbeReply
+HealthMessage = Probe | ProbeReply

@@ -13,7 +13,7 @@ from rayft.actors.database.morsels.helper import Helper
 from rayft.actors.database.morsels.relay import Readers, Relay
 from rayft.actors.database.morsels.threads import MorselThreads
 from rayft.actors.database.rpc.morsel_messages import MorselMessage
-from rayft.actors.database.rpc.peer_messages import SendNote
+from rayft.actors.database.rpc.peer_messages import SendAuxiliary
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.kept_views import KeptViews
 
@@ -33,7 +33,7 @@ def server_exchange(
         lambda message: exchange.receive(message),
         readers,
         peers,
-        lambda peer, message: host.post(SendNote(peer, message)),
+        lambda peer, message: host.post(SendAuxiliary(peer, message)),
         runtime.clock,
     )
     helper = Helper(runtime, threads, views, host.submit, context, relay.send)

@@ -1,6 +1,6 @@
-"""Notes: the messages between servers that are not part of the Raft protocol.
+"""Auxiliary messages: the messages between servers that are not part of the Raft protocol.
 
-A note travels in the same envelope as Raft's messages (``envelope.py``), and its first byte
+A message travels in the same envelope as Raft's messages (``envelope.py``), and its first byte
 identifies its type::
 
     0xD1 digest        index u64, digest 16 bytes
@@ -20,7 +20,7 @@ identifies its type::
     0xDF morsels       MessagePack (``morsel_messages.py``)
     0xE0 history       MessagePack (``hosts/rollbacks.py``)
 
-Like all messages between servers, notes may be lost, duplicated or delayed, so requests are
+Like all messages between servers, messages may be lost, duplicated or delayed, so requests are
 retried.
 """
 
@@ -29,9 +29,9 @@ from typing import Any
 
 from msgspec import DecodeError, Struct, msgpack, structs
 
-from rayft.actors.database.health.figures import HealthNote, Probe, ProbeReply
+from rayft.actors.database.health.figures import HealthMessage, Probe, ProbeReply
 from rayft.actors.database.rpc.morsel_messages import MorselMessage
-from rayft.actors.database.rpc.repair_messages import RepairNote
+from rayft.actors.database.rpc.repair_messages import RepairMessage
 from rayft.actors.database.storage.incarnations_file import LastSeen
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
@@ -40,8 +40,8 @@ _REPAIR = 0xDB
 _VIEWS = 0xDC
 _HEALTH, _LAST_SEEN, _MORSELS, _HISTORY = range(0xDD, 0xE1)
 _PACKED_DECODERS: dict[int, msgpack.Decoder[Any]] = {
-    _REPAIR: msgpack.Decoder(RepairNote),
-    _HEALTH: msgpack.Decoder(HealthNote),
+    _REPAIR: msgpack.Decoder(RepairMessage),
+    _HEALTH: msgpack.Decoder(HealthMessage),
     _MORSELS: msgpack.Decoder(MorselMessage),
 }
 _CHUNK_FORM = struct.Struct("<BQQQQ")
@@ -51,7 +51,7 @@ _VIEW_FORM = struct.Struct("<qQ")
 
 
 class DigestFound(Struct, frozen=True):
-    """A note with the digest of the sender's graph as of the log index ``index``."""
+    """A message with the digest of the sender's graph as of the log index ``index``."""
 
     index: int
     digest: bytes
@@ -81,7 +81,7 @@ class ImageChunk(Struct, frozen=True):
 
 
 class DiskRoom(Struct, frozen=True):
-    """A note to the leader with the free space on the sender's disk."""
+    """A message to the leader with the free space on the sender's disk."""
 
     free_bytes: int
 
@@ -121,7 +121,7 @@ class FreshnessTold(Struct, frozen=True):
 
 
 class Connected(Struct, frozen=True):
-    """A note to the leader with the (id, incarnation) of the servers that the sender reaches.
+    """A message to the leader with the (id, incarnation) of the servers that the sender reaches.
 
     ``unapplied`` is the number of committed entries that the sender has not applied yet.
     """
@@ -131,7 +131,7 @@ class Connected(Struct, frozen=True):
 
 
 class KindWanted(Struct, frozen=True):
-    """A note that tells a server, before it is added, whether it is to be a witness."""
+    """A message that tells a server, before it is added, whether it is to be a witness."""
 
     witness: bool
 
@@ -143,7 +143,7 @@ class ViewsWanted(Struct, frozen=True):
 
 
 class LastSeenRecords(Struct, frozen=True):
-    """A note with what the sender has seen of servers, which may include the receiver."""
+    """A message with what the sender has seen of servers, which may include the receiver."""
 
     servers: tuple[LastSeen, ...]
 
@@ -160,7 +160,7 @@ class History(Struct, frozen=True):
     terms: tuple[tuple[int, int], ...]
 
 
-Note = (
+AuxiliaryMessage = (
     DigestFound
     | ImageWanted
     | ImageChunk
@@ -174,14 +174,14 @@ Note = (
     | ViewsWanted
     | LastSeenRecords
     | History
-    | RepairNote
+    | RepairMessage
     | MorselMessage
-    | HealthNote
+    | HealthMessage
 )
 
 
-# The notes of a fixed size, by their first byte. Their fields follow it in their order.
-_FIXED: dict[int, tuple[type[Note], struct.Struct]] = {
+# The messages of a fixed size, by their first byte. Their fields follow it in their order.
+_FIXED: dict[int, tuple[type[AuxiliaryMessage], struct.Struct]] = {
     _DIGEST: (DigestFound, struct.Struct("<BQ16s")),
     _WANTED: (ImageWanted, struct.Struct("<BQQQQ")),
     _DISK: (DiskRoom, struct.Struct("<BQ")),
@@ -194,15 +194,15 @@ _FIXED: dict[int, tuple[type[Note], struct.Struct]] = {
 _FIXED_BY_CLASS = {kind: (first, form) for first, (kind, form) in _FIXED.items()}
 
 
-class SendNote(Struct, frozen=True):
-    """An event that makes the server loop send a note to a peer."""
+class SendAuxiliary(Struct, frozen=True):
+    """An event that makes the server loop send a message to a peer."""
 
     peer: int
-    note: Note
+    message: AuxiliaryMessage
 
 
-def is_note(data: bytes) -> bool:
-    """Whether a message between servers is a note, and not one of Raft's messages."""
+def is_auxiliary(data: bytes) -> bool:
+    """Whether a message between servers is a message, and not one of Raft's messages."""
     return _DIGEST <= data[0] <= _HISTORY if data else False
 
 
@@ -211,33 +211,35 @@ def is_about_directories(data: bytes) -> bool:
     return data[0] in (_LAST_SEEN, _HISTORY) if data else False
 
 
-def encode_note(note: Note) -> bytes:
-    if type(note) in _FIXED_BY_CLASS:
-        first, form = _FIXED_BY_CLASS[type(note)]
-        return form.pack(first, *structs.astuple(note))
-    match note:
+def encode_auxiliary(message: AuxiliaryMessage) -> bytes:
+    if type(message) in _FIXED_BY_CLASS:
+        first, form = _FIXED_BY_CLASS[type(message)]
+        return form.pack(first, *structs.astuple(message))
+    match message:
         case ImageChunk():
-            head = _CHUNK_FORM.pack(_CHUNK, note.index, note.term, note.offset, note.total)
-            return head + note.data
+            head = _CHUNK_FORM.pack(
+                _CHUNK, message.index, message.term, message.offset, message.total
+            )
+            return head + message.data
         case MorselMessage():
-            return bytes((_MORSELS,)) + msgpack.encode(note)
+            return bytes((_MORSELS,)) + msgpack.encode(message)
         case Probe() | ProbeReply():
-            return bytes((_HEALTH,)) + msgpack.encode(note)
+            return bytes((_HEALTH,)) + msgpack.encode(message)
         case LastSeenRecords():
-            return bytes((_LAST_SEEN,)) + msgpack.encode(note.servers)
+            return bytes((_LAST_SEEN,)) + msgpack.encode(message.servers)
         case History():
-            return bytes((_HISTORY,)) + msgpack.encode(note)
+            return bytes((_HISTORY,)) + msgpack.encode(message)
         case Connected():
-            head = _CONNECTED_HEAD.pack(_CONNECTED, note.unapplied, len(note.servers))
-            return head + b"".join(_CONNECTED_FORM.pack(*server) for server in note.servers)
+            head = _CONNECTED_HEAD.pack(_CONNECTED, message.unapplied, len(message.servers))
+            return head + b"".join(_CONNECTED_FORM.pack(*server) for server in message.servers)
         case ViewsWanted():
-            return bytes((_VIEWS,)) + b"".join(_VIEW_FORM.pack(*view) for view in note.views)
+            return bytes((_VIEWS,)) + b"".join(_VIEW_FORM.pack(*view) for view in message.views)
         case _:
-            return bytes((_REPAIR,)) + msgpack.encode(note)
+            return bytes((_REPAIR,)) + msgpack.encode(message)
 
 
-def decode_note(data: bytes) -> Note:
-    """Decode a note. Raises ``ValueError`` if the bytes are not one."""
+def decode_auxiliary(data: bytes) -> AuxiliaryMessage:
+    """Decode a message. Raises ``ValueError`` if the bytes are not one."""
     try:
         if data[0] in _FIXED:
             kind, form = _FIXED[data[0]]
@@ -259,8 +261,8 @@ def decode_note(data: bytes) -> Note:
         if data[0] == _HISTORY:
             return msgpack.decode(data[1:], type=History)
         if data[0] in _PACKED_DECODERS:
-            note: Note = _PACKED_DECODERS[data[0]].decode(data[1:])
-            return note
+            message: AuxiliaryMessage = _PACKED_DECODERS[data[0]].decode(data[1:])
+            return message
     except (struct.error, IndexError, DecodeError) as error:
         raise ValueError(f"a message from another server is damaged: {error}") from error
     raise ValueError("a message from another server is damaged or comes from a newer version")

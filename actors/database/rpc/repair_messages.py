@@ -10,11 +10,11 @@ from msgspec import Meta, Struct
 from rayft.actors.base.server_notes import ServerNote
 
 
-class _Note(Struct, array_like=True, frozen=True):
+class _Message(Struct, array_like=True, frozen=True):
     """The base of repair messages. Fields are positional: append new ones, with defaults."""
 
 
-class BlocksWanted(_Note, tag=1, frozen=True):
+class BlocksWanted(_Message, tag=1, frozen=True):
     """A request for blocks. The sender already has ``offset`` bytes of the first block."""
 
     question: int
@@ -22,7 +22,7 @@ class BlocksWanted(_Note, tag=1, frozen=True):
     offset: Annotated[int, Meta(ge=0)]
 
 
-class BlocksFound(_Note, tag=2, frozen=True):
+class BlocksFound(_Message, tag=2, frozen=True):
     """A prefix of the requested blocks, in order; None where the sender has no good copy."""
 
     question: int
@@ -30,7 +30,7 @@ class BlocksFound(_Note, tag=2, frozen=True):
     is_cut: bool  # the last block is continued in the next message
 
 
-class CheckpointWanted(_Note, tag=3, frozen=True):
+class CheckpointWanted(_Message, tag=3, frozen=True):
     """A request for a checkpoint with these databases, of log index ``at_least`` or later."""
 
     question: int
@@ -38,7 +38,7 @@ class CheckpointWanted(_Note, tag=3, frozen=True):
     at_least: int
 
 
-class CheckpointOffered(_Note, tag=4, frozen=True):
+class CheckpointOffered(_Message, tag=4, frozen=True):
     """Lists the requested databases that are undamaged on the sender.
 
     ``top`` names the checkpoint's top block. It is empty until the checkpoint is written.
@@ -50,7 +50,7 @@ class CheckpointOffered(_Note, tag=4, frozen=True):
     top: bytes = b""
 
 
-class DamageReport(_Note, tag=5, frozen=True):
+class DamageReport(_Message, tag=5, frozen=True):
     """Reports damage or an unresponsive gateway to the leader. An empty report clears them."""
 
     notes: tuple[ServerNote, ...]
@@ -58,4 +58,4 @@ class DamageReport(_Note, tag=5, frozen=True):
     are_findings: bool = False
 
 
-RepairNote = BlocksWanted | BlocksFound | CheckpointWanted | CheckpointOffered | DamageReport
+RepairMessage = BlocksWanted | BlocksFound | CheckpointWanted | CheckpointOffered | DamageReport

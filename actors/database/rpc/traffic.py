@@ -8,7 +8,7 @@ type of a message decides its kind, and its size does not: messages of one strea
 from enum import IntEnum
 
 from rayft.actors.database.rpc.morsel_messages import MorselMessage
-from rayft.actors.database.rpc.peer_messages import ImageChunk, Note
+from rayft.actors.database.rpc.peer_messages import AuxiliaryMessage, ImageChunk
 from rayft.actors.database.rpc.repair_messages import BlocksFound
 from rayft.actors.raft.messages import Append, PeerMessage, SnapshotChunk
 
@@ -27,6 +27,6 @@ class Traffic(IntEnum):
 _BULK_TYPES = frozenset({Append, SnapshotChunk, ImageChunk, BlocksFound, MorselMessage})
 
 
-def traffic_of(message: PeerMessage | Note) -> Traffic:
+def traffic_of(message: PeerMessage | AuxiliaryMessage) -> Traffic:
     """The kind of traffic that carries a message."""
     return Traffic.BULK if type(message) in _BULK_TYPES else Traffic.CONTROL

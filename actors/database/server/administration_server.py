@@ -42,7 +42,7 @@ from rayft.actors.database.hosts.replacement import (
     displaced_replacement,
     next_change,
 )
-from rayft.actors.database.rpc.peer_messages import Connected, KindWanted, Note
+from rayft.actors.database.rpc.peer_messages import AuxiliaryMessage, Connected, KindWanted
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
 from rayft.actors.database.server.administration_table import PeerRecord, refusal_text, server_rows
@@ -76,7 +76,7 @@ START_PATIENCE_SECONDS = 45.0
 STATEMENTS_MAX = 64
 # The retry intervals for a waiting statement, and for recording a member's address.
 RETRY_SECONDS = 0.05
-NOTE_RETRY_SECONDS = 1.0
+PROPOSAL_RETRY_SECONDS = 1.0
 
 _PACKER = Packer()
 _WAIT = (RefusalReason.CHANGE_IN_PROGRESS, RefusalReason.NOT_READY, RefusalReason.TRANSFERRING)
@@ -165,7 +165,7 @@ class Administrator:
         unhealthy: returns the servers' health problems, by id.
         has_users: returns whether the cluster has users, so that clients should have to log on.
         health: judges the servers, and moves the leadership.
-        send: sends a note to another server.
+        send: sends a message to another server.
     """
 
     def __init__(
@@ -180,7 +180,7 @@ class Administrator:
         unhealthy: Callable[[], Mapping[int, Sequence[ServerNote]]] = dict,
         has_users: Callable[[], bool] = bool,
         health: HealthMonitor | None = None,
-        send: Callable[[int, Note], None] = lambda peer, note: None,
+        send: Callable[[int, AuxiliaryMessage], None] = lambda peer, message: None,
     ) -> None:
         self._send = send
         self._core = core
@@ -198,8 +198,8 @@ class Administrator:
         self.wanted: dict[int, str] = {}
         self._pending: dict[int, _Pending] = {}  # keyed by the token given to the Raft core
         # The tokens of the changes that the leader itself has proposed.
-        self._notes: set[int] = set()
-        self._note_at = 0.0
+        self._own_proposals: set[int] = set()
+        self._next_proposal_at = 0.0
         self._offers = Offers()
         self._next_token = FIRST_TOKEN
         self._now = 0.0
@@ -235,7 +235,7 @@ class Administrator:
                 known.installation = event.installation
                 known.cluster_size = event.cluster_size
                 known.connected = None if known.connected is None else {}
-                self._note_at = 0.0
+                self._next_proposal_at = 0.0
             elif isinstance(event, GatewayMet):
                 known.bolt_address, known.open = event.address, event.open
                 known.gateways[event.key] = event.address, event.open
@@ -243,10 +243,10 @@ class Administrator:
                 # A server was refused. Only note why: the real member with this id may still run.
                 known.note = event.note
 
-    def connected(self, server_id: int, note: Connected) -> None:
+    def connected(self, server_id: int, message: Connected) -> None:
         """Record which peers a server can reach, and how many entries it has yet to apply."""
         known = self.met.setdefault(server_id, PeerRecord())
-        known.connected, known.unapplied = dict(note.servers), note.unapplied
+        known.connected, known.unapplied = dict(message.servers), message.unapplied
 
     # ----------------------------------------------------------------- requests
 
@@ -377,9 +377,9 @@ class Administrator:
     @confined_to(LOOP)
     def refused(self, token: int, reason: RefusalReason) -> None:
         """Handle the core's refusal of a membership change, a leadership transfer or a read."""
-        if token in self._notes:
-            self._notes.discard(token)
-            self._note_at = self._now + NOTE_RETRY_SECONDS
+        if token in self._own_proposals:
+            self._own_proposals.discard(token)
+            self._next_proposal_at = self._now + PROPOSAL_RETRY_SECONDS
             return
         pending = self._pending.pop(token, None)
         if pending is None:
@@ -422,7 +422,7 @@ class Administrator:
             self._record_learners()
         else:
             self.wanted.clear()
-            self._notes.clear()
+            self._own_proposals.clear()
             self._caught_up.clear()
 
     def _advance(self, token: int, pending: _Pending) -> None:
@@ -475,9 +475,9 @@ class Administrator:
 
     def _record_places(self) -> None:
         """Propose to correct a member's recorded address, or else to admit a replacement."""
-        if self._now < self._note_at or self._notes or not self._is_settled():
+        if self._now < self._next_proposal_at or self._own_proposals or not self._is_settled():
             return
-        self._note_at = self._now + NOTE_RETRY_SECONDS
+        self._next_proposal_at = self._now + PROPOSAL_RETRY_SECONDS
         for member in self._core.membership.members:
             known = self.met.get(member.server_id)
             if known is None or not known.alive or not known.place.directory:
@@ -521,7 +521,7 @@ class Administrator:
     def _propose_own(self, change: MembershipChange) -> None:
         """Propose a change that no client has asked for."""
         token = self._new_token()
-        self._notes = {token}
+        self._own_proposals = {token}
         self._core.step(ChangeMembership(token, change))
 
     @any_thread
@@ -535,8 +535,8 @@ class Administrator:
 
     def membership_changed(self, membership: Membership) -> None:
         """Log a new membership, and check its members' addresses again."""
-        self._notes.clear()
-        self._note_at = 0.0
+        self._own_proposals.clear()
+        self._next_proposal_at = 0.0
         log.info("membership", members=_described(membership))
 
     def _record_learners(self) -> None:

@@ -12,10 +12,10 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.hosts.rollbacks import RollbackGuard, committed_terms
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import (
+    AuxiliaryMessage,
     Connected,
     History,
     LastSeenRecords,
-    Note,
 )
 from rayft.actors.database.server.administration_server import (
     Administrator,
@@ -31,7 +31,7 @@ from rayft.actors.raft.ready import Role
 
 
 class Announcer:
-    """Announces each value once, when it changes. ``send`` sends a note to another server."""
+    """Announces each value once, when it changes. ``send`` sends a message to another server."""
 
     def __init__(
         self,
@@ -42,7 +42,7 @@ class Announcer:
         rollbacks: RollbackGuard,
         links: ServerLinks,
         environment: ServerEnvironment,
-        send: Callable[[int, Note], None],
+        send: Callable[[int, AuxiliaryMessage], None],
     ) -> None:
         self._server_id = core.server_id
         self._core = core
@@ -94,7 +94,7 @@ class Announcer:
         self._tell_connected()
 
     def _observe_members(self) -> None:
-        """As the leader, note how far each member has stored the committed log."""
+        """As the leader, message how far each member has stored the committed log."""
         status = self._core.status()
         stored = {one.peer: one.match_index for one in status.progress}
         stored[self._server_id] = status.persisted_index

@@ -29,7 +29,7 @@ from rayft.actors.database.rpc.peer_messages import (
     History,
     ImageWanted,
     LastSeenRecords,
-    encode_note,
+    encode_auxiliary,
 )
 from rayft.actors.database.rpc.repair_messages import DamageReport
 from rayft.actors.database.rpc.replies import Reply
@@ -271,7 +271,7 @@ class Assembly:
         ports = MonitorPorts(
             clock=environment.clock,
             written_bytes=environment.written_bytes,
-            send=self.mailbox.send_note,
+            send=self.mailbox.send_auxiliary,
             probe_disk=lambda: self.log_thread.probe(),
             notes=self.machine.reported_problems,
             is_busy=lambda: bool(self.executor.transactions.oldest_write_versions()),
@@ -327,7 +327,7 @@ class Assembly:
             silent_ms=settings.election_timeout_max_ms,
             unhealthy=self.machine.unhealthy,
             has_users=lambda: len(self.replica.users) > 0,
-            send=self.mailbox.send_note,
+            send=self.mailbox.send_auxiliary,
             health=self.health,
         )
         self.server = RaftServer(
@@ -353,7 +353,7 @@ class Assembly:
             self.rollbacks,
             self._links,
             self._environment,
-            self.mailbox.send_note,
+            self.mailbox.send_auxiliary,
         )
 
     # ----------------------------------------------------------------- running
@@ -386,18 +386,20 @@ class Assembly:
             self.mailbox.post(PeerRefused(server_id, rolled_back_text(server_id)))
         if self.replica.leading_term:
             evidence = *evidence, self.rollbacks.own_last_seen()
-        return encode_note(LastSeenRecords(evidence))
+        return encode_auxiliary(LastSeenRecords(evidence))
 
-    def _hear_evidence(self, note: LastSeenRecords | History) -> None:
+    def _hear_evidence(self, message: LastSeenRecords | History) -> None:
         """Check a peer's evidence that this server's directory was rolled back or has forked."""
         core = self.core
         if core.leader:
             self.rollbacks.has_had_leader = True
-        if isinstance(note, History):
-            self.rollbacks.hear_history(note, core.log, core.leader)
+        if isinstance(message, History):
+            self.rollbacks.hear_history(message, core.log, core.leader)
         else:
             is_alone = core.membership.voters == (core.server_id,)
-            self.rollbacks.hear(note.servers, core.last_index, core.leader, is_only_voter=is_alone)
+            self.rollbacks.hear(
+                message.servers, core.last_index, core.leader, is_only_voter=is_alone
+            )
 
     @property
     def is_in_majority(self) -> bool:
@@ -436,12 +438,12 @@ class Assembly:
 
     def record_silent_gateway(self, name: str) -> None:
         """Make SHOW SERVERS report for a few seconds that a gateway is silent. Thread-safe."""
-        note = ServerNote(NoteKind.STUCK, f"{name} does not answer")
+        message = ServerNote(NoteKind.STUCK, f"{name} does not answer")
         if (leader := self.replica.soft_state.leader) == self.settings.server_id:
-            self.machine.note_health(leader, note)
+            self.machine.note_health(leader, message)
         elif leader and self.case is None and not self.machine.damage:
             # Do not overwrite a report of quarantine or damage, which matters more.
-            self.mailbox.send_note(leader, DamageReport((note,)))
+            self.mailbox.send_auxiliary(leader, DamageReport((message,)))
 
     def forget_gateway(self, gateway: int) -> None:
         """End the transactions of a gateway whose process has ended. Any thread may call this."""

@@ -19,22 +19,22 @@ from msgspec.structs import replace
 
 from rayft.actors.base.addresses import directories_of
 from rayft.actors.base.confinement import LOOP, confined_to
-from rayft.actors.database.health.figures import HealthNote
+from rayft.actors.database.health.figures import HealthMessage
 from rayft.actors.database.rpc import envelope
 from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.peer_messages import (
+    AuxiliaryMessage,
     Connected,
     FreshnessAsked,
     FreshnessTold,
     History,
     KindWanted,
     LastSeenRecords,
-    Note,
-    SendNote,
-    decode_note,
-    encode_note,
+    SendAuxiliary,
+    decode_auxiliary,
+    encode_auxiliary,
     is_about_directories,
-    is_note,
+    is_auxiliary,
 )
 from rayft.actors.database.rpc.traffic import Traffic, traffic_of
 from rayft.actors.database.server.administration_server import (
@@ -106,7 +106,7 @@ _OtherEvent = (
     | PeerBusy
     | Stalled
     | Unreachable
-    | SendNote
+    | SendAuxiliary
     | EntriesAsked
     | AdministratorEvent
 )
@@ -158,7 +158,7 @@ class Machine(Protocol):
 
     def reads_failed(self, tokens: Sequence[int]) -> None: ...
 
-    def on_peer_note(self, peer: int, note: Note) -> None:
+    def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
         """Handle a message from another server that is not part of Raft."""
 
 
@@ -246,7 +246,7 @@ class RaftServer:
             self._needs_administration = True
             administrator.turn(now_ms / 1000)
             for peer, probe in administrator.health.bulk_probes():
-                self._network.send(peer, self._sender.seal([encode_note(probe)]), Traffic.BULK)
+                self._network.send(peer, self._sender.seal([encode_auxiliary(probe)]), Traffic.BULK)
             self._drain()
         if self._committed is not core.log.membership:
             self._record_committed()
@@ -292,8 +292,8 @@ class RaftServer:
             self._log.compact(event.keep_from)
             if self.unarchived is not None and self.unarchived.last_index < event.keep_from:
                 self.unarchived = None
-        elif isinstance(event, SendNote):
-            self._send_note(event.peer, event.note)
+        elif isinstance(event, SendAuxiliary):
+            self._send_auxiliary(event.peer, event.message)
         elif isinstance(event, EntriesAsked):
             event.answer(find_entries(self.core.log, event, self.unarchived))
         elif isinstance(event, PeerMet):
@@ -327,12 +327,12 @@ class RaftServer:
         sender = self._sender.sender_of(data)
         if not sender:  # see ``Assembly.check_incarnation``
             if is_about_directories(evidence := self._sender.without_label(data)):
-                self._on_peer_note(sender, evidence)
+                self._on_auxiliary_message(sender, evidence)
             return
         for encoded in self._sender.open(data, self.refused_peers):
             self._administrator.health.heard.add(sender)
-            if is_note(encoded):
-                self._on_peer_note(sender, encoded)
+            if is_auxiliary(encoded):
+                self._on_auxiliary_message(sender, encoded)
                 continue
             try:
                 message = codec.decode(encoded)
@@ -343,48 +343,50 @@ class RaftServer:
         if sender not in self._committed.voters:
             self._dismiss_if_removed(sender)
 
-    def _on_peer_note(self, sender: int, data: bytes) -> None:
+    def _on_auxiliary_message(self, sender: int, data: bytes) -> None:
         try:
-            note = decode_note(data)
+            message = decode_auxiliary(data)
         except ValueError:
             self.core.dropped += 1
             return
-        if isinstance(note, FreshnessAsked):
-            self._start_follower_read(sender, note)
-        elif isinstance(note, KindWanted):
-            self._become(note.witness)
-        elif isinstance(note, MorselMessage):
-            self._on_morsel_message(note)
-        elif isinstance(note, HealthNote):
-            self._administrator.health.on_note(sender, note, self._now_ms)
-        elif isinstance(note, LastSeenRecords | History):
-            self._on_evidence(note)
-        elif isinstance(note, Connected):
-            self._administrator.connected(sender, note)
+        if isinstance(message, FreshnessAsked):
+            self._start_follower_read(sender, message)
+        elif isinstance(message, KindWanted):
+            self._become(message.witness)
+        elif isinstance(message, MorselMessage):
+            self._on_morsel_message(message)
+        elif isinstance(message, HealthMessage):
+            self._administrator.health.on_message(sender, message, self._now_ms)
+        elif isinstance(message, LastSeenRecords | History):
+            self._on_evidence(message)
+        elif isinstance(message, Connected):
+            self._administrator.connected(sender, message)
         else:
-            self._machine.on_peer_note(sender, note)
+            self._machine.on_auxiliary_message(sender, message)
 
-    def _start_follower_read(self, peer: int, note: FreshnessAsked) -> None:
+    def _start_follower_read(self, peer: int, message: FreshnessAsked) -> None:
         """Start a ReadIndex on behalf of a follower. Only a leader will answer it."""
         self._last_follower_token -= 1
-        self._follower_reads[self._last_follower_token] = peer, note.question
-        is_same_term = note.term == self.core.term & TERM_MASK
+        self._follower_reads[self._last_follower_token] = peer, message.question
+        is_same_term = message.term == self.core.term & TERM_MASK
         self.core.step(ReadIndex(self._last_follower_token, witness=peer if is_same_term else 0))
 
-    def _send_note(self, peer: int, note: Note) -> None:
-        if isinstance(note, FreshnessAsked):  # the term must be current at the time of sending
-            note = replace(note, term=self.core.term & TERM_MASK)
-        if traffic_of(note) is Traffic.BULK:
-            self._send_bulk(peer, encode_note(note))
-        elif isinstance(note, History):  # its receiver may refuse this server's envelopes
-            self._network.send(peer, self._sender.label(encode_note(note)), Traffic.CONTROL)
+    def _send_auxiliary(self, peer: int, message: AuxiliaryMessage) -> None:
+        if isinstance(message, FreshnessAsked):  # the term must be current at the time of sending
+            message = replace(message, term=self.core.term & TERM_MASK)
+        if traffic_of(message) is Traffic.BULK:
+            self._send_bulk(peer, encode_auxiliary(message))
+        elif isinstance(message, History):  # its receiver may refuse this server's envelopes
+            self._network.send(peer, self._sender.label(encode_auxiliary(message)), Traffic.CONTROL)
         else:
-            self._network.send(peer, self._sender.seal([encode_note(note)]), Traffic.CONTROL)
+            self._network.send(
+                peer, self._sender.seal([encode_auxiliary(message)]), Traffic.CONTROL
+            )
 
     def _send_bulk(self, peer: int, encoded: bytes) -> None:
         """Send a bulk message, now and then with a request for a receipt in the same envelope."""
         probe = self._administrator.health.accompany(peer, len(encoded))
-        messages = [encoded] if probe is None else [encoded, encode_note(probe)]
+        messages = [encoded] if probe is None else [encoded, encode_auxiliary(probe)]
         self._network.send(peer, self._sender.seal(messages), Traffic.BULK)
 
     def _propose(self, proposal: WriteProposal) -> None:
@@ -452,7 +454,7 @@ class RaftServer:
         for read in ready.reads:
             if read.token < 0:
                 peer, question = self._follower_reads.pop(read.token)
-                self._send_note(peer, FreshnessTold(question, read.index))
+                self._send_auxiliary(peer, FreshnessTold(question, read.index))
             elif read.token < FIRST_TOKEN:
                 self._machine.reads_ready([read])
             else:

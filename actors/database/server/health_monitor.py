@@ -24,7 +24,7 @@ from rayft.actors.base.zones import preference
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.health.decision import Ailment, Cause, Evidence, judge
 from rayft.actors.database.health.delivery import DeliveryMeter
-from rayft.actors.database.health.figures import Choice, Figures, HealthNote, Probe, ProbeReply
+from rayft.actors.database.health.figures import Choice, Figures, HealthMessage, Probe, ProbeReply
 from rayft.actors.database.health.leadership import (
     Candidate,
     Move,
@@ -72,7 +72,7 @@ class MonitorPorts(Struct, frozen=True, kw_only=True):
 
     clock: Callable[[], float] = float
     written_bytes: Callable[[], int] = int  # see ``DiskMeter``
-    send: Callable[[int, HealthNote], None] = lambda peer, note: None
+    send: Callable[[int, HealthMessage], None] = lambda peer, note: None
     probe_disk: Callable[[], None] = lambda: None
     notes: Callable[[], Mapping[int, Sequence[ServerNote]]] = dict  # the followers' other problems
     is_busy: Callable[[], bool] = bool  # whether write transactions are open on this server
@@ -122,23 +122,25 @@ class HealthMonitor:
 
     # ----------------------------------------------------------------- events
 
-    def on_note(self, sender: int, note: HealthNote, now_ms: float) -> None:
+    def on_message(self, sender: int, message: HealthMessage, now_ms: float) -> None:
         """Answer a peer's probe, or record its reply."""
         own = self.evidence.figures[self._core.server_id]
         lost_ms = self.host.lost_ms(now_ms)
-        if isinstance(note, Probe):
-            self._ports.send(sender, ProbeReply(note.sent_ms, lost_ms, own, self._choice))
+        if isinstance(message, Probe):
+            self._ports.send(sender, ProbeReply(message.sent_ms, lost_ms, own, self._choice))
         elif (peer := self._peers.get(sender)) is not None:
-            peer.figures = note.figures
+            peer.figures = message.figures
             peer.heard_ms = now_ms
-            self._learn(note.choice)
-            self._heard_by_others.update(note.figures.heard)
-            if note.sent_ms < 0:
-                peer.delivery.confirmed(int(-note.sent_ms))
+            self._learn(message.choice)
+            self._heard_by_others.update(message.figures.heard)
+            if message.sent_ms < 0:
+                peer.delivery.confirmed(int(-message.sent_ms))
                 return
-            peer.delivery.answered(note.sent_ms)
+            peer.delivery.answered(message.sent_ms)
             is_loaded = any(figures.writes_much for figures in self.evidence.figures.values())
-            peer.link.replied(note.sent_ms, now_ms, lost_ms + note.lost_ms, is_loaded=is_loaded)
+            peer.link.replied(
+                message.sent_ms, now_ms, lost_ms + message.lost_ms, is_loaded=is_loaded
+            )
 
     def record_stall(self, server: int, now_ms: int) -> None:
         """Note that a peer, or this server, has been stalled until now."""
@@ -281,7 +283,7 @@ class HealthMonitor:
         self._positions = {}
         waits_ms = {}
         for seen in status.progress:
-            # A snapshot may take long to write and to load, and has a note of its own.
+            # A snapshot may take long to write and to load, and has a message of its own.
             is_waited_for = seen.state is not ProgressState.SNAPSHOT and self._is_up(seen, now_ms)
             is_waited_for = is_waited_for and not self._is_overdue(seen.peer)
             if is_waited_for and seen.match_index < status.last_index:

@@ -20,7 +20,7 @@ from rayft.actors.base.clock import server_clock
 from rayft.actors.base.confinement import LOG, LOOP, MACHINE, REQUESTS, confined_to
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.message_order import Receiver
-from rayft.actors.database.rpc.peer_messages import Note, SendNote
+from rayft.actors.database.rpc.peer_messages import AuxiliaryMessage, SendAuxiliary
 from rayft.actors.database.server.event_loop import FromPeer
 from rayft.actors.raft.messages import Applied, Tick, Unreachable
 
@@ -175,9 +175,9 @@ class Mailbox:
         if wakes:
             self.wake()
 
-    def send_note(self, peer: int, note: Note) -> None:
-        """Have the loop send a note to another server."""
-        self.post(SendNote(peer, note))
+    def send_auxiliary(self, peer: int, message: AuxiliaryMessage) -> None:
+        """Have the loop send a message to another server."""
+        self.post(SendAuxiliary(peer, message))
 
     def post_applied(self, index: int) -> None:
         """Report the applied index without waking the loop.

@@ -19,8 +19,13 @@ from rayft.actors.base.logs import log, new_thread
 from rayft.actors.base.throttle import Throttle
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.health.meters import DiskMeter
-from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
-from rayft.actors.database.rpc.repair_messages import RepairNote
+from rayft.actors.database.rpc.peer_messages import (
+    AuxiliaryMessage,
+    ImageChunk,
+    ImageWanted,
+    SendAuxiliary,
+)
+from rayft.actors.database.rpc.repair_messages import RepairMessage
 from rayft.actors.database.server.adoption import Adoption
 from rayft.actors.database.server.deferred_merges import DeferredMerges
 from rayft.actors.database.server.mailbox import Mailbox
@@ -223,7 +228,7 @@ class LogThread:
             if name is None or mark_of(name)[0] < wanted.at_least:
                 on_missing(wanted.at_least)
             elif chunk := self._read(name, wanted, IMAGE_CHUNK_BYTES):
-                self._post(SendNote(peer, ImageChunk(*chunk)))
+                self._post(SendAuxiliary(peer, ImageChunk(*chunk)))
 
         self._submit(task)
 
@@ -249,7 +254,7 @@ class LogThread:
 class RepairHooks(Protocol):
     """The calls from the state machine's thread to ``repair.repairing.Repairer``."""
 
-    def on_note(self, peer: int, note: RepairNote) -> None: ...
+    def on_message(self, peer: int, message: RepairMessage) -> None: ...
 
     def on_unsavable(self, graph: int) -> None: ...
 
@@ -388,11 +393,11 @@ class MachineThread:
     def reads_failed(self, tokens: Sequence[int]) -> None:
         self.machine.reading.refused(tokens)
 
-    def on_peer_note(self, peer: int, note: Note) -> None:
-        if isinstance(note, RepairNote):
-            self.lane.submit(partial(self.maintenance.repairer.on_note, peer, note))
+    def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
+        if isinstance(message, RepairMessage):
+            self.lane.submit(partial(self.maintenance.repairer.on_message, peer, message))
         else:
-            self.lane.submit(partial(self.machine.on_peer_note, peer, note))
+            self.lane.submit(partial(self.machine.on_auxiliary_message, peer, message))
 
     # ----------------------------------------------------------------- snapshots
 

@@ -29,7 +29,7 @@ from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
+from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendAuxiliary
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Backup
 from rayft.actors.database.state_machine.events import ReadRequest
@@ -241,7 +241,7 @@ class PendingReads:
     def _ask(self, question: FreshnessAsked) -> bool:
         leader = self._replica.soft_state.leader
         if leader:
-            self._host.post(SendNote(leader, question))
+            self._host.post(SendAuxiliary(leader, question))
         return leader != 0
 
     # ----------------------------------------------------------------- waiting for an index

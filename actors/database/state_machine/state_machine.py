@@ -20,14 +20,14 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.scheduler import Replies
 from rayft.actors.database.execution.state_parts import PARTS
 from rayft.actors.database.rpc.peer_messages import (
+    AuxiliaryMessage,
     DigestFound,
     DiskRoom,
     EmptyEntryWanted,
     FreshnessTold,
     ImageWanted,
     MemoryRoom,
-    Note,
-    SendNote,
+    SendAuxiliary,
     ViewsWanted,
 )
 from rayft.actors.database.rpc.repair_messages import DamageReport
@@ -450,27 +450,27 @@ class StateMachine:
     # ----------------------------------------------------------------- other servers
 
     @confined_to(MACHINE)
-    def on_peer_note(self, peer: int, note: Note) -> None:
-        if isinstance(note, DigestFound) and peer in self.host.voters():
-            self.watch.reported(peer, note)
-        elif isinstance(note, ImageWanted):
+    def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
+        if isinstance(message, DigestFound) and peer in self.host.voters():
+            self.watch.reported(peer, message)
+        elif isinstance(message, ImageWanted):
             if peer not in self.host.witnesses():
-                text = f"diverged, and is being sent another state: {note.offset} bytes so far"
+                text = f"diverged, and is being sent another state: {message.offset} bytes so far"
                 self.note_health(peer, ServerNote(NoteKind.PROBLEM, text))
-            self.host.send_image(peer, note)
-        elif isinstance(note, (DiskRoom, MemoryRoom)):
-            self.room.on_report(peer, note)
-        elif isinstance(note, FreshnessTold):
-            self.reading.on_leader_index(note)
-        elif isinstance(note, EmptyEntryWanted):
-            self.writer.extend_log(note.index)
-        elif isinstance(note, ViewsWanted) and self._memory.can_spare(0):
-            self.kept_views.want(note.views)
+            self.host.send_image(peer, message)
+        elif isinstance(message, (DiskRoom, MemoryRoom)):
+            self.room.on_report(peer, message)
+        elif isinstance(message, FreshnessTold):
+            self.reading.on_leader_index(message)
+        elif isinstance(message, EmptyEntryWanted):
+            self.writer.extend_log(message.index)
+        elif isinstance(message, ViewsWanted) and self._memory.can_spare(0):
+            self.kept_views.want(message.views)
 
     @confined_to(MACHINE)
     def want_views(self, wanted: ViewsWanted) -> None:
         """Ask this server and the leader to retain the snapshots that reader processes need."""
-        self.on_peer_note(self.host.server_id, wanted)
+        self.on_auxiliary_message(self.host.server_id, wanted)
         self._tell_leader(wanted)
 
     @confined_to(MACHINE)
@@ -497,11 +497,11 @@ class StateMachine:
             log.warning("another server, whose disk has room, is to lead", servers=successors)
             self.host.post(TransferLeadership(NOBODYS_TOKEN, among=successors))
 
-    def _tell_leader(self, note: Note) -> None:
+    def _tell_leader(self, message: AuxiliaryMessage) -> None:
         """Send a note to the leader, if that is another server."""
         leader = self.replica.soft_state.leader
         if leader not in (0, self.host.server_id):
-            self.host.post(SendNote(leader, note))
+            self.host.post(SendAuxiliary(leader, message))
 
     def _compare_digests(self) -> None:
         """Report this server's digest, or as the leader drive the comparison forward."""

@@ -24,7 +24,7 @@ from rayft.actors.base.errors import DiskFailure, Diverged, Restart, RolledBack
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.codec import encode_replies
-from rayft.actors.database.rpc.peer_messages import FreshnessAsked, SendNote
+from rayft.actors.database.rpc.peer_messages import FreshnessAsked, SendAuxiliary
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import KeepCatalog, RaftInfo, Request
 from rayft.actors.database.rpc.shared_heartbeat import HeartbeatRecord
@@ -85,8 +85,8 @@ class _Mailbox(Mailbox):
     def post(self, event: Any, *, wakes: bool = True) -> None:
         if isinstance(event, ReadRequest):
             self._process.world.checks.read_asked(self._process, event.token)
-        elif isinstance(event, SendNote) and isinstance(event.note, FreshnessAsked):
-            self._process.world.checks.read_asked(self._process, ~event.note.question)
+        elif isinstance(event, SendAuxiliary) and isinstance(event.message, FreshnessAsked):
+            self._process.world.checks.read_asked(self._process, ~event.message.question)
         super().post(event, wakes=wakes)
 
 

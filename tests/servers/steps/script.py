@@ -25,7 +25,7 @@ from rayft.actors.database.gateway.http.bolt_client import BoltClient
 from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.rpc.codec import decode_replies, decode_requests, encode_replies
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.peer_messages import decode_note, is_note
+from rayft.actors.database.rpc.peer_messages import decode_auxiliary, is_auxiliary
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.server.event_loop import FromPeer
 from rayft.actors.database.server.mailbox import Finish, Lane
@@ -153,7 +153,9 @@ class Steps(LittleCluster):
         if not isinstance(event, FromPeer):
             return type(event).__name__
         encoded = server.assembly.sender.open(event.data, {})
-        messages = [(decode_note if is_note(one) else codec.decode)(one) for one in encoded]
+        messages = [
+            (decode_auxiliary if is_auxiliary(one) else codec.decode)(one) for one in encoded
+        ]
         return " + ".join(
             f"Append({len(one.entries)})" if isinstance(one, Append) else type(one).__name__
             for one in messages

@@ -17,7 +17,7 @@ from rayft.actors.database.rpc.repair_messages import (
     BlocksWanted,
     CheckpointOffered,
     CheckpointWanted,
-    RepairNote,
+    RepairMessage,
 )
 from rayft.actors.database.server.repair.block_server import NAMES_MAX
 from rayft.actors.database.server.repair.jobs import Job, JobRunner
@@ -50,28 +50,32 @@ class Fetching:
     Its jobs raise ``GraphError`` if they fail.
     """
 
-    def __init__(self, send: Callable[[int, RepairNote], None], clock: Callable[[], float]) -> None:
+    def __init__(
+        self, send: Callable[[int, RepairMessage], None], clock: Callable[[], float]
+    ) -> None:
         self._send = send
         self._clock = clock
         # Request numbers that differ from those of an earlier process.
         self._questions = itertools.count(int(clock() * 1e6))
         self._asked = 0, 0  # the peer id and the number of the pending request
-        self._answer: RepairNote | None = None
+        self._answer: RepairMessage | None = None
 
     def on_answer(self, peer: int, answer: BlocksFound | CheckpointOffered) -> None:
         if (peer, answer.question) == self._asked:
             self._answer = answer
 
     def _ask[Answer: (BlocksFound, CheckpointOffered)](
-        self, peer: int, note: BlocksWanted | CheckpointWanted, kind: type[Answer]
+        self, peer: int, message: BlocksWanted | CheckpointWanted, kind: type[Answer]
     ) -> Job[Answer]:
-        self._asked, began, sent_at = (peer, note.question), self._clock(), -inf
-        while not (isinstance(answer := self._answer, kind) and answer.question == note.question):
+        self._asked, began, sent_at = (peer, message.question), self._clock(), -inf
+        while not (
+            isinstance(answer := self._answer, kind) and answer.question == message.question
+        ):
             if self._clock() - began > SILENT_SECONDS:
                 raise NoAnswer(f"server {peer} does not answer")
             if self._clock() - sent_at >= REPEAT_SECONDS:
                 sent_at = self._clock()
-                self._send(peer, note)
+                self._send(peer, message)
             yield
         self._answer = None
         return answer

@@ -15,12 +15,12 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.database import owner_of
-from rayft.actors.database.rpc.peer_messages import SendNote
+from rayft.actors.database.rpc.peer_messages import SendAuxiliary
 from rayft.actors.database.rpc.repair_messages import (
     BlocksWanted,
     CheckpointWanted,
     DamageReport,
-    RepairNote,
+    RepairMessage,
 )
 from rayft.actors.database.server.repair.block_server import BlockServer
 from rayft.actors.database.server.repair.fetching import Fetching, NoAnswer, PartialCopy
@@ -144,22 +144,24 @@ class Repairer:
         if self._members():
             self._databases.suspend_without_past()
 
-    def on_note(self, peer: int, note: RepairNote) -> None:
-        if isinstance(note, DamageReport) and note.are_findings:
-            self._machine.note_findings(peer, note.notes)
-        elif isinstance(note, DamageReport):
-            self._machine.note_health(peer, *note.notes)
-        elif isinstance(note, BlocksWanted):
-            self._send(peer, self._block_server.blocks(peer, note))
-        elif isinstance(note, CheckpointWanted):
-            if (offered := self._block_server.checkpoint(peer, note, self._damaged())) is not None:
+    def on_message(self, peer: int, message: RepairMessage) -> None:
+        if isinstance(message, DamageReport) and message.are_findings:
+            self._machine.note_findings(peer, message.notes)
+        elif isinstance(message, DamageReport):
+            self._machine.note_health(peer, *message.notes)
+        elif isinstance(message, BlocksWanted):
+            self._send(peer, self._block_server.blocks(peer, message))
+        elif isinstance(message, CheckpointWanted):
+            if (
+                offered := self._block_server.checkpoint(peer, message, self._damaged())
+            ) is not None:
                 self._send(peer, offered)
         else:
-            self._fetching.on_answer(peer, note)
+            self._fetching.on_answer(peer, message)
             self._runner.resume()
 
-    def _send(self, peer: int, note: RepairNote) -> None:
-        self._machine.host.post(SendNote(peer, note))
+    def _send(self, peer: int, message: RepairMessage) -> None:
+        self._machine.host.post(SendAuxiliary(peer, message))
 
     def holds_checkpoint(self, *, is_needed: bool) -> bool:
         """Whether a checkpoint must wait until a suspended database's writes are replayed."""

@@ -11,7 +11,7 @@ from typing import Any
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.logs import log
 from rayft.actors.base.pace import Pace
-from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
+from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, SendAuxiliary
 from rayft.actors.database.state_machine.replica import Replica, Speculation
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.storage.disk import Disk
@@ -110,7 +110,7 @@ class SnapshotFetch:
         self._asked_at = self._heard_at = now
         self._asked_until = offsets.stop
         for offset in offsets:
-            self._post(SendNote(leader, ImageWanted(self._at_least, *self._mark, offset)))
+            self._post(SendAuxiliary(leader, ImageWanted(self._at_least, *self._mark, offset)))
 
     def _go_on(self, chunk: ImageChunk, leader: int, now: float) -> None:
         """Request the next chunks, once those that were requested have come or are of no use."""

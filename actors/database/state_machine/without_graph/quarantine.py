@@ -30,7 +30,7 @@ from msgspec import Struct
 from msgspec.structs import asdict, replace
 
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Restart
-from rayft.actors.database.rpc.peer_messages import ImageChunk, Note
+from rayft.actors.database.rpc.peer_messages import AuxiliaryMessage, ImageChunk
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.database.state_machine.without_graph.log_only import LogOnlyMachine, SnapshotFetch
 from rayft.actors.database.storage.disk import Disk
@@ -182,9 +182,9 @@ class QuarantinedMachine(LogOnlyMachine):
         if self.replica.applied_index >= self._at_least:
             self._close("")
 
-    def on_peer_note(self, peer: int, note: Note) -> None:
-        if isinstance(note, ImageChunk) and peer == self._leader:
-            self._fetch.take(note, peer, self._clock())
+    def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
+        if isinstance(message, ImageChunk) and peer == self._leader:
+            self._fetch.take(message, peer, self._clock())
             self._maybe_close()
 
     def sweep(self, now: float) -> None:

@@ -8,7 +8,12 @@ no end: a server that runs can tell ``rayft status`` about the entry.
 
 from rayft.actors.base.errors import Restart
 from rayft.actors.base.logs import log
-from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
+from rayft.actors.database.rpc.peer_messages import (
+    AuxiliaryMessage,
+    ImageChunk,
+    ImageWanted,
+    SendAuxiliary,
+)
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.database.state_machine.failed_entry import repeated_failure_text
 from rayft.actors.database.state_machine.without_graph.log_only import RETRY_SECONDS, LogOnlyMachine
@@ -30,13 +35,15 @@ class WaitingMachine(LogOnlyMachine):
     def restored(self) -> None:
         raise Restart("the server has received a newer state")
 
-    def on_peer_note(self, peer: int, note: Note) -> None:
+    def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
         """Enter quarantine once the leader shows a snapshot from after the entry."""
         index = self.host.failed_index
-        if isinstance(note, ImageChunk) and peer == self._leader and note.index >= index:
+        if isinstance(message, ImageChunk) and peer == self._leader and message.index >= index:
             self._give_up(Divergence(index, index, self._failure))
 
     def sweep(self, now: float) -> None:
         if self._leader and now - self._asked_at >= RETRY_SECONDS:
             self._asked_at = now
-            self.host.post(SendNote(self._leader, ImageWanted(self.host.failed_index, 0, 0, 0)))
+            self.host.post(
+                SendAuxiliary(self._leader, ImageWanted(self.host.failed_index, 0, 0, 0))
+            )

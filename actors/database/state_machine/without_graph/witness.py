@@ -11,7 +11,12 @@ It leads only to bring another server up to date (``raft/handover.py``), and ser
 from collections.abc import Callable, Sequence
 
 from rayft.actors.base.logs import log
-from rayft.actors.database.rpc.peer_messages import DiskRoom, ImageChunk, ImageWanted, Note
+from rayft.actors.database.rpc.peer_messages import (
+    AuxiliaryMessage,
+    DiskRoom,
+    ImageChunk,
+    ImageWanted,
+)
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.log_commands import ClusterNamed, FormatRaised
 from rayft.actors.database.state_machine.replica import Speculation
@@ -85,14 +90,14 @@ class WitnessMachine(LogOnlyMachine):
         self._note_cluster()
         self._end_fetch(None)
 
-    def on_peer_note(self, peer: int, note: Note) -> None:
-        if isinstance(note, ImageChunk) and self._fetch is not None and peer == self._leader:
-            self._fetch.take(note, peer, self._clock())
+    def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
+        if isinstance(message, ImageChunk) and self._fetch is not None and peer == self._leader:
+            self._fetch.take(message, peer, self._clock())
             self._maybe_adopt()
-        elif isinstance(note, ImageWanted):
-            self.host.send_image(peer, note)
-        elif isinstance(note, DiskRoom):
-            self.room.on_report(peer, note)
+        elif isinstance(message, ImageWanted):
+            self.host.send_image(peer, message)
+        elif isinstance(message, DiskRoom):
+            self.room.on_report(peer, message)
 
     def sweep(self, now: float) -> None:
         self._report_room(with_memory=False)

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from little_cluster import LittleCluster
 
 from rayft.actors.database.rpc.peer_messages import (
+    AuxiliaryMessage,
     Connected,
     DigestFound,
     DiskRoom,
@@ -16,10 +17,9 @@ from rayft.actors.database.rpc.peer_messages import (
     FreshnessTold,
     ImageChunk,
     ImageWanted,
-    Note,
-    decode_note,
-    encode_note,
-    is_note,
+    decode_auxiliary,
+    encode_auxiliary,
+    is_auxiliary,
 )
 from rayft.actors.database.server.event_loop import FromPeer
 from rayft.actors.raft import codec
@@ -39,39 +39,39 @@ NOTES = st.one_of(
 
 
 @given(NOTES)
-def test_there_and_back(note: Note) -> None:
-    data = encode_note(note)
-    assert is_note(data)
-    assert decode_note(data) == note
+def test_there_and_back(message: AuxiliaryMessage) -> None:
+    data = encode_auxiliary(message)
+    assert is_auxiliary(data)
+    assert decode_auxiliary(data) == message
 
 
 @given(NOTES)
 @settings(max_examples=100)
-def test_cut_short_is_refused(note: Note) -> None:
-    data = encode_note(note)
-    whole = 33 if isinstance(note, ImageChunk) else len(data)
+def test_cut_short_is_refused(message: AuxiliaryMessage) -> None:
+    data = encode_auxiliary(message)
+    whole = 33 if isinstance(message, ImageChunk) else len(data)
     for size in range(whole):
         with pytest.raises(ValueError, match="damaged"):
-            decode_note(data[:size])
+            decode_auxiliary(data[:size])
 
 
 @given(st.binary(max_size=60))
 @settings(max_examples=100)
 def test_noise_is_refused_or_is_a_note(data: bytes) -> None:
     try:
-        assert encode_note(decode_note(data)) == data
+        assert encode_auxiliary(decode_auxiliary(data)) == data
     except ValueError:
         pass
 
 
 def test_a_read_index_has_the_form_of_the_last_release() -> None:
-    assert encode_note(FreshnessAsked(7, term=3)) == struct.pack("<BII", 0xD5, 7, 3)
-    assert encode_note(FreshnessTold(7, 99)) == struct.pack("<BQQ", 0xD6, 7, 99)
+    assert encode_auxiliary(FreshnessAsked(7, term=3)) == struct.pack("<BII", 0xD5, 7, 3)
+    assert encode_auxiliary(FreshnessTold(7, 99)) == struct.pack("<BQQ", 0xD6, 7, 99)
 
 
 def test_rafts_messages_are_none() -> None:
-    assert not is_note(codec.encode(VoteRequest(1, 2, 3, 4, 5)))
-    assert not is_note(b"")
+    assert not is_auxiliary(codec.encode(VoteRequest(1, 2, 3, 4, 5)))
+    assert not is_auxiliary(b"")
 
 
 def test_a_server_drops_what_it_cannot_read() -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
-from rayft.actors.database.rpc.peer_messages import Connected, SendNote
+from rayft.actors.database.rpc.peer_messages import Connected, SendAuxiliary
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
 from rayft.actors.database.server.administration_server import (
@@ -64,7 +64,7 @@ class Node:
         self.sender = EnvelopeSealer(
             server_id, 1, CLUSTER, directory(server_id), on_met=self.met.__setitem__
         )
-        ports = MonitorPorts(send=lambda peer, note: self.events.append(SendNote(peer, note)))
+        ports = MonitorPorts(send=lambda peer, note: self.events.append(SendAuxiliary(peer, note)))
         self.administrator = Administrator(
             core,
             self._reply,
@@ -138,7 +138,7 @@ class Cluster:
         for node in self.nodes.values():
             others = tuple((i, 1) for i in self.nodes if i not in (node.id, *apart))
             for peer in self.nodes.keys() - {node.id}:
-                node.advance(SendNote(peer, Connected(others)))
+                node.advance(SendAuxiliary(peer, Connected(others)))
         self.deliver()
 
     def start(self, server_id: int) -> Node:
@@ -296,8 +296,8 @@ def test_a_server_that_could_not_lead_yet_is_shown(cluster: Cluster) -> None:
     """It has all of the log after a start, and takes seconds to apply it."""
     leader = cluster.leader
     for unapplied, note in ((1_001, "is applying its log and could not lead yet"), (1_000, "")):
-        cluster.nodes[2].advance(SendNote(leader.id, Connected(((3, 1),), unapplied)))
-        cluster.nodes[3].advance(SendNote(leader.id, Connected(((2, 1),))))
+        cluster.nodes[2].advance(SendAuxiliary(leader.id, Connected(((3, 1),), unapplied)))
+        cluster.nodes[3].advance(SendAuxiliary(leader.id, Connected(((2, 1),))))
         cluster.deliver()
         assert cluster.rows()[2]["note"] == note
 

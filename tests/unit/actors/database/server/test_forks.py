@@ -8,7 +8,7 @@ from little_cluster import LittleCluster, Server
 from test_witness import two_and_a_witness
 
 from rayft.actors.base.errors import RolledBack
-from rayft.actors.database.rpc.peer_messages import LastSeenRecords, encode_note
+from rayft.actors.database.rpc.peer_messages import LastSeenRecords, encode_auxiliary
 from rayft.actors.database.rpc.replies import Status
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -180,7 +180,7 @@ def test_a_copy_of_a_peer_retires_nobody_who_works():
     for server in cluster.servers.values():
         seen = server.assembly.rollbacks.own_last_seen()
         later = seen._replace(incarnation=seen.incarnation + 1, incarnation_id="copy")
-        server.inbox.deliver(encode_note(LastSeenRecords((later,))))
+        server.inbox.deliver(encode_auxiliary(LastSeenRecords((later,))))
     write(cluster, "New")
     assert retired(cluster) == []
     assert leader.leads

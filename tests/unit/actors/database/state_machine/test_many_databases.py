@@ -10,7 +10,7 @@ from rayft.actors.database.databases import changes as c
 from rayft.actors.database.databases.directory import decode_records
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.dialects import DIALECTS
-from rayft.actors.database.rpc.peer_messages import FreshnessTold, SendNote
+from rayft.actors.database.rpc.peer_messages import FreshnessTold, SendAuxiliary
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS, Begin, Commit, Request
 from rayft.actors.database.state_machine import log_commands
@@ -167,8 +167,8 @@ def _read_behind(bench: Bench, follower: OneMachine, database: str) -> Reply:
     read = bench.request(Autocommit, NAMES, database=database, read_only=True, staleness_ms_max=0)
     follower.send(read)
     assert not follower.replies
-    asked = [event.note for event in follower.posted if isinstance(event, SendNote)][-1]
-    follower.machine.on_peer_note(1, FreshnessTold(asked.question, len(bench.log)))
+    asked = [event.message for event in follower.posted if isinstance(event, SendAuxiliary)][-1]
+    follower.machine.on_auxiliary_message(1, FreshnessTold(asked.question, len(bench.log)))
     bench.feed(2)
     return follower.take()[read.id]
 

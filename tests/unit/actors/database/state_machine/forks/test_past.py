@@ -14,7 +14,7 @@ from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases import changes as c
 from rayft.actors.database.past import past
 from rayft.actors.database.rpc import requests
-from rayft.actors.database.rpc.peer_messages import FreshnessTold, SendNote
+from rayft.actors.database.rpc.peer_messages import FreshnessTold, SendAuxiliary
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import ANY_STALENESS
 from rayft.actors.database.state_machine import log_commands
@@ -144,8 +144,8 @@ def test_a_follower_that_lacks_a_moment_asks_the_leader(bench: History) -> None:
     assert values(follower.ask(reads[0])) == ["a"]
     follower.send(reads[1])
     assert not follower.replies
-    asked = [event.note for event in follower.posted if isinstance(event, SendNote)][-1]
-    follower.machine.on_peer_note(1, FreshnessTold(asked.question, len(bench.log)))
+    asked = [event.message for event in follower.posted if isinstance(event, SendAuxiliary)][-1]
+    follower.machine.on_auxiliary_message(1, FreshnessTold(asked.question, len(bench.log)))
     bench.feed(2)
     assert values(follower.take()[reads[1].id]) == ["a", "b", "c"]
 
