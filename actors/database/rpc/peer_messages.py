@@ -4,8 +4,8 @@ A message travels in the same envelope as Raft's messages (``envelope.py``), and
 identifies its type::
 
     0xD1 digest        index u64, digest 16 bytes
-    0xD2 image wanted  at least u64, index u64, term u64, offset u64
-    0xD3 image chunk   index u64, term u64, offset u64, total u64, then data
+    0xD2 piece wanted  at least u64, index u64, term u64, offset u64
+    0xD3 piece         index u64, term u64, offset u64, total u64, then data
     0xD4 disk          free bytes u64
     0xD5 asked         question u32, term u32
     0xD6 answered      question u32, 4 zero bytes, index u64
@@ -57,7 +57,7 @@ class DigestFound(Struct, frozen=True):
     digest: bytes
 
 
-class ImageWanted(Struct, frozen=True):
+class SnapshotPieceWanted(Struct, frozen=True):
     """A request for a chunk of the snapshot (index, term) from ``offset`` on.
 
     If that snapshot is unavailable, or ``index`` is 0, the request is for the newest snapshot from
@@ -70,7 +70,7 @@ class ImageWanted(Struct, frozen=True):
     offset: int
 
 
-class ImageChunk(Struct, frozen=True):
+class SnapshotPiece(Struct, frozen=True):
     """A piece of the file of a snapshot; ``total`` is the size of the file."""
 
     index: int
@@ -162,8 +162,8 @@ class History(Struct, frozen=True):
 
 AuxiliaryMessage = (
     DigestFound
-    | ImageWanted
-    | ImageChunk
+    | SnapshotPieceWanted
+    | SnapshotPiece
     | DiskRoom
     | MemoryRoom
     | EmptyEntryWanted
@@ -183,7 +183,7 @@ AuxiliaryMessage = (
 # The messages of a fixed size, by their first byte. Their fields follow it in their order.
 _FIXED: dict[int, tuple[type[AuxiliaryMessage], struct.Struct]] = {
     _DIGEST: (DigestFound, struct.Struct("<BQ16s")),
-    _WANTED: (ImageWanted, struct.Struct("<BQQQQ")),
+    _WANTED: (SnapshotPieceWanted, struct.Struct("<BQQQQ")),
     _DISK: (DiskRoom, struct.Struct("<BQ")),
     _ASKED: (FreshnessAsked, struct.Struct("<BII")),
     _ANSWERED: (FreshnessTold, struct.Struct("<BI4xQ")),
@@ -216,7 +216,7 @@ def encode_auxiliary(message: AuxiliaryMessage) -> bytes:
         first, form = _FIXED_BY_CLASS[type(message)]
         return form.pack(first, *structs.astuple(message))
     match message:
-        case ImageChunk():
+        case SnapshotPiece():
             head = _CHUNK_FORM.pack(
                 _CHUNK, message.index, message.term, message.offset, message.total
             )
@@ -253,7 +253,7 @@ def decode_auxiliary(data: bytes) -> AuxiliaryMessage:
                 return Connected(tuple(_CONNECTED_FORM.iter_unpack(servers)), unapplied)
         if data[0] == _CHUNK:
             _, index, term, offset, total = _CHUNK_FORM.unpack_from(data)
-            return ImageChunk(index, term, offset, total, data[_CHUNK_FORM.size :])
+            return SnapshotPiece(index, term, offset, total, data[_CHUNK_FORM.size :])
         if data[0] == _VIEWS:
             return ViewsWanted(tuple(_VIEW_FORM.iter_unpack(data[1:])))
         if data[0] == _LAST_SEEN:

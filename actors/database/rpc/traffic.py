@@ -8,7 +8,7 @@ type of a message decides its kind, and its size does not: messages of one strea
 from enum import IntEnum
 
 from rayft.actors.database.rpc.morsel_messages import MorselMessage
-from rayft.actors.database.rpc.peer_messages import AuxiliaryMessage, ImageChunk
+from rayft.actors.database.rpc.peer_messages import AuxiliaryMessage, SnapshotPiece
 from rayft.actors.database.rpc.repair_messages import BlocksFound
 from rayft.actors.raft.messages import Append, PeerMessage, SnapshotChunk
 
@@ -24,7 +24,7 @@ class Traffic(IntEnum):
     BULK = 1  # log entries, snapshots, blocks, the parts of parallel reads
 
 
-_BULK_TYPES = frozenset({Append, SnapshotChunk, ImageChunk, BlocksFound, MorselMessage})
+_BULK_TYPES = frozenset({Append, SnapshotChunk, SnapshotPiece, BlocksFound, MorselMessage})
 
 
 def traffic_of(message: PeerMessage | AuxiliaryMessage) -> Traffic:

@@ -27,8 +27,8 @@ from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import (
     History,
-    ImageWanted,
     LastSeenRecords,
+    SnapshotPieceWanted,
     encode_auxiliary,
 )
 from rayft.actors.database.rpc.repair_messages import DamageReport
@@ -167,7 +167,7 @@ class Assembly:
             self.core,
             self.sender,
             opened.keeper,
-            self._send_image,
+            self._send_snapshot_piece,
         )
         kept_views = KeptViews(lambda: self.replica, environment.clock)
         self.morsels, self.relay = self._build_exchange(host, kept_views)
@@ -255,8 +255,8 @@ class Assembly:
     def _reachable_members(self) -> set[int]:
         return other_members(self.core) & set(self.connected())
 
-    def _send_image(self, peer: int, wanted: ImageWanted) -> None:
-        self.log_thread.send_image(peer, wanted, self.machine_thread.save_now)
+    def _send_snapshot_piece(self, peer: int, wanted: SnapshotPieceWanted) -> None:
+        self.log_thread.send_snapshot_piece(peer, wanted, self.machine_thread.save_now)
 
     def _new_monitor(self) -> HealthMonitor:
         settings = self.settings

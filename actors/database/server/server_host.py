@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
 from rayft.actors.database.rpc.peer_messages import (
-    ImageWanted,
+    SnapshotPieceWanted,
 )
 from rayft.actors.database.server.environment import (
     OpenDataDirectory,
@@ -31,7 +31,7 @@ from rayft.actors.raft.round_trip import QuorumRoundTrip
 class ServerHost:
     """The ``Host`` of a server's state machine.
 
-    ``send_image`` sends a peer a piece of a snapshot.
+    ``send_snapshot_piece`` sends a peer a piece of a snapshot.
     """
 
     def __init__(
@@ -43,7 +43,7 @@ class ServerHost:
         core: RaftCore,
         sender: EnvelopeSealer,
         keeper: ServerKeeper,
-        send_image: Callable[[int, ImageWanted], None],
+        send_snapshot_piece: Callable[[int, SnapshotPieceWanted], None],
     ) -> None:
         self.server_id = settings.server_id
         self.replication_timeout_s = settings.replication_timeout_ms / 1000
@@ -51,7 +51,7 @@ class ServerHost:
         self.post = mailbox.post
         self.post_applied = mailbox.post_applied
         self.submit = mailbox.machine.submit
-        self.send_image = send_image
+        self.send_snapshot_piece = send_snapshot_piece
         self.new_id = surroundings.new_cluster_id
         self.diverged = keeper.open_case
         self._directory = directory

@@ -21,9 +21,9 @@ from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.health.meters import DiskMeter
 from rayft.actors.database.rpc.peer_messages import (
     AuxiliaryMessage,
-    ImageChunk,
-    ImageWanted,
     SendAuxiliary,
+    SnapshotPiece,
+    SnapshotPieceWanted,
 )
 from rayft.actors.database.rpc.repair_messages import RepairMessage
 from rayft.actors.database.server.adoption import Adoption
@@ -220,7 +220,9 @@ class LogThread:
 
         self._submit(task)
 
-    def send_image(self, peer: int, wanted: ImageWanted, on_missing: Callable[[int], None]) -> None:
+    def send_snapshot_piece(
+        self, peer: int, wanted: SnapshotPieceWanted, on_missing: Callable[[int], None]
+    ) -> None:
         """Send a peer a chunk of a snapshot, or call ``on_missing`` if none is new enough."""
 
         def task() -> None:
@@ -228,14 +230,14 @@ class LogThread:
             if name is None or mark_of(name)[0] < wanted.at_least:
                 on_missing(wanted.at_least)
             elif chunk := self._read(name, wanted, IMAGE_CHUNK_BYTES):
-                self._post(SendAuxiliary(peer, ImageChunk(*chunk)))
+                self._post(SendAuxiliary(peer, SnapshotPiece(*chunk)))
 
         self._submit(task)
 
     def _read(
-        self, name: str, wanted: SnapshotWanted | ImageWanted, size: int
+        self, name: str, wanted: SnapshotWanted | SnapshotPieceWanted, size: int
     ) -> tuple[int, int, int, int, bytes] | None:
-        """Read a chunk of a snapshot, and return the fields of an ``ImageChunk``.
+        """Read a chunk of a snapshot, and return the fields of an ``SnapshotPiece``.
 
         The result is None if the file is missing or damaged. The peer then asks again.
         """

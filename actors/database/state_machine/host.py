@@ -8,7 +8,7 @@ from collections.abc import Collection
 from typing import Any, Protocol
 
 from rayft.actors.database.execution.runtime import Task
-from rayft.actors.database.rpc.peer_messages import ImageWanted
+from rayft.actors.database.rpc.peer_messages import SnapshotPieceWanted
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.raft.round_trip import QuorumRoundTrip
 
@@ -64,5 +64,5 @@ class Host(Protocol):
         Unless ``awaits_leader`` is empty, it describes the failure, and that process only waits.
         """
 
-    def send_image(self, peer: int, wanted: ImageWanted) -> None:
+    def send_snapshot_piece(self, peer: int, wanted: SnapshotPieceWanted) -> None:
         """Send a piece of a snapshot to a witness, or to a server in quarantine."""

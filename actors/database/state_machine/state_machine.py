@@ -25,9 +25,9 @@ from rayft.actors.database.rpc.peer_messages import (
     DiskRoom,
     EmptyEntryWanted,
     FreshnessTold,
-    ImageWanted,
     MemoryRoom,
     SendAuxiliary,
+    SnapshotPieceWanted,
     ViewsWanted,
 )
 from rayft.actors.database.rpc.repair_messages import DamageReport
@@ -453,11 +453,11 @@ class StateMachine:
     def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
         if isinstance(message, DigestFound) and peer in self.host.voters():
             self.watch.reported(peer, message)
-        elif isinstance(message, ImageWanted):
+        elif isinstance(message, SnapshotPieceWanted):
             if peer not in self.host.witnesses():
                 text = f"diverged, and is being sent another state: {message.offset} bytes so far"
                 self.note_health(peer, ServerNote(NoteKind.PROBLEM, text))
-            self.host.send_image(peer, message)
+            self.host.send_snapshot_piece(peer, message)
         elif isinstance(message, (DiskRoom, MemoryRoom)):
             self.room.on_report(peer, message)
         elif isinstance(message, FreshnessTold):

@@ -137,7 +137,7 @@ class OneMachine:
     def post_applied(self, *news: Any) -> None:
         pass
 
-    cluster_changed = diverged = send_image = post_applied
+    cluster_changed = diverged = send_snapshot_piece = post_applied
 
     def send(self, *requests: Request) -> None:
         self.dispatcher.submit(GATEWAY, requests)

@@ -11,7 +11,11 @@ from typing import Any
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.logs import log
 from rayft.actors.base.pace import Pace
-from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, SendAuxiliary
+from rayft.actors.database.rpc.peer_messages import (
+    SendAuxiliary,
+    SnapshotPiece,
+    SnapshotPieceWanted,
+)
 from rayft.actors.database.state_machine.replica import Replica, Speculation
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.storage.disk import Disk
@@ -64,9 +68,9 @@ class LogOnlyMachine(StateMachine):
 class SnapshotFetch:
     """Fetches a snapshot from the leader that covers the log up to ``at_least`` or further.
 
-    The leader takes one if it has none (``threads.LogThread.send_image``). ``name`` is set when the
-    snapshot's file is in ``directory``, and has been checked as every snapshot is. The blocks of a
-    checkpoint go to ``snapshots``, where they are kept until ``close``.
+    The leader takes one if it has none (``threads.LogThread.send_snapshot_piece``). ``name`` is set
+    when the snapshot's file is in ``directory``, and has been checked as every snapshot is. The
+    blocks of a checkpoint go to ``snapshots``, where they are kept until ``close``.
     """
 
     def __init__(
@@ -110,9 +114,11 @@ class SnapshotFetch:
         self._asked_at = self._heard_at = now
         self._asked_until = offsets.stop
         for offset in offsets:
-            self._post(SendAuxiliary(leader, ImageWanted(self._at_least, *self._mark, offset)))
+            self._post(
+                SendAuxiliary(leader, SnapshotPieceWanted(self._at_least, *self._mark, offset))
+            )
 
-    def _go_on(self, chunk: ImageChunk, leader: int, now: float) -> None:
+    def _go_on(self, chunk: SnapshotPiece, leader: int, now: float) -> None:
         """Request the next chunks, once those that were requested have come or are of no use."""
         self._heard_at, size = now, len(chunk.data)
         if self.offset != chunk.offset + size or not chunk.offset:
@@ -122,7 +128,7 @@ class SnapshotFetch:
             end = min(self.offset + self._pace.scale * size, chunk.total)
             self._ask_for(leader, range(self.offset, end, size), now)
 
-    def take(self, chunk: ImageChunk, leader: int, now: float) -> None:
+    def take(self, chunk: SnapshotPiece, leader: int, now: float) -> None:
         """Store a chunk of the leader's snapshot. A chunk that is out of sequence is ignored."""
         if self.name or chunk.index < self._at_least or not chunk.data:
             return

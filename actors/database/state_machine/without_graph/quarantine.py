@@ -30,7 +30,7 @@ from msgspec import Struct
 from msgspec.structs import asdict, replace
 
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Restart
-from rayft.actors.database.rpc.peer_messages import AuxiliaryMessage, ImageChunk
+from rayft.actors.database.rpc.peer_messages import AuxiliaryMessage, SnapshotPiece
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.database.state_machine.without_graph.log_only import LogOnlyMachine, SnapshotFetch
 from rayft.actors.database.storage.disk import Disk
@@ -183,7 +183,7 @@ class QuarantinedMachine(LogOnlyMachine):
             self._close("")
 
     def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
-        if isinstance(message, ImageChunk) and peer == self._leader:
+        if isinstance(message, SnapshotPiece) and peer == self._leader:
             self._fetch.take(message, peer, self._clock())
             self._maybe_close()
 

@@ -10,9 +10,9 @@ from rayft.actors.base.errors import Restart
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.peer_messages import (
     AuxiliaryMessage,
-    ImageChunk,
-    ImageWanted,
     SendAuxiliary,
+    SnapshotPiece,
+    SnapshotPieceWanted,
 )
 from rayft.actors.database.state_machine.divergence import Divergence
 from rayft.actors.database.state_machine.failed_entry import repeated_failure_text
@@ -38,12 +38,12 @@ class WaitingMachine(LogOnlyMachine):
     def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
         """Enter quarantine once the leader shows a snapshot from after the entry."""
         index = self.host.failed_index
-        if isinstance(message, ImageChunk) and peer == self._leader and message.index >= index:
+        if isinstance(message, SnapshotPiece) and peer == self._leader and message.index >= index:
             self._give_up(Divergence(index, index, self._failure))
 
     def sweep(self, now: float) -> None:
         if self._leader and now - self._asked_at >= RETRY_SECONDS:
             self._asked_at = now
             self.host.post(
-                SendAuxiliary(self._leader, ImageWanted(self.host.failed_index, 0, 0, 0))
+                SendAuxiliary(self._leader, SnapshotPieceWanted(self.host.failed_index, 0, 0, 0))
             )

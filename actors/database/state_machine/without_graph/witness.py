@@ -14,8 +14,8 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.peer_messages import (
     AuxiliaryMessage,
     DiskRoom,
-    ImageChunk,
-    ImageWanted,
+    SnapshotPiece,
+    SnapshotPieceWanted,
 )
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.log_commands import ClusterNamed, FormatRaised
@@ -91,11 +91,11 @@ class WitnessMachine(LogOnlyMachine):
         self._end_fetch(None)
 
     def on_auxiliary_message(self, peer: int, message: AuxiliaryMessage) -> None:
-        if isinstance(message, ImageChunk) and self._fetch is not None and peer == self._leader:
+        if isinstance(message, SnapshotPiece) and self._fetch is not None and peer == self._leader:
             self._fetch.take(message, peer, self._clock())
             self._maybe_adopt()
-        elif isinstance(message, ImageWanted):
-            self.host.send_image(peer, message)
+        elif isinstance(message, SnapshotPieceWanted):
+            self.host.send_snapshot_piece(peer, message)
         elif isinstance(message, DiskRoom):
             self.room.on_report(peer, message)
 

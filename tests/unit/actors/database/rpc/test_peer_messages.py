@@ -15,8 +15,8 @@ from rayft.actors.database.rpc.peer_messages import (
     EmptyEntryWanted,
     FreshnessAsked,
     FreshnessTold,
-    ImageChunk,
-    ImageWanted,
+    SnapshotPiece,
+    SnapshotPieceWanted,
     decode_auxiliary,
     encode_auxiliary,
     is_auxiliary,
@@ -28,8 +28,8 @@ from rayft.actors.raft.messages import VoteRequest
 U32, U64 = st.integers(0, 2**32 - 1), st.integers(0, 2**64 - 1)
 NOTES = st.one_of(
     st.builds(DigestFound, U64, st.binary(min_size=16, max_size=16)),
-    st.builds(ImageWanted, U64, U64, U64, U64),
-    st.builds(ImageChunk, U64, U64, U64, U64, st.binary(max_size=40)),
+    st.builds(SnapshotPieceWanted, U64, U64, U64, U64),
+    st.builds(SnapshotPiece, U64, U64, U64, U64, st.binary(max_size=40)),
     st.builds(DiskRoom, U64),
     st.builds(EmptyEntryWanted, U64),
     st.builds(FreshnessAsked, U32, U32),
@@ -49,7 +49,7 @@ def test_there_and_back(message: AuxiliaryMessage) -> None:
 @settings(max_examples=100)
 def test_cut_short_is_refused(message: AuxiliaryMessage) -> None:
     data = encode_auxiliary(message)
-    whole = 33 if isinstance(message, ImageChunk) else len(data)
+    whole = 33 if isinstance(message, SnapshotPiece) else len(data)
     for size in range(whole):
         with pytest.raises(ValueError, match="damaged"):
             decode_auxiliary(data[:size])

@@ -550,7 +550,8 @@ def test_show_servers_notes_a_silent_gateway_for_a_while() -> None:
 def test_show_servers_tells_what_is_the_matter() -> None:
     cluster, victim = quarantined()
     leader = cluster.leader()
-    leader.assembly.machine.host.send_image = lambda peer, wanted: None  # it stays as it is
+    # It stays as it is.
+    leader.assembly.machine.host.send_snapshot_piece = lambda peer, wanted: None
     victim.start()
     cluster.pass_time(3.0)
     assert "diverged" in leader.machine.unhealthy()[victim.id][0].text
@@ -577,7 +578,7 @@ def test_a_snapshot_that_raft_sends_meanwhile_does_as_well() -> None:
     assert write_until(cluster, lambda: not victim.alive)
     last = victim.core.last_index
     assert write_until(cluster, lambda: leader.core.status().first_index > last + 1)
-    leader.assembly.machine.host.send_image = lambda peer, wanted: None
+    leader.assembly.machine.host.send_snapshot_piece = lambda peer, wanted: None
     victim.start()
     heal(cluster, victim)
     assert_equal(cluster)
