@@ -44,7 +44,7 @@ Status = Mapping[str, Any]
 Statuses = Mapping[tuple[int, int], Status]
 
 
-class RenewalTurn:
+class RenewalOrder:
     """Decides when a host that needs a restart may have it."""
 
     def __init__(self, server_id: int) -> None:
@@ -52,7 +52,7 @@ class RenewalTurn:
         self._clear_polls = 0
         self._leaderless_since: float | None = None
 
-    def has_come(
+    def is_due(
         self, statuses: Statuses, now: float, *, is_expired: bool, is_repair: bool = False
     ) -> bool:
         own = {group: one for (group, host), one in statuses.items() if host == self._server_id}
@@ -141,17 +141,17 @@ class Renewals:
 
     def wait(self) -> str:
         """Wait until this host is to restart, and return the reason; "" once it stops anyway."""
-        turn = RenewalTurn(self._server_id)
+        order = RenewalOrder(self._server_id)
         while not self._stopping.wait(POLL_SECONDS):
             repair = next(iter(self.repairs.copy().values()), "")
             reason = repair or (_FOR_CERTIFICATE if self._needs_certificate() else "")
             self.is_wanted = bool(reason) and not self.start_problem(is_repair=bool(repair))
             if not self.is_wanted:
-                turn = RenewalTurn(self._server_id)
+                order = RenewalOrder(self._server_id)
             elif (
-                self._has_come(turn, is_repair=bool(repair))
+                self._is_due(order, is_repair=bool(repair))
                 and not self._check.rehearse(is_planned_restart=not repair)
-                and self._has_come(turn, is_repair=bool(repair))  # the rehearsal has taken a while
+                and self._is_due(order, is_repair=bool(repair))  # the rehearsal has taken a while
                 and (self.repairs or not repair)
             ):
                 return reason
@@ -160,14 +160,14 @@ class Renewals:
     def _needs_certificate(self) -> bool:
         return ray_certificate() is not None and self._secrets.report(time.time()).needs_restart
 
-    def _has_come(self, turn: RenewalTurn, *, is_repair: bool) -> bool:
+    def _is_due(self, order: RenewalOrder, *, is_repair: bool) -> bool:
         servers = [actor for actor in self._actors() if actor.kind == "server"]
         if is_repair and not any(server.server_id == self._server_id for server in servers):
             return True
         of_ray = ray_certificate()
         is_expired = of_ray is not None and time.time() > of_ray.validity.expires
         statuses = _statuses(servers, self._server_id)
-        return turn.has_come(statuses, time.monotonic(), is_expired=is_expired, is_repair=is_repair)
+        return order.is_due(statuses, time.monotonic(), is_expired=is_expired, is_repair=is_repair)
 
 
 def _statuses(servers: Sequence[Introduction], own_id: int) -> Statuses:

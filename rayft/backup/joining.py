@@ -250,8 +250,8 @@ def _in_order(
     """
     places: dict[tuple[int, int], list[tuple[int, int]]] = {graph: [] for graph in graphs}
     with temporary_file() as path, path.open("w+b") as file:
-        for turn in zip_longest(*(part.pieces for part in parts.values())):
-            for group, piece in zip(parts, turn, strict=True):
+        for row in zip_longest(*(part.pieces for part in parts.values())):
+            for group, piece in zip(parts, row, strict=True):
                 if piece is None:
                     continue
                 number, data = piece

@@ -34,8 +34,8 @@ else:
 LOOK_SECONDS = 60.0
 PASS_SECONDS = 24 * 3600.0
 # The limits on the work after one of the server's sweeps, of which there are two a second.
-TURN_SECONDS = 0.005
-TURN_STEPS = 32
+SLICE_SECONDS = 0.005
+SLICE_STEPS = 32
 # The number of entities that a note about duplicates names.
 _NAMED_MAX = 4
 
@@ -144,9 +144,9 @@ class IndexWatch:
 
     def _check(self, root: Root, checks: list[index_check.IndexCheck]) -> None:
         """Take a few steps, in a thread of their own, since they may have to wait for the disk."""
-        until = self._clock() + TURN_SECONDS
+        until = self._clock() + SLICE_SECONDS
         try:
-            for _ in range(TURN_STEPS):
+            for _ in range(SLICE_STEPS):
                 checks[-1].step(root)
                 if checks[-1].is_done:
                     checks.pop()

@@ -48,7 +48,7 @@ else:
 POLL_SECONDS = 0.25
 LOCK_POLL_SECONDS = 0.02
 # How long to wait for another server that is starting, and for an older one that is ending.
-TURN_SECONDS_MAX = 20.0
+LOCK_WAIT_SECONDS_MAX = 20.0
 REPLACE_SECONDS_MAX = 150.0
 # How long a server that gives way waits for a moment without statements and open results.
 GIVE_WAY_SECONDS_MAX = 30.0
@@ -140,10 +140,10 @@ def _is_closing(server: Announcement) -> bool:
 
 
 @contextmanager
-def _turn_to_start(root: Path) -> Iterator[None]:
+def _start_lock(root: Path) -> Iterator[None]:
     """Wait for other servers that are starting, so that only one of them loads the engine."""
     directory = os.open(root, os.O_RDONLY)
-    deadline = time.monotonic() + TURN_SECONDS_MAX
+    deadline = time.monotonic() + LOCK_WAIT_SECONDS_MAX
     try:
         with suppress(OSError):  # some file systems cannot lock a directory
             while time.monotonic() < deadline:
@@ -173,7 +173,7 @@ def _main(root: Path, arguments: Mapping[str, Any]) -> None:
     signal.signal(GIVE_WAY_IF_IDLE, lambda *_: server.end_if_idle())
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     try:
-        with _turn_to_start(root):
+        with _start_lock(root):
             database = server.open()
     except (RayftError, OSError) as error:
         _report(f"{REFUSED}{error}")

@@ -23,28 +23,28 @@ from rayft.actors.database.gateway.http.exchange import HttpExchange, HttpRefusa
 from rayft.bolt import status as codes
 
 _PIECE_BYTES = 64 * 1024
-_TURN_SECONDS_MAX = 10.0
+_LOCK_WAIT_SECONDS_MAX = 10.0
 
 
 async def upload(
-    exchange: HttpExchange, turn: asyncio.Lock, database: str, token: Mapping[str, str]
+    exchange: HttpExchange, lock: asyncio.Lock, database: str, token: Mapping[str, str]
 ) -> None:
     """Run an authenticated client's upload, and stream its output. Raises ``HttpRefusal``."""
     scheme = "bolt+ssc" if exchange.encrypted else "bolt"
     address = f"{scheme}://{join_host_port(*exchange.ends['sockname'][:2])}"
     login = {"address": address, "database": database, "token": token}
     remedy = "Import larger files with the command: rayft import."
-    async with _in_turn(turn, "importing"), _process("upload") as (reader, writer):
+    async with _holding(lock, "importing"), _process("upload") as (reader, writer):
         writer.write(json.dumps(login).encode() + b"\n")
         await _feed(writer, exchange.pieces(limits.UPLOAD_BYTES_MAX, remedy))
         exchange.start(200, {"Content-Type": "application/jsonl"})
         await _relay(reader, exchange)
 
 
-async def download(exchange: HttpExchange, turn: asyncio.Lock) -> None:
+async def download(exchange: HttpExchange, lock: asyncio.Lock) -> None:
     """Answer an authenticated client's rows with their file. Raises ``HttpRefusal``."""
     remedy = "Save larger results with the command: rayft export --query."
-    async with _in_turn(turn, "exporting"), _process("download") as (reader, writer):
+    async with _holding(lock, "exporting"), _process("download") as (reader, writer):
         await _feed(writer, exchange.pieces(limits.DOWNLOAD_BYTES_MAX, remedy))
         line = b""
         with suppress(ConnectionError):
@@ -62,10 +62,10 @@ async def download(exchange: HttpExchange, turn: asyncio.Lock) -> None:
 
 
 @asynccontextmanager
-async def _in_turn(turn: asyncio.Lock, activity: str) -> AsyncIterator[None]:
+async def _holding(lock: asyncio.Lock, activity: str) -> AsyncIterator[None]:
     """Hold ``turn`` for a limited time. Raises ``HttpRefusal`` if it is not free soon."""
     try:
-        await asyncio.wait_for(turn.acquire(), _TURN_SECONDS_MAX)
+        await asyncio.wait_for(lock.acquire(), _LOCK_WAIT_SECONDS_MAX)
     except TimeoutError:
         busy = f"This server is {activity} other files. Try again later, or at another server."
         raise HttpRefusal(503, codes.DATABASE_UNAVAILABLE, busy) from None
@@ -73,7 +73,7 @@ async def _in_turn(turn: asyncio.Lock, activity: str) -> AsyncIterator[None]:
         async with asyncio.timeout(limits.UPLOAD_SECONDS_MAX):
             yield
     finally:
-        turn.release()
+        lock.release()
 
 
 async def _feed(writer: asyncio.StreamWriter, pieces: AsyncIterator[bytes]) -> None:

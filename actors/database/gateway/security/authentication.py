@@ -84,7 +84,7 @@ WAITING_MAX = 100
 GUESS_SECONDS = 1.0
 # The maximum time that a throttled login waits. It is shorter than the timeout of a sibling process
 # that has forwarded the login.
-TURN_SECONDS_MAX = 15.0
+DELAY_SECONDS_MAX = 15.0
 # How long to wait for the leader to confirm a failed login. After that, the answer of the gateway's
 # own server is final.
 CONFIRM_SECONDS = 3.0
@@ -142,7 +142,7 @@ class _UserIdentity:
 class _KnownAddress(Struct):
     """An address from which a user has logged on with the present password."""
 
-    next_turn: float = -inf
+    next_attempt_at: float = -inf
     # The digest of the last wrong password. Clients that repeat an outdated one are not guessing.
     last_guess: bytes = b""
 
@@ -151,7 +151,7 @@ class _WaitingLogins(Struct):
     """The logins of one user name that wait for their passwords to be checked."""
 
     count: int = 0
-    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     wrong: bytes = b""  # the digest of the password that was last found wrong
 
 
@@ -228,7 +228,7 @@ class Authenticator:
     async def _prove(self, name: str, password: str, host: str) -> _UserIdentity:
         identity = await self._identify(name)
         address = address_key(host)
-        if await self._prove_in_turn(identity, password, address):
+        if await self._prove_with_delay(identity, password, address):
             return identity
         if name not in self._waiting and len(self._waiting) >= WAITING_MAX * self._threads:
             raise Overloaded(
@@ -240,7 +240,7 @@ class Authenticator:
         try:
             proven = await self._ask_first(name, password, host) if self._first else None
             if proven is None:
-                async with waiting.turn:
+                async with waiting.lock:
                     proven = await self._prove_slowly(identity, name, password, host)
         finally:
             waiting.count -= 1
@@ -249,7 +249,7 @@ class Authenticator:
         self._known.setdefault((proven.login, address), _KnownAddress())
         return proven
 
-    async def _prove_in_turn(self, identity: _UserIdentity, password: str, address: str) -> bool:
+    async def _prove_with_delay(self, identity: _UserIdentity, password: str, address: str) -> bool:
         """Check a password against the cache of verified ones, after any throttling delay.
 
         Returns False unless the user has logged on from ``address`` before.
@@ -261,9 +261,9 @@ class Authenticator:
         now = self._clock()
         if known is None:
             return False
-        wait = known.next_turn - now
+        wait = known.next_attempt_at - now
         digest = self._digest(identity, password)
-        if wait > (0.0 if self._first else TURN_SECONDS_MAX) or digest == known.last_guess:
+        if wait > (0.0 if self._first else DELAY_SECONDS_MAX) or digest == known.last_guess:
             return False
         is_right = self._is_proven(identity, password)
         if not (is_right or identity.suspended):
@@ -271,7 +271,7 @@ class Authenticator:
             # other process sets a long delay, during which it forwards logins to the first.
             delay = FORGET_SECONDS if self._first else GUESS_SECONDS
             earliest = now - (FREE_BY_USER - 1) * GUESS_SECONDS
-            known.next_turn = max(known.next_turn, earliest) + delay
+            known.next_attempt_at = max(known.next_attempt_at, earliest) + delay
             known.last_guess = digest
         if wait > 0:
             await asyncio.sleep(wait)
@@ -286,9 +286,9 @@ class Authenticator:
         identity = _UserIdentity(None, CLUSTER.number, False, True, 0)
         self._remember(identity, password)
         known = self._known.setdefault((identity.login, ""), _KnownAddress())
-        if (wait := known.next_turn - self._clock() - TURN_SECONDS_MAX) > 0:
+        if (wait := known.next_attempt_at - self._clock() - DELAY_SECONDS_MAX) > 0:
             raise _throttled(wait)
-        return await self._prove_in_turn(identity, given, "")
+        return await self._prove_with_delay(identity, given, "")
 
     async def _prove_slowly(
         self, identity: _UserIdentity, name: str, password: str, host: str

@@ -180,7 +180,7 @@ class GatewayTransaction:
         """Have a server begin the transaction; with ``away``, a follower if there is one."""
         begin, locator, redirects = self.begin, self._delivery.locator, 0
         if (locator.has_groups or self._bookmark >= INDEXES_PER_GROUP) and not begin.moved:
-            self._turn_to((yield from locator.locate(self._client, begin.database)), begin)
+            self._switch_to((yield from locator.locate(self._client, begin.database)), begin)
         begin.statement = statement
         while True:
             delivery, answer = self._delivery, None
@@ -202,10 +202,10 @@ class GatewayTransaction:
             )
             if other is None:
                 return self._begun(answer)
-            self._turn_to(other, begin)
+            self._switch_to(other, begin)
             redirects += 1
 
-    def _turn_to(self, delivery: Delivery, request: StateRequest) -> None:
+    def _switch_to(self, delivery: Delivery, request: StateRequest) -> None:
         """Direct the transaction to ``delivery``'s group, and set the request's bookmark.
 
         A bookmark from another group does not apply, so a linearizable read is requested instead.
@@ -248,7 +248,7 @@ class GatewayTransaction:
         )
 
         def send(delivery: Delivery) -> Steps[Reply]:
-            self._turn_to(delivery, request)
+            self._switch_to(delivery, request)
             answer = None
             if delivery.readers:
                 answer = yield from delivery.offer(self._client, request)

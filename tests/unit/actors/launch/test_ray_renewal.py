@@ -2,7 +2,7 @@
 
 import pytest
 
-from rayft.actors.launch.ray_renewal import RenewalTurn
+from rayft.actors.launch.ray_renewal import RenewalOrder
 
 WELL = {"leader": 1, "commit_index": 5000, "applied_index": 5000}
 NO_GATEWAY = {"host": {"lacks_gateway": "yes"}}
@@ -14,9 +14,9 @@ def first_poll(host, changes, *, voters=3, is_expired=False, is_repair=False):
     well = WELL | {"members": [(server, "VOTER", "") for server in ids]}
     servers = {(group, server): {} for group in (0, 1) for server in ids} | changes
     statuses = {key: well | change for key, change in servers.items() if change is not None}
-    turn = RenewalTurn(host)
+    order = RenewalOrder(host)
     flags = {"is_expired": is_expired, "is_repair": is_repair}
-    return next((now for now in range(1000) if turn.has_come(statuses, now, **flags)), None)
+    return next((now for now in range(1000) if order.is_due(statuses, now, **flags)), None)
 
 
 def everywhere(servers, change):
