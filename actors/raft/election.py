@@ -66,7 +66,9 @@ def _should_defer_campaign(state: State) -> bool:
     """
     log = state.log
     is_busy = log.commit_index - log.applied_index > UNAPPLIED_MAX
-    if state.has_deferred_campaign or not (is_busy or state.fitness.is_ailing or state.is_witness):
+    if state.has_deferred_campaign or not (
+        is_busy or state.fitness.is_unhealthy or state.is_witness
+    ):
         return False
     state.has_deferred_campaign = True
     return len(state.other_voters) > 0

@@ -305,7 +305,7 @@ class Fitness:
 
     successors: tuple[int, ...] = ()  # who should take over from this leader, the best first
     hung: frozenset[int] = frozenset()  # the members that answer, but count for no majority
-    is_ailing: bool = False  # this server is hung or slow, so others should win an election
+    is_unhealthy: bool = False  # this server is hung or slow, so others should win an election
     # The members whose networks pass only some messages. They could win an election, but not lead.
     blocked: frozenset[int] = frozenset()
 

@@ -41,7 +41,7 @@ class Cause(StrEnum):
     SLOW_NETWORK = "slow_network"
 
 
-class Ailment(Struct, array_like=True, frozen=True):
+class HealthProblem(Struct, array_like=True, frozen=True):
     """The decision on one server. ``text`` has the cause, the figure and the remedy."""
 
     cause: str  # a ``Cause``, or a word that a later release has added
@@ -104,10 +104,10 @@ class Evidence(Struct, frozen=True):
 
 def judge(
     evidence: Evidence,
-    before: Mapping[int, Ailment],
+    before: Mapping[int, HealthProblem],
     thresholds: Thresholds = THRESHOLDS,
-) -> dict[int, Ailment]:
-    """The ailing servers by id, each with its gravest ailment. ``before`` is the last decision."""
+) -> dict[int, HealthProblem]:
+    """The unhealthy servers by id, each with its gravest health problem. ``before`` is the last decision."""
     links = {server: evidence.best_link(server) for server in evidence.figures}
     blocked = _blocked(evidence, before, thresholds)
     decision = {}
@@ -121,8 +121,8 @@ def judge(
 
 
 def _blocked(
-    evidence: Evidence, before: Mapping[int, Ailment], thresholds: Thresholds
-) -> dict[int, Ailment]:
+    evidence: Evidence, before: Mapping[int, HealthProblem], thresholds: Thresholds
+) -> dict[int, HealthProblem]:
     """Explain the blocked links by few servers, so that all the others can work together.
 
     The server with the most blocked links to voters is taken first, so learners cannot unseat a
@@ -156,10 +156,10 @@ def _blocked(
         what = f"some messages between it and {named} have not arrived for {_time(longest_ms)}"
         if first or server in known:
             remedy = "Check its network: the MTU, tunnels and firewalls"
-            found[server] = Ailment(Cause.BLOCKED_NETWORK, f"{what}. {remedy}")
+            found[server] = HealthProblem(Cause.BLOCKED_NETWORK, f"{what}. {remedy}")
         elif longest_ms >= thresholds.blocked_link_ms:
             remedy = "Check the network between the two: the MTU, tunnels and firewalls"
-            found[server] = Ailment(Cause.BLOCKED_LINK, f"{what}. {remedy}")
+            found[server] = HealthProblem(Cause.BLOCKED_LINK, f"{what}. {remedy}")
     return found
 
 
@@ -168,10 +168,10 @@ def noise_ms(figures: Figures) -> float:
     return _WAKE_UPS * figures.loop_delay_ms
 
 
-def is_clearly_healthier(server: int, ailing: int, cause: str, evidence: Evidence) -> bool:
-    """Whether a server is far from the ailment of another, and not just below its threshold."""
+def is_clearly_healthier(server: int, unhealthy: int, cause: str, evidence: Evidence) -> bool:
+    """Whether a server is far from the health problem of another, and not just below its threshold."""
     own = evidence.figures.get(server)
-    other = evidence.figures[ailing]
+    other = evidence.figures[unhealthy]
     if own is None:
         return cause == Cause.HUNG_DISK  # any server that works is better than that
     if cause == Cause.HUNG_DISK:
@@ -198,26 +198,26 @@ class _Case(Struct, frozen=True):
     earlier: str  # the cause in the last decision
     thresholds: Thresholds
 
-    def hung(self) -> Ailment | None:
+    def hung(self) -> HealthProblem | None:
         figures = self.evidence.figures.get(self.server, Figures())
         # A disk that always takes seconds is slow, and not hung.
         usual_ms = figures.disk.usual_ms
         if figures.disk_wait_ms >= self.thresholds.hung_ms + 2 * usual_ms:
-            return Ailment(
+            return HealthProblem(
                 Cause.HUNG_DISK,
                 f"its disk has not completed a write for {_time(figures.disk_wait_ms)}. Check the "
                 "disk or volume, or replace the server",
             )
         wait_ms = self.evidence.waits_ms.get(self.server, 0.0)
         if wait_ms >= self.thresholds.no_progress_ms + FURTHER_SYNCS_MAX * usual_ms:
-            return Ailment(
+            return HealthProblem(
                 Cause.NO_PROGRESS,
                 f"it is behind, and has stored nothing for {_time(wait_ms)}. Check its disk and "
                 "its network, or replace the server",
             )
         return None
 
-    def slow(self) -> Ailment | None:
+    def slow(self) -> HealthProblem | None:
         # A slow host also delays syncs and probes, so it is examined first.
         return self._slow_host() or self._slow_disk() or self._slow_network()
 
@@ -234,24 +234,26 @@ class _Case(Struct, frozen=True):
         return [figure(figures) for server, figures in found if server != self.server]
 
     def _stalls(self, timing: Timing, others: list[float], cause: Cause) -> str:
-        """Describe the stalls of a server, if they are an ailment."""
+        """Describe the stalls of a server, if they are a health problem."""
         least_ms = self.thresholds.stalled_ms
         window_ms = self.thresholds.stall_window_ms
         if timing.stalls_recur and self._stands_out(timing.stalled_ms, least_ms, others, cause):
             return f"has stalled for {_time(timing.stalled_ms)} of the last {_time(window_ms)}"
         return ""
 
-    def _slow_host(self) -> Ailment | None:
+    def _slow_host(self) -> HealthProblem | None:
         host = self.evidence.figures[self.server].host
         cause = Cause.SLOW_HOST
         remedy = "Check the host's load, its limit on processor time, and whether it swaps"
         others = self._others(lambda figures: figures.loop_delay_ms)
         if self._stands_out(host.usual_ms, self.thresholds.slow_ms, others, cause):
-            return Ailment(cause, f"it waits {_time(host.usual_ms)} for a processor. {remedy}")
+            return HealthProblem(
+                cause, f"it waits {_time(host.usual_ms)} for a processor. {remedy}"
+            )
         stalls = self._stalls(host, self._others(lambda figures: figures.host.stalled_ms), cause)
-        return Ailment(cause, f"its host {stalls}. {remedy}") if stalls else None
+        return HealthProblem(cause, f"its host {stalls}. {remedy}") if stalls else None
 
-    def _slow_disk(self) -> Ailment | None:
+    def _slow_disk(self) -> HealthProblem | None:
         own = self.evidence.figures[self.server]
         cause = Cause.SLOW_DISK
         remedy = "Check the disk's load and its limits on operations, or use a faster one"
@@ -261,23 +263,25 @@ class _Case(Struct, frozen=True):
         if self._stands_out(usual_ms, self.thresholds.slow_ms, others, cause) or (
             usual_ms >= self._part(cause) * self.thresholds.very_slow_ms
         ):
-            return Ailment(cause, f"its disk takes {_time(own.disk.usual_ms)} to sync. {remedy}")
+            return HealthProblem(
+                cause, f"its disk takes {_time(own.disk.usual_ms)} to sync. {remedy}"
+            )
         if noise_ms(own) >= self.thresholds.stall_ms:
             return None
         others = self._others(lambda figures: figures.disk.stalled_ms + figures.disk_wait_ms)
         stalls = self._stalls(own.disk, others, cause)
-        return Ailment(cause, f"its disk {stalls}. {remedy}") if stalls else None
+        return HealthProblem(cause, f"its disk {stalls}. {remedy}") if stalls else None
 
-    def _slow_network(self) -> Ailment | None:
+    def _slow_network(self) -> HealthProblem | None:
         link = self.links[self.server]
         cause = Cause.SLOW_NETWORK
         others = [one for server, one in self.links.items() if server != self.server]
         noise = noise_ms(self.evidence.figures[self.server])
-        # A server that has always been far away is not ailing.
+        # A server that has always been far away is not unhealthy.
         least_ms = max(self.thresholds.slow_link_ms, SLOWER * link.best_ms)
         trips_ms = [one.round_trip_ms for one in others]
         if self._stands_out(link.round_trip_ms - noise, least_ms, trips_ms, cause):
-            return Ailment(
+            return HealthProblem(
                 cause,
                 f"its round trips to the other servers take {_time(link.round_trip_ms)}, and once "
                 f"took {_time(link.best_ms)}. Check its network",
@@ -285,7 +289,7 @@ class _Case(Struct, frozen=True):
         late_parts = [one.late_part for one in others]
         is_late = self._stands_out(link.late_part, LATE_PART, late_parts, cause)
         if is_late and noise < self.thresholds.late_probe_ms:
-            return Ailment(
+            return HealthProblem(
                 cause,
                 f"{link.late_part:.0%} of its round trips to the other servers are delayed. Check "
                 "its network for lost packets",

@@ -14,7 +14,12 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from rayft.actors.database.health.decision import Ailment, Evidence, is_clearly_healthier, noise_ms
+from rayft.actors.database.health.decision import (
+    Evidence,
+    HealthProblem,
+    is_clearly_healthier,
+    noise_ms,
+)
 from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
 
 # A server is clearly nearer if it saves at least this fraction of the round trip to a majority.
@@ -57,7 +62,7 @@ class Situation(Struct, frozen=True):
     leader: Candidate
     others: Sequence[Candidate]
     evidence: Evidence
-    decision: Mapping[int, Ailment]
+    decision: Mapping[int, HealthProblem]
     # If an operator has chosen this leader: its distance at that time. Otherwise None.
     chosen_at_ms: float | None = None
     thresholds: Thresholds = THRESHOLDS
@@ -80,8 +85,8 @@ def ranking(situation: Situation) -> list[Candidate]:
 
     def health_and_preference(one: Candidate) -> tuple[int, ...]:
         is_hung = one.server in decision and decision[one.server].is_hung
-        is_ailing = one.server in decision
-        faults = is_hung, not one.is_current, one.has_problem, is_ailing, one.has_failed
+        is_unhealthy = one.server in decision
+        faults = is_hung, not one.is_current, one.has_problem, is_unhealthy, one.has_failed
         return *faults, one.preference
 
     def key(one: Candidate) -> tuple[object, ...]:

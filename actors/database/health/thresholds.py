@@ -44,7 +44,8 @@ class Thresholds:
     quiet_wait_ms: float = 60_000  # the extra wait for a moment without open write transactions
     wait_ms_max: float = 3_600_000
     retry_ms: float = 1_500  # after a transfer that has failed
-    resign_ms: float = 7_000  # how long an ailing leader looks for a successor before it steps down
+    # How long an unhealthy leader looks for a successor before it steps down.
+    resign_ms: float = 7_000
     forget_ms: float = 600_000  # each such period without a move halves the waits again
     distance_gain_ms: float = 10  # a smaller gain is not worth an election
 

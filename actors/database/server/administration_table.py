@@ -12,7 +12,7 @@ from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.installation import INSTALLATION_COLUMNS
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
-from rayft.actors.database.health.decision import Ailment, Cause
+from rayft.actors.database.health.decision import Cause, HealthProblem
 from rayft.actors.database.statements.administration import SERVER_COLUMNS, YIELDED_SERVER_COLUMNS
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.election import UNAPPLIED_MAX
@@ -57,7 +57,7 @@ def server_rows(
     silent_ms: int,
     now_ms: int,
     unhealthy: Mapping[int, Sequence[ServerNote]],
-    decision: Mapping[int, Ailment],
+    decision: Mapping[int, HealthProblem],
     *,
     has_users: bool,
     with_notes: bool,
@@ -90,9 +90,9 @@ def server_rows(
         if member.server_id in up and known.unapplied > UNAPPLIED_MAX:
             texts.append("is applying its log and could not lead yet")
         notes = [*unhealthy.get(member.server_id, ()), *_problems(*texts)]
-        if ailment := decision.get(member.server_id):
-            notes.insert(0, ailment.note)
-            if ailment.is_hung and ailment.cause != Cause.BLOCKED_LINK and numbers[0] == "up":
+        if problem := decision.get(member.server_id):
+            notes.insert(0, problem.note)
+            if problem.is_hung and problem.cause != Cause.BLOCKED_LINK and numbers[0] == "up":
                 numbers[0] = "hung"
         if has_users and known.open:
             notes.append(_OPEN)
@@ -203,7 +203,7 @@ def refusal_text(
     reason: RefusalReason | None,
     core: RaftCore,
     met: Mapping[int, PeerRecord],
-    decision: Mapping[int, Ailment],
+    decision: Mapping[int, HealthProblem],
 ) -> tuple[str, str]:
     """The status code and message for a refused statement about servers.
 

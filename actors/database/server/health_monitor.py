@@ -22,7 +22,7 @@ from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import ServerNote, is_obstacle
 from rayft.actors.base.zones import preference
 from rayft.actors.database.health.announcement import GroupHealth
-from rayft.actors.database.health.decision import Ailment, Cause, Evidence, judge
+from rayft.actors.database.health.decision import Cause, Evidence, HealthProblem, judge
 from rayft.actors.database.health.delivery import DeliveryMeter
 from rayft.actors.database.health.figures import Choice, Figures, HealthMessage, Probe, ProbeReply
 from rayft.actors.database.health.leadership import (
@@ -102,14 +102,14 @@ class HealthMonitor:
         self.due_ms = 0  # when the next look is due
         # The results of the last look. They are replaced as a whole, so any thread may read them.
         self.evidence = Evidence({core.server_id: Figures()}, {})
-        self.decision: Mapping[int, Ailment] = {}
+        self.decision: Mapping[int, HealthProblem] = {}
         self.announcement = GroupHealth()
         self.distance_ms: float | None = None  # this server's round trip to a majority
         self._peers: dict[int, _Peer] = {}
         self.heard: set[int] = set()  # the server loop adds the sender of each message
         self._heard_by_others: set[int] = set()
         self._has_looked = False  # since the last call of ``bulk_probes``
-        self._ailing_ms: dict[int, int] = {}  # when each server was last found ailing
+        self._unhealthy_ms: dict[int, int] = {}  # when each server was last found unhealthy
         self._backoff = TransferBackoff(thresholds)
         self._fitness = Fitness()
         self._choice = Choice()
@@ -173,7 +173,7 @@ class HealthMonitor:
         self._choice = choice
         # The operator may just have repaired the chosen server, so its past is forgotten.
         is_own = choice.server == self._core.server_id
-        self._ailing_ms.pop(choice.server, None)
+        self._unhealthy_ms.pop(choice.server, None)
         for server, peer in self._peers.items():
             if is_own or server == choice.server:
                 peer.link.forget()
@@ -221,13 +221,15 @@ class HealthMonitor:
         if not status.transferring_to:
             self._move(situation, answering, now_ms)
 
-    def _judge(self, now_ms: int) -> dict[int, Ailment]:
+    def _judge(self, now_ms: int) -> dict[int, HealthProblem]:
         """The decision on the figures, and on members that have not been well for long."""
         found = judge(self.evidence, self.decision, self._thresholds)
         since_ms = now_ms - self._thresholds.recovery_ms
         members = self._core.membership.ids
-        recent_ms = {s: at for s, at in self._ailing_ms.items() if at > since_ms and s in members}
-        self._ailing_ms = recent_ms | dict.fromkeys(found, now_ms)
+        recent_ms = {
+            s: at for s, at in self._unhealthy_ms.items() if at > since_ms and s in members
+        }
+        self._unhealthy_ms = recent_ms | dict.fromkeys(found, now_ms)
         kept = {
             server: one
             for server, one in self.decision.items()
@@ -306,7 +308,7 @@ class HealthMonitor:
         return now_ms - seen.heard_ms <= self.settings.silent_ms
 
     def _hung(self) -> frozenset[int]:
-        return frozenset(server for server, ailment in self.decision.items() if ailment.is_hung)
+        return frozenset(server for server, problem in self.decision.items() if problem.is_hung)
 
     def _working(self, answering: set[int] | None) -> set[int]:
         """The voters that count for a majority. Without ``answering``, those that report."""
@@ -394,7 +396,7 @@ class HealthMonitor:
         move = better_leader(situation) if could_elect and not is_blocked else None
         if move and self.settings.keeps_leader and move.reason is not Reason.HUNG:
             move = None
-        if move and move.reason is Reason.SLOW and self._ailing_ms[core.server_id] < now_ms:
+        if move and move.reason is Reason.SLOW and self._unhealthy_ms[core.server_id] < now_ms:
             move = None  # this server is recovering
         if self._resigns(move, now_ms, could_elect=could_elect):
             core.step(StepDown())
@@ -411,7 +413,7 @@ class HealthMonitor:
         cause = self._own_cause()
         # A transfer cannot succeed if a round trip takes about as long as an election time-out.
         is_stuck = move is not None and self._backoff.tried and cause == Cause.SLOW_NETWORK
-        is_hung = own in self._hung() and self._ailing_ms.get(own) == now_ms
+        is_hung = own in self._hung() and self._unhealthy_ms.get(own) == now_ms
         must_go = could_elect and (is_hung or is_stuck)
         self._leaving_since_ms = min(self._leaving_since_ms, now_ms) if must_go else inf
         waited_ms = now_ms - self._leaving_since_ms
@@ -419,11 +421,11 @@ class HealthMonitor:
             return waited_ms > 0  # the gateways have had the decision since the last look
         return waited_ms >= self._thresholds.resign_ms
 
-    def _log_changes(self, before: Mapping[int, Ailment], answering: set[int]) -> None:
-        for server, ailment in self.decision.items():
-            if server not in before or before[server].cause != ailment.cause:
-                cause = str(ailment.cause)
-                text = ailment.text
+    def _log_changes(self, before: Mapping[int, HealthProblem], answering: set[int]) -> None:
+        for server, problem in self.decision.items():
+            if server not in before or before[server].cause != problem.cause:
+                cause = str(problem.cause)
+                text = problem.text
                 log.warning("a server is unhealthy", server=server, cause=cause, reason=text)
         for server in (before.keys() - self.decision.keys()) & answering:
             log.info("a server has recovered", server=server, cause=str(before[server].cause))
@@ -431,8 +433,8 @@ class HealthMonitor:
     def _update_announcement(self, answering: set[int]) -> None:
         told = self.announcement
         voters = self._core.membership.voters
-        ailments = {
-            server: old if (old := told.ailments.get(server)) and old.cause == new.cause else new
+        problems = {
+            server: old if (old := told.problems.get(server)) and old.cause == new.cause else new
             for server, new in self.decision.items()
         }
         needed = majority(len(voters))
@@ -444,7 +446,7 @@ class HealthMonitor:
                 peer: _steadied(link.round_trip_ms, old_ms.get(peer, inf))
                 for peer, link in figures.links.items()
             }
-        self.announcement = GroupHealth(self._led_term, ailments, is_blocked, round_trips_ms)
+        self.announcement = GroupHealth(self._led_term, problems, is_blocked, round_trips_ms)
 
     # ----------------------------------------------------------------- for SHOW STORAGE INFO
 

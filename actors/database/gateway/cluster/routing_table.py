@@ -51,7 +51,7 @@ def routing_table(
     other gateways, which forward writes to the leader. Without a leader, no gateway has it. The
     READ role goes to the followers' gateways. If there are fewer than two, the leader's gateway has
     it too, so that one failure does not leave a driver without a read server. The gateway of
-    an ailing server has the READ role only if no healthy one can, and is the last router.
+    an unhealthy server has the READ role only if no healthy one can, and is the last router.
 
     Only the servers near the ``client`` count for the READ role, or those in the first zone of its
     policy that has a healthy one. The table then names that zone under ``policy``.

@@ -202,7 +202,7 @@ class ClusterView:
     def on_health(self, health: GroupHealth) -> None:
         """Record a leader's decision on the members."""
         if health.term >= self._health.term:
-            self._health, own = health, health.ailments.get(self.home)
+            self._health, own = health, health.problems.get(self.home)
             self._blocked_term = health.term if own and own.cause == Cause.BLOCKED_NETWORK else 0
 
     # --- queries
@@ -214,9 +214,9 @@ class ClusterView:
 
     def is_shunned(self, server_id: int) -> bool:
         """Whether a server is unhealthy, and a healthy one can answer reads in its place."""
-        ailments = self.health.ailments
-        return server_id in ailments and any(
-            other not in ailments and other not in self.unheard and self.may_read(other)
+        problems = self.health.problems
+        return server_id in problems and any(
+            other not in problems and other not in self.unheard and self.may_read(other)
             for other in self.responsive
         )
 
@@ -227,7 +227,7 @@ class ClusterView:
         that server for those.
         """
         return self.is_shunned(server_id) and (
-            server_id != self.home or self.health.ailments[server_id].is_of_storage
+            server_id != self.home or self.health.problems[server_id].is_of_storage
         )
 
     def near(self, server_ids: Iterable[int]) -> list[int]:

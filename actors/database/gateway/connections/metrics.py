@@ -105,8 +105,8 @@ class Metrics:
                 items = _without_default_sizes(items)
         jobs = () if raft is None else await _ask_for_jobs(router)
         replicas = await _ask_for_replicas(router) if raft and raft[0] else ()
-        ailments = router.view.health.ailments
-        return ServerReport(items, raft, members, largest, ailments, jobs, replicas)
+        problems = router.view.health.problems
+        return ServerReport(items, raft, members, largest, problems, jobs, replicas)
 
     async def _ask_siblings(self) -> int:
         """Fetch the latencies of the gateway's other processes; return how many clients they have.

@@ -272,6 +272,6 @@ def _why_not(view: ClusterView, *, writes: bool) -> str:
         return error_texts.NO_READ_SERVER
     if writes and (view.health.is_blocked or view.leader in view.health.hung):
         hung = view.health.hung.items()
-        reasons = " ".join(f"Server {server}: {ailment.text}." for server, ailment in hung)
+        reasons = " ".join(f"Server {server}: {problem.text}." for server, problem in hung)
         return f"Nothing can be written. {reasons}"
     return ""

@@ -15,7 +15,7 @@ from prometheus_client.registry import Collector
 from rayft.actors.base import metrics
 from rayft.actors.base.metrics import Metric, MetricKind
 from rayft.actors.base.server_notes import ANSWERING
-from rayft.actors.database.health.decision import Ailment, Cause
+from rayft.actors.database.health.decision import Cause, HealthProblem
 
 _VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
 _GROUP_LABELS = ("group", "rayft_group")
@@ -28,7 +28,7 @@ class ServerReport(NamedTuple):
     raft: Sequence[int] | None  # whether it leads, and its term; None if it has not answered
     members: Iterable[Mapping[str, Any]]  # the rows of SHOW SERVERS, if it leads
     largest_databases: Iterable[Sequence[Any]]  # only those that the scraping client may see
-    ailments: Mapping[int, Ailment]  # the leader's decision
+    problems: Mapping[int, HealthProblem]  # the leader's decision
     jobs: Iterable[Mapping[str, Any]]
     replicas: Iterable[Mapping[str, Any]] = ()  # the embedded replicas, if it leads
 
@@ -51,7 +51,7 @@ class Scrape(Collector):
         for metric, value, *labels in _server_samples(report):
             self.set(metric, value, server, *labels, group=group)
         for member in report.members:
-            for metric, value, *labels in _member_samples(member, report.ailments):
+            for metric, value, *labels in _member_samples(member, report.problems):
                 self.set(metric, value, member["id"], *labels, group=group)
 
     def collect(self) -> Iterator[CounterMetricFamily | GaugeMetricFamily]:
@@ -109,10 +109,10 @@ def _timestamp(text: str | None) -> float:
 
 
 def _member_samples(
-    member: Mapping[str, Any], ailments: Mapping[int, Ailment]
+    member: Mapping[str, Any], problems: Mapping[int, HealthProblem]
 ) -> Iterator[_Sample]:
-    ailment = ailments.get(member["id"])
-    its_cause = None if ailment is None else ailment.cause
+    problem = problems.get(member["id"])
+    its_cause = None if problem is None else problem.cause
     yield metrics.MEMBER_UP, member["health"] in ANSWERING
     yield metrics.MEMBER_VOTER, member["role"] in _VOTERS
     yield metrics.MEMBER_HUNG, member["health"] == "hung" or its_cause == Cause.BLOCKED_LINK

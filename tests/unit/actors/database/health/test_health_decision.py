@@ -2,7 +2,7 @@
 
 import pytest
 
-from rayft.actors.database.health.decision import Ailment, Cause, Evidence, judge
+from rayft.actors.database.health.decision import Cause, Evidence, HealthProblem, judge
 from rayft.actors.database.health.figures import Figures, Link, Timing
 from rayft.actors.database.health.meters import DiskMeter, HostMeter, LinkMeter
 from rayft.actors.database.health.thresholds import THRESHOLDS
@@ -47,7 +47,7 @@ def links(link):
 )
 def test_causes(figures, causes):
     decision = judge(Evidence(dict(enumerate(figures, 1)), {}), {})
-    assert {server: ailment.cause for server, ailment in decision.items()} == causes
+    assert {server: problem.cause for server, problem in decision.items()} == causes
 
 
 def test_a_follower_without_figures_is_judged_by_its_progress():
@@ -74,7 +74,7 @@ NETWORK, LINK = "blocked_network", "blocked_link"
 def test_blocked_links(overdue_ms, causes):
     figures = {server: Figures(overdue_ms=overdue_ms.get(server, {})) for server in (1, 2, 3)}
     decision = judge(Evidence(figures, {}, leader=1), {})
-    assert {server: ailment.cause for server, ailment in decision.items()} == causes
+    assert {server: problem.cause for server, problem in decision.items()} == causes
 
 
 @pytest.mark.parametrize(
@@ -88,18 +88,18 @@ def test_blocked_links(overdue_ms, causes):
 def test_learners_behind_a_bad_link_unseat_no_voter(senders, receivers, causes):
     overdue = Figures(overdue_ms=dict.fromkeys(receivers, 8_000))
     decision = judge(Evidence(dict.fromkeys(senders, overdue), {}, 1, frozenset({4, 5, 6, 7})), {})
-    assert {server: ailment.cause for server, ailment in decision.items()} == causes
+    assert {server: problem.cause for server, problem in decision.items()} == causes
 
 
 def test_the_last_link_of_a_blocked_server_blames_no_other():
     evidence = Evidence({1: Figures(overdue_ms={2: 8_000}), 2: WELL}, {})
-    assert judge(evidence, {1: Ailment(NETWORK, "")}).keys() == {1}
+    assert judge(evidence, {1: HealthProblem(NETWORK, "")}).keys() == {1}
 
 
 def test_a_decision_does_not_flap_at_its_threshold():
     evidence = Evidence({1: syncs(80), 2: WELL}, {})
     assert not judge(evidence, {})
-    assert judge(evidence, {1: Ailment(Cause.SLOW_DISK, "")})
+    assert judge(evidence, {1: HealthProblem(Cause.SLOW_DISK, "")})
 
 
 class Bench:

@@ -15,7 +15,7 @@ from rayft.actors.database.gateway.connections.pages import health
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.gateway.session.transaction import GatewayTransaction
 from rayft.actors.database.health.announcement import GroupHealth
-from rayft.actors.database.health.decision import Ailment, Cause
+from rayft.actors.database.health.decision import Cause, HealthProblem
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, Begin, Commit
@@ -314,7 +314,7 @@ def test_a_routing_table_does_not_wait_for_a_leader_that_is_long_gone() -> None:
 
 def test_tables_reads_and_health_pages_follow_the_decision():
     def decision(*ids, cause=Cause.SLOW_DISK, **fields):
-        return GroupHealth(5, dict.fromkeys(ids, Ailment(cause, "its disk")), **fields)
+        return GroupHealth(5, dict.fromkeys(ids, HealthProblem(cause, "its disk")), **fields)
 
     async def test(servers):
         view = servers.router.view
@@ -334,7 +334,7 @@ def test_tables_reads_and_health_pages_follow_the_decision():
         assert health("/health/writable", view) == blocked
         assert health("/health/ready", view)[0] == 200
         servers.elect(3, 6)  # the new leader has announced no decision yet
-        assert not view.health.ailments
+        assert not view.health.problems
 
     run(test)
 
@@ -344,7 +344,7 @@ def test_a_blocked_host_sends_routing_drivers_elsewhere():
         view = servers.router.view
         meet_gateways(servers)
         servers.elect(1, 5)
-        view.on_health(GroupHealth(5, {1: Ailment(Cause.BLOCKED_NETWORK, "")}))
+        view.on_health(GroupHealth(5, {1: HealthProblem(Cause.BLOCKED_NETWORK, "")}))
         assert roles(servers)["WRITE"] == ["host:1"]  # as long as it leads
         servers.elect(2, 6)
         assert roles(servers)["WRITE"] == ["host:2", "host:3"]
