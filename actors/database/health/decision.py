@@ -107,7 +107,7 @@ def judge(
     before: Mapping[int, HealthProblem],
     thresholds: Thresholds = THRESHOLDS,
 ) -> dict[int, HealthProblem]:
-    """The unhealthy servers by id, each with its gravest health problem. ``before`` is the last decision."""
+    """Return the gravest problem of each unhealthy server. ``before`` is the previous result."""
     links = {server: evidence.best_link(server) for server in evidence.figures}
     blocked = _blocked(evidence, before, thresholds)
     decision = {}
@@ -169,7 +169,7 @@ def noise_ms(figures: Figures) -> float:
 
 
 def is_clearly_healthier(server: int, unhealthy: int, cause: str, evidence: Evidence) -> bool:
-    """Whether a server is far from the health problem of another, and not just below its threshold."""
+    """Whether a server is far from having another's problem, not just below its threshold."""
     own = evidence.figures.get(server)
     other = evidence.figures[unhealthy]
     if own is None:

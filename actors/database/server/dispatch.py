@@ -78,7 +78,7 @@ else:
 _PREPARED_HERE_BYTES_MAX = 64 * 1024
 # A longer text is parsed and planned in a query thread, too.
 _PREPARED_HERE_CHARS_MAX = 8 * 1024
-# Once the dispatch of a message has taken this long, its statements are prepared in their turn.
+# Once the dispatch of a message has taken this long, its statements wait for the scheduler.
 _PREPARING_SECONDS_MAX = 0.003
 
 _PACKER = Packer()
@@ -200,8 +200,8 @@ class Dispatcher:
             self._read(context, self._begin_late)
         elif request.autocommit and self._is_behind(context):
             self._require_graph()
-            self._executor.scheduler.run(self._begin_in_turn, context)
-        elif (then := self._way_of(context)) is None:
+            self._executor.scheduler.run(self._begin_when_scheduled, context)
+        elif (then := self._continuation_of(context)) is None:
             self._write(context)
         else:
             self._read(context, then)
@@ -212,12 +212,12 @@ class Dispatcher:
         seconds = executor.runtime.clock() - context.received
         return seconds > _PREPARING_SECONDS_MAX or executor.scheduler.has_backlog
 
-    def _begin_in_turn(self, context: RequestContext, short: bool) -> None:
+    def _begin_when_scheduled(self, context: RequestContext, short: bool) -> None:
         """Prepare an autocommit statement in the short lane, whose time is shared fairly."""
         if context.bound_in != self._executor.names_version:
             context.on_view = self._begin_late
         else:
-            context.on_view = self._way_of(context)
+            context.on_view = self._continuation_of(context)
         if context.on_view is None:
             self._machine.writer.submit([context])
         else:
@@ -233,7 +233,7 @@ class Dispatcher:
         Any thread may call this.
         """
         try:
-            then = self._way_of(context)
+            then = self._continuation_of(context)
             if then is None and _is_long(context):
                 self._executor.plan(context, view)
         except Exception as error:
@@ -245,7 +245,9 @@ class Dispatcher:
         else:
             self._machine.writer.submit([context])
 
-    def _way_of(self, context: RequestContext) -> Callable[[RequestContext, View], Any] | None:
+    def _continuation_of(
+        self, context: RequestContext
+    ) -> Callable[[RequestContext, View], Any] | None:
         """Return the function that continues a transaction once it has a view of the graph.
 
         The result is None for an autocommit write, which goes straight to the writer.
@@ -307,9 +309,12 @@ class Dispatcher:
         self._executor.prepare(context)
         return context.bound is not None and context.bound.writes
 
-    def _go_on(self, context: RequestContext) -> None:
+    def _continue_transaction(self, context: RequestContext) -> None:
         if proceed(self._executor, context):
-            (self._write if context.statement is None else self._executor.run)(context)
+            if context.statement is None:  # a COMMIT
+                self._write(context)
+            else:
+                self._executor.run(context)
 
     def _read_part(self, context: RequestContext) -> None:
         """Run a request's query in another transaction's view, possibly another gateway's."""
@@ -699,10 +704,10 @@ _IN_DATABASE = {
 # A handler returns the reply, or None if the request is answered later or not at all.
 _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | None]] = {
     requests.Begin: Dispatcher._begin,
-    requests.Run: Dispatcher._go_on,
-    requests.Pull: Dispatcher._go_on,
-    requests.Discard: Dispatcher._go_on,
-    requests.Commit: Dispatcher._go_on,
+    requests.Run: Dispatcher._continue_transaction,
+    requests.Pull: Dispatcher._continue_transaction,
+    requests.Discard: Dispatcher._continue_transaction,
+    requests.Commit: Dispatcher._continue_transaction,
     requests.Outcome: Dispatcher._outcome,
     requests.Settle: Dispatcher._write,
     requests.ReadPart: Dispatcher._read_part,

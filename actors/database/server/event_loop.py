@@ -193,8 +193,8 @@ class RaftServer:
         unarchived: RaftLog | None = None,
         dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
-        on_morsel_message: Callable[[MorselMessage], None] = lambda note: None,
-        on_evidence: Callable[[LastSeenRecords | History], None] = lambda note: None,
+        on_morsel_message: Callable[[MorselMessage], None] = lambda message: None,
+        on_evidence: Callable[[LastSeenRecords | History], None] = lambda message: None,
         on_membership: Callable[[], object] = lambda: None,
         post: Callable[[Sequence[Entry]], None] = lambda entries: None,
     ) -> None:

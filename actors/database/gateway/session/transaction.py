@@ -87,8 +87,8 @@ class GatewayTransaction:
         "_client",
         "_deadline",
         "_delivery",
+        "_former_reader",
         "_index",
-        "_left",
         "_metadata",
         "_notify",
         "_opening",
@@ -124,7 +124,8 @@ class GatewayTransaction:
         self._term = 0  # the term in which that server must lead; 0 in read mode
         self._deadline = delivery.view.clock() + delivery.queries.seconds(begin.timeout_ms)
         self._index = 0  # the log index of the state that the transaction reads
-        self._left = 0  # the reader that the transaction has left, if results are still open there
+        # The reader that the transaction has left, if results are still open there.
+        self._former_reader = 0
         # The ``opening_of`` hash of the transaction's first statement. It is 0 if there are no
         # readers, or once the transaction has needed the leader.
         self._opening = 0
@@ -163,7 +164,8 @@ class GatewayTransaction:
         begin, delivery = self.begin, self._delivery
         reader = delivery.readers.get(self.server)
         self.forget()
-        self._left, self.server = self.server if declined.rows else 0, 0
+        self._former_reader = self.server if declined.rows else 0
+        self.server = 0
         begin.first_id, begin.moved = begin.id, declined.body
         if begin.read_only and reader is not None:
             begin.statement, begin.timeout_ms = statement, self._ms_left()
@@ -305,7 +307,7 @@ class GatewayTransaction:
         elif result.server < 0 or result.server == self._delivery.view.home:
             result.reply = yield from self._fetch(result, self._pull(result, rows, has_records))
         else:
-            result.reply = yield from self._fetch_from_afar(result, rows, has_records)
+            result.reply = yield from self._fetch_from_other_host(result, rows, has_records)
         return result.reply
 
     def _pull(self, result: StatementResult, rows: int, has_records: bool) -> Pull:
@@ -319,7 +321,7 @@ class GatewayTransaction:
         result.asked_at = now
         return ahead.request(result.cursor, rows)
 
-    def _fetch_from_afar(
+    def _fetch_from_other_host(
         self, result: StatementResult, rows: int, has_records: bool
     ) -> Steps[Reply]:
         view = self._delivery.view
@@ -339,7 +341,9 @@ class GatewayTransaction:
     def _fetch(self, result: StatementResult, request: Pull | Discard) -> Steps[Reply]:
         try:
             reply = yield from self._ask(request, result.server)
-            return (self._checked if result.server == self.server else _succeeded)(reply)
+            if result.server == self.server:
+                return self._checked(reply)
+            return _succeeded(reply)
         except (RequestFailed, NotDone) as error:
             if result.committed:
                 raise rows_lost() from error
@@ -386,9 +390,11 @@ class GatewayTransaction:
     def forget(self) -> None:
         """Unregister the transaction in the gateway, and release it in its former reader."""
         self._delivery.open_transactions.discard(self.begin.id)
-        if self._left:
-            self._notify(Release(transaction=self.begin.first_id, group=self.group), self._left)
-            self._left = 0
+        if self._former_reader:
+            self._notify(
+                Release(transaction=self.begin.first_id, group=self.group), self._former_reader
+            )
+            self._former_reader = 0
 
     def _ask(self, request: Request, server: int) -> Steps[Reply]:
         """Ask the server or reader that has the transaction, and fail as soon as it is lost."""
