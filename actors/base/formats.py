@@ -33,8 +33,8 @@ format  release  what it added
 8       0.7.0    packed chunks; graph types; privileges by a property's value; 32-bit matrices
 9       0.8.0    health figures; diagnostics in replies; bulk calls; joined parts of a restore
 10      0.9.0    steps of the clock; reports of jobs
-11      0.10.0   offsets of date-times; sightings; code for each Python; the analyzer "code"
-12      0.11.0   narrow blocks; updates of branches; projections in parts; histories of starts
+11      0.10.0   offsets of date-times; last-seen records; code for each Python; the analyzer "code"
+12      0.11.0   narrow blocks; updates of branches; projections in parts; lists of incarnations
 13      0.12.0   names of clusters; reverts and authors; READ PAST; no roots in the form of 0.3.0
 14      0.13.0   kept denials; restored relationships; reverts in branches; read dependencies
 15               what the constants below name

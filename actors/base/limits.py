@@ -8,7 +8,7 @@ CONNECTIONS_MAX = 4_000
 CONNECTIONS_PER_ADDRESS_MAX = 2_000
 # The limit on connections that have not logged in yet. It is high because all clients reconnect at
 # once when a gateway has died.
-STRANGERS_MAX = 2_000
+UNAUTHENTICATED_MAX = 2_000
 # Descriptors that a gateway needs besides its connections: Ray's, logs, libraries.
 OTHER_DESCRIPTORS = 512
 # A connection that has not logged in within this time is closed (Neo4j: 30 s).
@@ -37,7 +37,7 @@ CLOSE_SECONDS_MAX = 5.0
 # The size limits of a WebSocket frame before login and after login, and of the HTTP request that
 # opens the connection. A frame is buffered until it is complete. The JavaScript driver sends frames
 # of 1,400 bytes.
-STRANGERS_FRAME_BYTES_MAX = 64 * 1024
+UNAUTHENTICATED_FRAME_BYTES_MAX = 64 * 1024
 CLIENTS_FRAME_BYTES_MAX = 16 * 2**20
 HTTP_REQUEST_BYTES_MAX = 64 * 1024  # has room for the largest token, in base64
 # The size limit of a Query API request's body, which equals that of a Bolt message, and the timeout

@@ -263,7 +263,7 @@ class DigestWatch:
             and (not open_ or (waited >= PATIENCE_SECONDS and not self.is_busy))
         )
 
-    def verdict(self, voters: Collection[int]) -> DigestAgreed | None:
+    def decision(self, voters: Collection[int]) -> DigestAgreed | None:
         """The digest on which a majority agrees, if the leader should propose it now; else None."""
         index = self._asked_at
         own = self._own(index)

@@ -515,8 +515,8 @@ class StateMachine:
             common, alike = self.host.member_formats()
             alike = alike and common <= self.replica.format  # not while the format is being raised
             may_ask = len(voters) > 1 and alike and not self.room.disk_refusal
-            if (verdict := self.watch.verdict(voters)) is not None:
-                self.writer.propose(encode(DigestAgreed(verdict.index, verdict.digest)))
+            if (decision := self.watch.decision(voters)) is not None:
+                self.writer.propose(encode(DigestAgreed(decision.index, decision.digest)))
             elif may_ask and self.watch.due(self.replica.applied_index):
                 numbers = self._databases.to_compare(limits.DIGEST_DATABASES_MAX)
                 if numbers or not self.replica.upgrade.unmigrated:

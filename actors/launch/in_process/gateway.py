@@ -98,7 +98,7 @@ class InProcessGateway:
         self.secret = self._frontend.secret
         self.times = self._frontend.times
         self._admission = Admission(
-            unauthenticated_max=limits.STRANGERS_MAX,
+            unauthenticated_max=limits.UNAUTHENTICATED_MAX,
             clients_max=DEFAULT_BOLT.connections_max,
             clients_per_address_max=DEFAULT_BOLT.connections_per_address_max,
         )

@@ -179,7 +179,7 @@ def address_key(host: str) -> str:
 
 def descriptors_needed(clients_max: int) -> int:
     """The number of file descriptors that a gateway needs for ``clients_max`` clients."""
-    return clients_max + limits.STRANGERS_MAX + limits.OTHER_DESCRIPTORS
+    return clients_max + limits.UNAUTHENTICATED_MAX + limits.OTHER_DESCRIPTORS
 
 
 def descriptors_for(clients_max: int) -> tuple[int, int]:
@@ -190,9 +190,9 @@ def descriptors_for(clients_max: int) -> tuple[int, int]:
     needed = descriptors_needed(clients_max)
     allowed = raise_limit(needed)
     if allowed == needed:
-        return limits.STRANGERS_MAX, clients_max
+        return limits.UNAUTHENTICATED_MAX, clients_max
     # Descriptors are short. Reserve at most three quarters for Ray and the logs, and give up to
     # half of the rest to connections that have not logged in.
     left = max(allowed - limits.OTHER_DESCRIPTORS, allowed // 4, 2)
-    unauthenticated = min(limits.STRANGERS_MAX, left // 2)
+    unauthenticated = min(limits.UNAUTHENTICATED_MAX, left // 2)
     return unauthenticated, min(clients_max, left - unauthenticated)

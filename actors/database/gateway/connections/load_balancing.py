@@ -82,7 +82,9 @@ async def answer_siblings(place: str, answer: Callable[[bytes], Awaitable[bytes]
 
     try:
         await (
-            await asyncio.start_unix_server(serve, place + _QUESTIONS, backlog=limits.STRANGERS_MAX)
+            await asyncio.start_unix_server(
+                serve, place + _QUESTIONS, backlog=limits.UNAUTHENTICATED_MAX
+            )
         ).serve_forever()
     except OSError as error:
         log.warning("each process counts wrong passwords by itself", reason=str(error))

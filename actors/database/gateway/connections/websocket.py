@@ -68,7 +68,7 @@ class _Frames(ServerProtocol):
         super().__init__(
             select_subprotocol=lambda _, offered: offered[0] if offered else None,
             state=State.OPEN,
-            max_size=(None, limits.STRANGERS_FRAME_BYTES_MAX),
+            max_size=(None, limits.UNAUTHENTICATED_FRAME_BYTES_MAX),
             logger=_log,
         )
 

@@ -464,16 +464,16 @@ def test_a_majority_of_the_voters_decides_and_nobody_else() -> None:
     bench = Watch()
     own = bench.take(20, Root.empty())
     other = b"x" * 16
-    assert bench.watch.verdict((1, 2, 3)) is None
+    assert bench.watch.decision((1, 2, 3)) is None
     bench.watch.reported(9, DigestFound(20, own))  # no voter
-    assert bench.watch.verdict((1, 2, 3)) is None
+    assert bench.watch.decision((1, 2, 3)) is None
     bench.watch.reported(2, DigestFound(20, other))
-    assert bench.watch.verdict((1, 2, 3)) is None
+    assert bench.watch.decision((1, 2, 3)) is None
     bench.watch.reported(3, DigestFound(20, other))
-    assert bench.watch.verdict((1, 2, 3)) == DigestAgreed(20, other)
-    assert bench.watch.verdict((1, 2, 3)) is None  # said once; again after a while
+    assert bench.watch.decision((1, 2, 3)) == DigestAgreed(20, other)
+    assert bench.watch.decision((1, 2, 3)) is None  # said once; again after a while
     bench.now += 10.0
-    assert bench.watch.verdict((1, 2, 3)) == DigestAgreed(20, other)
+    assert bench.watch.decision((1, 2, 3)) == DigestAgreed(20, other)
 
 
 def test_a_decision_may_come_before_the_own_digest() -> None:
