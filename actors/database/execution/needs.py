@@ -46,7 +46,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.KeepAlive: OpenTo.GATEWAY,
     requests.Outcome: OpenTo.GATEWAY,
     requests.Cancel: OpenTo.GATEWAY,
-    requests.Vouch: OpenTo.GATEWAY,
+    requests.ProxyHeartbeat: OpenTo.GATEWAY,
     requests.WatchReaders: OpenTo.GATEWAY,
     requests.Unknown: OpenTo.GATEWAY,  # the request is always refused
     requests.Identify: OpenTo.GATEWAY,

@@ -266,7 +266,7 @@ class Restart(Request, tag=23):
     """Ask a server to shut down cleanly and restart."""
 
 
-class Vouch(Request, kw_only=True, tag=24):
+class ProxyHeartbeat(Request, kw_only=True, tag=24):
     """Say that the gateway's own server runs, but is stalled (``raft/stalls.py``). It has no reply.
 
     ``server_term`` and ``leader`` are what that server knew when it stalled.

@@ -630,8 +630,8 @@ class Dispatcher:
         request = context.request_as(requests.Administer)
         self._machine.host.post(AdminRequest(context.gateway, request, context.deadline))
 
-    def _vouch(self, context: RequestContext) -> None:
-        request = context.request_as(requests.Vouch)
+    def _proxy_heartbeat(self, context: RequestContext) -> None:
+        request = context.request_as(requests.ProxyHeartbeat)
         self._machine.host.post(PeerBusy(request.server, request.server_term, request.leader))
 
     def _free_memory(self, context: RequestContext) -> None:
@@ -720,7 +720,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.FreeMemory: Dispatcher._free_memory,
     requests.EraseDeletedData: Dispatcher._erase,
     requests.Administer: Dispatcher._administer,
-    requests.Vouch: Dispatcher._vouch,
+    requests.ProxyHeartbeat: Dispatcher._proxy_heartbeat,
     requests.WatchReaders: Dispatcher._watch_readers,
     requests.Backup: Dispatcher._backup,
     requests.BackupLog: Dispatcher._command,

@@ -56,7 +56,7 @@ READING_REQUESTS: Final = frozenset(
         requests.ShowMyself,
         requests.Backup,
         requests.Administer,
-        requests.Vouch,
+        requests.ProxyHeartbeat,
     }
 )
 

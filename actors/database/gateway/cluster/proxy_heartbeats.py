@@ -19,7 +19,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.requests import Vouch
+from rayft.actors.database.rpc.requests import ProxyHeartbeat
 from rayft.actors.database.rpc.shared_heartbeat import HeartbeatRecord
 
 # The polling interval for the heartbeat of a server whose loop has not started.
@@ -55,7 +55,7 @@ async def send_proxy_heartbeats(
             stalled_ms = late_ms
             for peer in view.servers:
                 if peer != server.server_id:
-                    proxy_heartbeat = Vouch(
+                    proxy_heartbeat = ProxyHeartbeat(
                         server=server.server_id, server_term=beat.term, leader=beat.leader
                     )
                     router.notify(proxy_heartbeat, peer)

@@ -77,7 +77,7 @@ def test_tags_on_the_wire_do_not_change():
         "1:Begin 2:Run 3:Pull 4:Discard 5:Commit 6:Rollback 7:Release 8:Cancel 9:Outcome 10:Settle "
         "11:ReadPart 12:ShowTransactions 13:Terminate 14:QueryStatistics 15:KeepAlive "
         "20:RaftInfo 21:StorageInfo 22:Administer "
-        "23:Restart 24:Vouch 25:WatchReaders 28:FreeMemory 29:EraseDeletedData "
+        "23:Restart 24:ProxyHeartbeat 25:WatchReaders 28:FreeMemory 29:EraseDeletedData "
         "30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
         "36:ShowLanguage 37:FindDatabase 38:ShowDatabases 39:ChangeDatabases "
         "40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword 45:ShowBranches"
