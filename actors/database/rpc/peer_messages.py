@@ -207,7 +207,7 @@ def is_auxiliary(data: bytes) -> bool:
 
 
 def is_about_directories(data: bytes) -> bool:
-    """Whether this is one of the notes that may come without an envelope, as to a suspect."""
+    """Whether this is a message that may come without an envelope, as it does to a suspect."""
     return data[0] in (_LAST_SEEN, _HISTORY) if data else False
 
 

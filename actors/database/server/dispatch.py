@@ -1,4 +1,8 @@
-"""Routes the requests of gateways.
+"""Routes each request of a gateway to the component of the server that handles it.
+
+The dispatcher first checks the client's rights. The requests of a transaction then go to the
+components below. A *view* is an immutable, committed state of a graph, and the *head* is its newest
+state, including the writes that are not committed yet.
 
 ::
 

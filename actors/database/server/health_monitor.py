@@ -72,7 +72,7 @@ class MonitorPorts(Struct, frozen=True, kw_only=True):
 
     clock: Callable[[], float] = float
     written_bytes: Callable[[], int] = int  # see ``DiskMeter``
-    send: Callable[[int, HealthMessage], None] = lambda peer, note: None
+    send: Callable[[int, HealthMessage], None] = lambda peer, message: None
     probe_disk: Callable[[], None] = lambda: None
     notes: Callable[[], Mapping[int, Sequence[ServerNote]]] = dict  # the followers' other problems
     is_busy: Callable[[], bool] = bool  # whether write transactions are open on this server
@@ -285,7 +285,8 @@ class HealthMonitor:
         self._positions = {}
         waits_ms = {}
         for seen in status.progress:
-            # A snapshot may take long to write and to load, and has a message of its own.
+            # A snapshot may take long to write and to load, and has a note of its own in SHOW
+            # SERVERS.
             is_waited_for = seen.state is not ProgressState.SNAPSHOT and self._is_up(seen, now_ms)
             is_waited_for = is_waited_for and not self._is_overdue(seen.peer)
             if is_waited_for and seen.match_index < status.last_index:

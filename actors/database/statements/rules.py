@@ -51,6 +51,8 @@ _P: Final = PrivilegeAction
 
 
 class StatementRule(Struct, frozen=True):
+    """The rule for one kind of command: who executes it, with which right, and where."""
+
     executor: ExecutedBy
     need: Need
     transaction: InTransaction = InTransaction.RUNS

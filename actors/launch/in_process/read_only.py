@@ -104,6 +104,8 @@ def has_readers(path: Path) -> bool:
 
 
 class _ReadOnlyDirectory(DataDirectory):
+    """An open data directory whose writes stay in memory."""
+
     def is_in_place(self) -> bool:
         if (self.path / _LOCK).exists():
             # A lock file that we did not lock means that a writer has opened the directory.

@@ -122,7 +122,7 @@ def test_a_hung_server_is_not_made_the_leader():
 @pytest.mark.parametrize(("hung", "campaigns"), [((), [False, True]), ((1,), [False, False])])
 def test_a_slow_server_campaigns_late_and_a_hung_one_never(hung, campaigns):
     core = make()
-    step(core, Fitness(hung=frozenset(hung), is_ailing=True))
+    step(core, Fitness(hung=frozenset(hung), is_unhealthy=True))
     assert [bool(step(core, Tick(core.deadline_ms)).of(PreVoteRequest)) for _ in "12"] == campaigns
 
 
