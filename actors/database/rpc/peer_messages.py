@@ -1,6 +1,6 @@
 """Auxiliary messages: the messages between servers that are not part of the Raft protocol.
 
-A message travels in the same envelope as Raft's messages (``envelope.py``), and its first byte
+Such a message travels in the same envelope as Raft's messages (``envelope.py``), and its first byte
 identifies its type::
 
     0xD1 digest        index u64, digest 16 bytes
@@ -20,7 +20,7 @@ identifies its type::
     0xDF morsels       MessagePack (``morsel_messages.py``)
     0xE0 history       MessagePack (``hosts/rollbacks.py``)
 
-Like all messages between servers, messages may be lost, duplicated or delayed, so requests are
+Like all messages between servers, these may be lost, duplicated or delayed, so requests are
 retried.
 """
 
@@ -202,7 +202,7 @@ class SendAuxiliary(Struct, frozen=True):
 
 
 def is_auxiliary(data: bytes) -> bool:
-    """Whether a message between servers is a message, and not one of Raft's messages."""
+    """Whether a message between servers is an auxiliary one, and not one of Raft's."""
     return _DIGEST <= data[0] <= _HISTORY if data else False
 
 
@@ -239,7 +239,7 @@ def encode_auxiliary(message: AuxiliaryMessage) -> bytes:
 
 
 def decode_auxiliary(data: bytes) -> AuxiliaryMessage:
-    """Decode a message. Raises ``ValueError`` if the bytes are not one."""
+    """Decode an auxiliary message. Raises ``ValueError`` if the bytes are not one."""
     try:
         if data[0] in _FIXED:
             kind, form = _FIXED[data[0]]

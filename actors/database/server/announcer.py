@@ -94,7 +94,7 @@ class Announcer:
         self._tell_connected()
 
     def _observe_members(self) -> None:
-        """As the leader, message how far each member has stored the committed log."""
+        """As the leader, record how far each member has stored the committed log."""
         status = self._core.status()
         stored = {one.peer: one.match_index for one in status.progress}
         stored[self._server_id] = status.persisted_index
