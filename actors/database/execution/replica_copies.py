@@ -1,7 +1,8 @@
 """The first copy of an embedded replica, and the signed positions from which it follows the log.
 
 A copy is a backup's image without all that a reader of the graph may not see: captured changes,
-other users' projections, and triggers with their pending runs. An image has no deleted values.
+projections, the records of sources, and triggers with their pending runs. An image has no
+deleted values.
 
 The log still has values that were deleted before a replica began. So a server answers only for a
 position that a server has signed, and a client cannot make up an earlier one.
@@ -70,13 +71,11 @@ def copy_for_replica(
         # The graph may be newer than the state in which the request was checked.
         guard.check_access(request, record)
         own = committed.fork() if isinstance(committed, Root) else committed
-        root = open_graph(record, own, unfilled_index)
-        empty = Root.empty()
-        root.changes = empty.changes
-        root.projections = empty.projections
-        root.triggers = empty.triggers
+        whole = open_graph(record, own, unfilled_index)
+        root = Root.empty()
+        root.go_back_to(whole)  # takes the graph, but neither its change log nor its catalogs
         signed = PositionSigner(guard, request).signed(position)
-        head = CopyHead(signed, request.group, root.database)
+        head = CopyHead(signed, request.group, whole.database)
         return msgpack.encode(head), write_snapshot(root)
 
     return make_copy

@@ -70,8 +70,17 @@ class WithoutHeapIndexes(StoredRoots):
 
 def drop_heap_indexes(root: Root) -> None:
     """Replace the in-memory indexes that log entries have created by empty placeholders."""
-    unfilled = [index for name in root.searches if (index := root.schema.indexes[name]).expected]
-    for index in (*root.schema.stand_ins, *unfilled):
+    searches = (root.schema.indexes[name] for name in root.searches)
+    _drop(root, [index for index in searches if index.expected])
+
+
+def drop_search_indexes(root: Root) -> None:
+    """Replace all search indexes by empty placeholders, also those that are still small."""
+    _drop(root, [root.schema.indexes[name] for name in root.searches])
+
+
+def _drop(root: Root, indexes: Sequence[Index]) -> None:
+    for index in (*root.schema.stand_ins, *indexes):
         if not isinstance(index, _AbsentIndex):
             root.schema = root.schema.replaced(_AbsentIndex(index.info))
             root.searches = {n: kept for n, kept in root.searches.items() if n != index.info.name}

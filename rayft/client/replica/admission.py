@@ -8,9 +8,9 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.replica_messages import EngineSettings, engine_versions
 from rayft.actors.platform.process_memory import container_spare_bytes
 
-# The most memory that loading a copy takes, as a multiple of ``graph_bytes``. That estimate is for
-# a server's mapped files, while a copy has its strings and indexes in the heap.
-_LOADED_TIMES: Final = 4
+# The memory that a copy needs, as a multiple of ``graph_bytes``. That estimate leaves out range
+# indexes, the buffers for loading, and the old versions that running reads hold.
+_LOADED_TIMES: Final = 2
 
 
 class ReplicaRefused(RayftError):

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import Struct, structs
 
 from rayft.actors.base.bookmarks import INDEXES_PER_GROUP
-from rayft.actors.database.readers.heap_indexes import drop_heap_indexes
+from rayft.actors.database.readers.heap_indexes import drop_search_indexes
 from rayft.actors.database.rpc.replica_messages import CommitsFound, EngineSettings, LogPosition
 from rayft.actors.database.state_machine.gathered import apply_logged
 from rayft.graph.errors import GraphError
@@ -76,5 +76,5 @@ class Copy(Struct, frozen=True, eq=False):
             apply_logged(root, write_sets)
         except GraphError as error:
             raise CopyOutdated(f"a commit cannot be applied: {error.message}") from error
-        drop_heap_indexes(root)
+        drop_search_indexes(root)
         return root

@@ -155,6 +155,8 @@ class Follower:
     def stop(self) -> None:
         """Free the copy, and wait briefly for the threads to end."""
         self._stop()
+        if not self._threads:  # otherwise the following thread does so
+            self._say_goodbye()
         for thread in self._threads:
             thread.join(_STOP_SECONDS_MAX)
 
@@ -166,6 +168,15 @@ class Follower:
         self._is_urgent.set()
         self._is_needed.set()
         self._rounds.close()
+
+    def _say_goodbye(self) -> None:
+        with suppress(RayftError):
+            self.source.say_goodbye()
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the follower has stopped, or is about to."""
+        return self._stopped.is_set() or self.source.pool.closed
 
     @property
     def staleness_seconds(self) -> float:
@@ -197,14 +208,13 @@ class Follower:
                         pause = PAUSE_SECONDS_MIN
         finally:
             self._stop()
-            with suppress(RayftError):
-                self.source.say_goodbye()
+            self._say_goodbye()
             if self._owns_pool:
                 self.source.pool.close()
 
     def _goes_on(self) -> bool:
         """Whether the copy is still wanted. After a refusal, this waits until a read needs it."""
-        while not (self._stopped.is_set() or self.source.pool.closed or self.holders.end_if_gone()):
+        while not (self.is_over or self.holders.end_if_gone()):
             if not self.has_ended or self._is_needed.wait(REFUSED_SECONDS_MAX):
                 return not self._stopped.is_set()
         return False
@@ -252,7 +262,8 @@ class Follower:
         return self.source.commits(None, 0.0, server_clock() - self._wanted_at)
 
     def _admit(self, state: CommitsFound) -> None:
-        self._allowed_bytes = self.bytes_max or available_bytes()
+        # The memory of an earlier copy can be used again, but may not show as available.
+        self._allowed_bytes = self.bytes_max or max(available_bytes(), self._allowed_bytes)
         self._check_fit(state.database, state.graph_bytes)
         check_installation(state.settings)
 

@@ -63,9 +63,9 @@ class _Registry:
         """Return the copy with a token, which is begun if there is none, and add a holder."""
         with self._lock:
             shared = self._copies.get(token)
-            if shared is None or not shared.follower.holders.add(holder):
+            if shared is None or shared.follower.is_over or not shared.follower.holders.add(holder):
                 for other, known in list(self._copies.items()):
-                    if known.follower.holders.end_if_gone():
+                    if known.follower.is_over or known.follower.holders.end_if_gone():
                         del self._copies[other]
                 shared = self._copies[token] = SharedCopy(new_follower())
                 shared.follower.holders.add(holder)

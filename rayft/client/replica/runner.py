@@ -5,7 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.clock import server_clock
@@ -27,6 +27,15 @@ from rayft.graph.engine import Prepared
 # A read waits at most this long for a proof, and at most half of its timeout. It then goes to the
 # cluster, which answers it or gives the reason.
 PROOF_SECONDS_MAX: Final = 2.0
+
+
+class _Read(NamedTuple):
+    """One call of a statement that may run on the copy."""
+
+    prepared: Prepared
+    parameters: Mapping[str, Any]
+    options: QueryOptions
+    began: float
 
 
 def allowed_staleness(options: QueryOptions, default_seconds: float) -> float | None:
@@ -162,7 +171,8 @@ class ReplicaRunner(QueryRunner):
             copy = self._fresh_copy(shared, options, began)
         if copy is None or copy.settings != reads.settings:
             return None
-        return self._execute(shared, prepared, parameters, copy, options, local_reads.SECONDS_MAX)
+        read = _Read(prepared, parameters, options, began)
+        return self._execute(shared, read, copy, local_reads.SECONDS_MAX)
 
     async def _read_in_loop(
         self, shared: SharedCopy, text: str, parameters: Mapping[str, Any], options: QueryOptions
@@ -182,25 +192,21 @@ class ReplicaRunner(QueryRunner):
         copy = self._fresh_copy(shared, options, began)
         if copy is None or copy.settings != reads.settings:
             return None
-        seconds_max = local_reads.SHORT_SECONDS_MAX
-        return self._execute(shared, prepared, parameters, copy, options, seconds_max)
+        read = _Read(prepared, parameters, options, began)
+        return self._execute(shared, read, copy, local_reads.SHORT_SECONDS_MAX)
 
     def _execute(
-        self,
-        shared: SharedCopy,
-        prepared: Prepared,
-        parameters: Mapping[str, Any],
-        copy: Copy,
-        options: QueryOptions,
-        seconds_max: float,
+        self, shared: SharedCopy, read: _Read, copy: Copy, seconds_max: float
     ) -> Result | None:
-        is_cancelled = _cancellation(options)
+        is_cancelled = _cancellation(read.options)
         try:
-            found = shared.reads(copy).run(prepared, parameters, copy, seconds_max, is_cancelled)
+            found = shared.reads(copy).run(
+                read.prepared, read.parameters, copy, seconds_max, is_cancelled
+            )
         except KeyboardInterrupt:
             shared.discard()
             raise
-        if found is None or not _is_still_fresh(shared, copy, options):
+        if found is None or not _is_still_fresh(shared, copy, read):
             return None
         shared.local_reads += 1
         self._group = self.pool.seen.add_own(copy.bookmark)
@@ -209,14 +215,14 @@ class ReplicaRunner(QueryRunner):
         return Result._made(fields, rows, self.asynchronous, lambda e: e, threading.RLock())
 
 
-def _is_still_fresh(shared: SharedCopy, copy: Copy, options: QueryOptions) -> bool:
+def _is_still_fresh(shared: SharedCopy, copy: Copy, read: _Read) -> bool:
     """Whether a result is within its bound now, although the process may have been paused.
 
-    A linearizable read needs no such check: its state was the newest one during the call.
+    A copy that was proven during the call needs no such check, because the read is linearizable.
     """
-    seconds = allowed_staleness(options, copy.settings.staleness_seconds_max)
-    if not seconds:
+    if copy.proven_at > read.began:
         return True
+    seconds = allowed_staleness(read.options, copy.settings.staleness_seconds_max) or 0.0
     newest = shared.follower.copy
     proven_at = newest.proven_at if newest and newest.root is copy.root else copy.proven_at
     return server_clock() - proven_at <= seconds

@@ -10,7 +10,7 @@ from msgspec import msgpack
 
 from rayft.actors.base.bookmarks import INDEXES_PER_GROUP
 from rayft.actors.base.formats import OLDEST_PEER_RELEASE
-from rayft.actors.database.readers.heap_indexes import drop_heap_indexes
+from rayft.actors.database.readers.heap_indexes import drop_search_indexes
 from rayft.actors.database.rpc.replica_messages import (
     PROCESS_CHARS_MAX,
     CommitsFound,
@@ -97,5 +97,5 @@ class Source:
 
         root = read_snapshot(pieces(), fills_indexes=False)
         root.database = head.uuid
-        drop_heap_indexes(root)
+        drop_search_indexes(root)
         return Copy(root, head.position, state.database, head.group, state.settings)

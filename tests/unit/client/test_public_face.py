@@ -34,12 +34,20 @@ def test_every_exported_error_is_tried() -> None:
 
 
 @pytest.mark.parametrize(
-    "kind", [rayft.Database, rayft.Branch, rayft.Transaction, rayft.Result, rayft.Sampler]
+    "kind",
+    [
+        rayft.Database,
+        rayft.Branch,
+        rayft.EmbeddedReplica,
+        rayft.Transaction,
+        rayft.Result,
+        rayft.Sampler,
+    ],
 )
 def test_each_method_has_a_twin_for_await(kind: type) -> None:
     # These do not wait, or are another method's second name.
     plain = {"keys", "batches", "transaction", "run", "seen", "check_open", "as_of", "use"}
-    plain |= {"impersonate", "independent", "with_metadata"}
+    plain |= {"impersonate", "independent", "with_metadata", "replica_status"}
     plain.add("loader")  # PyTorch's loaders are iterated without await
     methods = {name for name, _ in inspect.getmembers(kind, inspect.isfunction) if name[0] != "_"}
     asynchronous = {name for name in methods if name[0] == "a" and name[1:] in methods}
@@ -67,6 +75,7 @@ def test_the_annotations_of_a_twin_can_be_resolved() -> None:
         "Path",
         "RefreshSummary",
         "Relationship",
+        "ReplicaStatus",
         "Review",
         "Schema",
         "Subgraph",

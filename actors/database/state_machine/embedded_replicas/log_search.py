@@ -110,6 +110,10 @@ def _write_sets_of(command: c.Command, database: DatabaseRecord) -> Sequence[byt
             may_replace = not {number, database.parent}.isdisjoint(databases_of(command))
         case c.PastChanged(change=change):
             may_replace = change.reset is not None and change.reset[0] == number
+        case c.ZonesRestated():
+            may_replace = command.graph == number
+        case c.ZoneRulesFixed() | c.ZonesMigrated():
+            may_replace = number in command.graphs
         case _:
             may_replace = not isinstance(command, _CHANGES_NO_GRAPH)
     return None if may_replace else ()

@@ -3,13 +3,13 @@
 import asyncio
 import os
 import pickle
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from bolt_cluster import BoltCluster
+from neo4j.time import DateTime
 
 import rayft
 from rayft.actors.database.rpc.replica_messages import engine_versions
@@ -134,12 +134,10 @@ def test_other_databases_and_users_are_read_on_the_cluster(db, replica) -> None:
 
 
 def test_the_time_of_day_is_the_clusters(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(DateTime, "utc_now", lambda: DateTime(2001, 6, 1))  # the servers' clock
     with BoltCluster(1) as servers, servers.handle() as db, db.embedded_replica() as replica:
-        before = db.query("RETURN timestamp()").single()[0]
-        monkeypatch.setattr(time, "time", lambda: 0.0)
-        result, was_local = run_counted(replica, "RETURN timestamp()")
-        monkeypatch.undo()
-        assert was_local and result.single()[0] >= before
+        result, was_local = run_counted(replica, "RETURN datetime().year")
+        assert was_local and result.single()[0] == 2001
 
 
 def test_a_read_beyond_the_local_limits_goes_to_the_cluster(replica, monkeypatch) -> None:
