@@ -31,8 +31,8 @@ from rayft.graph.cypher.reports.remark_notifications import is_empty, notificati
 from rayft.graph.cypher.reports.vector_lengths import length_warnings
 from rayft.graph.cypher.runtime.budget import Budget, MemoryReservation, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
-from rayft.graph.cypher.statements.division import one_partition
 from rayft.graph.cypher.statements.measurements import RunValues
+from rayft.graph.cypher.statements.parallel_execution import one_partition
 from rayft.graph.cypher.statements.prepared import Executable, Prepared
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
 from rayft.graph.cypher.syntax.statements import GRAPH_TYPE
@@ -286,8 +286,8 @@ class Transaction:
             make_plan = partial(prepared.shape.explained, self.root, values)
         executable = supervised(self._check_limits, make_plan)
         if prepared.mode is Mode.EXPLAIN:
-            division = executable.division if prepared.is_parallel else None
-            plan = executable.plan if division is None else division.explained(self.root)
+            parallel = executable.parallel if prepared.is_parallel else None
+            plan = executable.plan if parallel is None else parallel.explained(self.root)
             return Result(
                 prepared.fields,
                 iter(()),
@@ -452,13 +452,13 @@ class Transaction:
         execution = self._execution(prepared, parameters)
         execution.context.check_deleted = False  # only writes can meet deleted entities
         execution.context.is_read_only = True
-        division = executable.division
+        parallel = executable.parallel
         limits = self.limits
         is_constant = self.read_only or (self._shared and self.write_set.empty)
         if partition[1] > 1:
             chunks = one_partition(executable.plan, executable.operator, execution, *partition)
-        elif division is not None and limits.workers is not None and is_constant:
-            chunks = division.rows(execution, limits, is_asked=prepared.is_parallel)
+        elif parallel is not None and limits.workers is not None and is_constant:
+            chunks = parallel.rows(execution, limits, is_asked=prepared.is_parallel)
         else:
             chunks = executable.operator.stream(execution)
         cursor = _ReadCursor(chunks, executable.fields, execution)

@@ -48,7 +48,7 @@ _WAITING_BYTES_MAX = 64 << 20  # randomized: 1..2_000
 _LOOK_SECONDS = 0.02
 
 
-class NotDivided(Exception):
+class SerialFallback(Exception):
     """The statement must fall back to serial execution. It has not yielded any row yet."""
 
 
@@ -64,10 +64,10 @@ class Task(Struct, array_like=True):
     refuses_float_sums: bool = False
 
 
-class DivisionTrial(Protocol):
+class ParallelTrial(Protocol):
     """Decides whether parallel execution pays, by timing the middle morsel of the read.
 
-    Its methods raise ``NotDivided`` to switch to serial execution.
+    Its methods raise ``SerialFallback`` to switch to serial execution.
     """
 
     is_doubtful: bool  # if set, no other morsel starts until the middle morsel has been judged
@@ -85,14 +85,14 @@ class _Flag:
         return self.is_set
 
 
-class DividedRun(Struct):
+class ParallelRun(Struct):
     """The state shared by the gathers of one run. It is stored in ``Context.cache``."""
 
     queue: MorselQueue
     limits: QueryLimits
     thread_seconds: Callable[[], float]
     # None means that the statement runs in parallel whether or not that pays.
-    trial: DivisionTrial | None
+    trial: ParallelTrial | None
     seconds: float  # the time of a serial run; 0 if unknown
     workers_seconds: float = 0.0  # the total processor time of the workers
     stops: list[_Flag] = field(default_factory=list)  # the stop flag of each gather
@@ -171,7 +171,7 @@ class _Gathering:
 
     def __init__(self, operator: GatherOperator, execution: Execution) -> None:
         self.input, self._operator, self._execution = operator.input, operator, execution
-        self.shared: DividedRun = execution.context.cache[DividedRun]
+        self.shared: ParallelRun = execution.context.cache[ParallelRun]
         self.is_stopped = _Flag()  # tells all workers to stop
         self.shared.stops.append(self.is_stopped)
         self._size = max(self.shared.queue.size, 1)
@@ -229,7 +229,7 @@ class _Gathering:
                 seconds = max(shared.thread_seconds() - began, 0.0)
                 execution.profile.add_morsel(self._operator.number, "", seconds)
 
-    def _try(self, trial: DivisionTrial, morsels: list[_GatherMorsel]) -> None:
+    def _try(self, trial: ParallelTrial, morsels: list[_GatherMorsel]) -> None:
         middle = morsels[len(morsels) // 2]
         plan = self._operator.plan
         now = self._execution.budget.seconds
@@ -238,7 +238,7 @@ class _Gathering:
         trial.judge(plan, len(morsels), outcome)
 
     def _check_keys(self) -> None:
-        """Raise ``NotDivided`` unless the plan's unique keys identify every scanned node.
+        """Raise ``SerialFallback`` unless the plan's unique keys identify every scanned node.
 
         Each node must have an integer or a string for each of these properties.
         """
@@ -250,7 +250,7 @@ class _Gathering:
                     root.node_property(ids, key) for key in plan.unique_keys if len(ids)
                 ):
                     if values.kind not in (Kind.INT, Kind.STRING) or values.null_mask().any():
-                        raise NotDivided
+                        raise SerialFallback
 
     def _rows_of(self, outcome: MorselOutcome, worker: str) -> Iterator[Chunk]:
         budget, profile = self._execution.budget, self._execution.profile

@@ -1,7 +1,7 @@
 """Runs one *morsel* of a parallel read: the plan with its first scan limited to a range of ids.
 
-Each row of the read comes from exactly one morsel (``rules/division.py``). A morsel that a worker
-runs has a budget of its own, and buffers its rows until the statement takes them.
+Each row of the read comes from exactly one morsel (``rules/parallel_plan.py``). A morsel that a
+worker runs has a budget of its own, and buffers its rows until the statement takes them.
 """
 
 from collections.abc import Callable, Iterator, Sized

@@ -1,4 +1,4 @@
-"""The plan nodes for the parallel execution of a read (``rules/division.py``)."""
+"""The plan nodes for the parallel execution of a read (``rules/parallel_plan.py``)."""
 
 from __future__ import annotations
 

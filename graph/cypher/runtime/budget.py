@@ -155,7 +155,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
     # If the past is kept: what the transaction has found to be right, for later reverts. Its write
     # sets must then also name the values that are stored already.
     read_dependencies: ReadDependencies | None = None
-    # The workers for a parallel read (``division.py``). With None, reads run serially.
+    # The workers for a parallel read (``parallel_execution.py``). With None, reads run serially.
     workers: Workers | None = None
     # The files and the disk limit for spilling. If either is missing, rows must fit in memory.
     temporary_files: TemporaryFiles | None = None

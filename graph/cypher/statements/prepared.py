@@ -41,9 +41,9 @@ from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.rules.products import multiplies
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedures
-from rayft.graph.cypher.statements.division import Division
 from rayft.graph.cypher.statements.measurements import RunValues
 from rayft.graph.cypher.statements.observations import Observations
+from rayft.graph.cypher.statements.parallel_execution import ParallelExecution
 from rayft.graph.cypher.statements.plan_variants import PlanVariants
 from rayft.graph.cypher.syntax import Expression, Mode, Query, SchemaCommand
 from rayft.graph.errors import CypherSemanticError
@@ -73,7 +73,7 @@ class Executable:
     # CALL { } IN TRANSACTIONS splits a statement.
     generated: Generated | None = None
     # Chooses between serial and parallel runs. Also None for such a piece.
-    division: Division | None = None
+    parallel: ParallelExecution | None = None
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -229,7 +229,7 @@ class Shape:
             planned.fields,
             multiplies(plan),
             None if scans else Generated(plan, planned.fields, self.procedures, self.functions),
-            Division(plan, operator),
+            ParallelExecution(plan, operator),
         )
 
 

@@ -16,7 +16,7 @@ from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.gather import Task
 from rayft.graph.cypher.operators.morsels import MorselRun
-from rayft.graph.cypher.rules.division import is_pure
+from rayft.graph.cypher.rules.parallel_plan import is_pure
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.morsel_codec import classes_in, unpack_tree, unpack_value

@@ -70,7 +70,7 @@ class Accumulator:
         self._aggregate.update(state, groups, count, arguments)
         refuses = self._execution.context.refuses_float_sums
         if refuses and type(state) is SumState and len(state.floats):
-            # ``Division`` catches this error, and runs the query again serially.
+            # ``ParallelExecution`` catches this error, and runs the query again serially.
             raise CypherArgumentError(
                 "This query must run serially: a parallel sum of floats could round differently."
             )

@@ -118,10 +118,13 @@ def test_only_these_modules_look_behind_a_view():
     users = [path for path in folder.rglob("*.py") if re.search(r"stored_root\(", path.read_text())]
     assert sorted(path.stem for path in users) == [
         "batches",  # to tell which writes a search by label could have found
-        "branch_procedures",  # the diff compares blocks, and then applies the restrictions itself
-        "bulk_reads",  # to refuse a load from which the part or the rows of an entity are hidden
+        # The diff compares blocks, and then applies the restrictions itself.
+        "branch_procedures",
+        # To refuse a load from which the part or the rows of an entity are hidden.
+        "bulk_reads",
         "delete",  # for the memory that a deletion takes
-        "division",  # to name the state that other processes must have; it reads nothing of it
+        # To name the state that other processes must have; it reads nothing of it.
+        "parallel_execution",
         "graph_schema",  # it takes the counters of chunks, and then applies the rules itself
         "hidden_values",  # to refuse a rewrite that would destroy what its caller cannot see
         "layouts",  # for the state of the labels and properties that a cached layout depends on

@@ -62,7 +62,7 @@ def is_row_by_row(plan: p.Plan) -> bool:
     return all(map(_is_row_wise, chain[first + 1 :]))
 
 
-def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
+def parallel_plan(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     """Parallelize a plan that ``is_pure``, by inserting a ``Gather`` wherever possible.
 
     A UNION is divided only below a step that needs all rows. Otherwise a later branch could not
@@ -73,7 +73,7 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
         is_held = any(isinstance(step, (p.Aggregation, p.Sort, p.Top)) for step in chain)
         if not is_held or _is_limited(chain):
             return plan
-        branches = tuple(divided(branch, is_unique) for branch in leaf.parts)
+        branches = tuple(parallel_plan(branch, is_unique) for branch in leaf.parts)
         return stacked(chain, replace(leaf, parts=branches))
     chain = [step for each in chain for step in _anchored(each)]
     first = _first_scan(chain)

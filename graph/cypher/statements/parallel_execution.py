@@ -18,11 +18,11 @@ from typing import NamedTuple
 from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
-from rayft.graph.cypher.operators.gather import DividedRun, NotDivided
+from rayft.graph.cypher.operators.gather import ParallelRun, SerialFallback
 from rayft.graph.cypher.operators.morsels import MorselOutcome, equal_range, in_range
 from rayft.graph.cypher.plan import Gather, Plan
 from rayft.graph.cypher.plan.walk import walk
-from rayft.graph.cypher.rules.division import divided, is_pure, is_row_by_row
+from rayft.graph.cypher.rules.parallel_plan import is_pure, is_row_by_row, parallel_plan
 from rayft.graph.cypher.rules.repeatable import is_repeatable
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.errors import GraphError
@@ -95,7 +95,7 @@ class _Timer:
 
 
 class _SpeedupTrial:
-    """Raises ``NotDivided`` if a sample morsel shows that a parallel run would not pay.
+    """Raises ``SerialFallback`` if a sample morsel shows that a parallel run would not pay.
 
     ``seconds`` is the time of a serial run, or 0 if that is unknown.
     """
@@ -107,20 +107,20 @@ class _SpeedupTrial:
 
     def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
         if not plan.is_linear and count * elapsed_seconds > self._workers * self._seconds:
-            raise NotDivided
+            raise SerialFallback
 
     def judge(self, plan: Gather, count: int, outcome: MorselOutcome | None) -> None:
         if outcome is None or count < 2:
-            raise NotDivided
+            raise SerialFallback
         seconds, rows = count * outcome.seconds, count * sum(c.length for c in outcome.rows)
         if self.is_doubtful and seconds < LONG_SECONDS:
-            raise NotDivided
+            raise SerialFallback
         if rows * _MERGE_SECONDS > _MERGE_SHARE * max(seconds, self._seconds):
-            raise NotDivided
+            raise SerialFallback
         self.watch(plan, count, outcome.seconds / _TIME_SHARE)
 
 
-class Division:
+class ParallelExecution:
     """Runs one plan serially or in parallel, depending on how long its earlier runs took.
 
     Threads share it without a lock, because a lost update only changes a later choice.
@@ -160,7 +160,7 @@ class Division:
             return any(rule.indexed and rule.properties == (key,) for rule in rules)
 
         if not self._is_made and is_pure(self._plan) and not root.dangling:
-            plan = divided(self._plan, is_unique)
+            plan = parallel_plan(self._plan, is_unique)
             if gathers := [node for node in walk(plan) if isinstance(node, Gather)]:
                 is_linear = all(gather.is_linear for gather in gathers)
                 operator = compile_plan(plan, {}, {})
@@ -196,10 +196,10 @@ class Division:
             queue.close()
             return False
         trial = None if is_asked else _SpeedupTrial(self._seconds, queue.size)
-        run = DividedRun(
+        run = ParallelRun(
             queue, limits, workers.thread_seconds, trial, self._seconds * (not is_asked)
         )
-        context.cache[DividedRun], context.refuses_float_sums = run, not is_asked
+        context.cache[ParallelRun], context.refuses_float_sums = run, not is_asked
         timer, used_bytes = _Timer(workers.thread_seconds, budget.seconds), budget.used_bytes
         profile, has_rows = execution.profile, False
         try:
@@ -209,7 +209,7 @@ class Division:
                 # After the first row, the read can no longer fall back to a serial run.
                 has_rows, context.refuses_float_sums = True, False
                 yield chunk
-        except GraphError, NotDivided, OverflowError:
+        except GraphError, SerialFallback, OverflowError:
             if has_rows:
                 raise
         else:
