@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 # A transaction takes the limit of a transaction divided by this, so servers need little memory.
-_LIMIT_PARTS = 8
+_LIMIT_DIVISOR = 8
 # A checkpoint stores a slice as one block, which should be small enough for repair by parity.
 _SLICE_BYTES_MAX = 4 * 2**20
 
@@ -48,7 +48,7 @@ def split(change: CatalogChange, draft_id: int, budget: Budget) -> Iterator[Writ
     """Yield the transactions that make a change. ``draft_id`` must be a new random number."""
     assert budget.write_bytes_max is not None and not change.removed
     draft = CatalogChange(CatalogAction.CREATE, DRAFT_OWNER, f"{draft_id:x}", draft_id, 0)
-    for slices in _portions(change, budget.write_bytes_max // _LIMIT_PARTS):
+    for slices in _portions(change, budget.write_bytes_max // _LIMIT_DIVISOR):
         yield WritePart(0, partial(_add_slices, draft, slices), is_projection=True)
         draft = replace(draft, action=CatalogAction.ALTER)
     empty = replace(change, added={})

@@ -36,14 +36,14 @@ PATIENT_TURNS = 3
 WINDOW_SECONDS = 1.0
 WINDOW_SERVED_MIN = 4
 # A queue is steady if its length has changed by at most one job and this part of its services.
-STEADY_PART = 1 / 32
+STEADY_FRACTION = 1 / 32
 
 _QUEUED_AT = attrgetter("queued_at")
 
 
 def is_steady(growth: int, served: int) -> bool:
     """Whether a queue is steady that has grown by ``growth`` while it served so many jobs."""
-    return abs(growth) <= 1 + STEADY_PART * served
+    return abs(growth) <= 1 + STEADY_FRACTION * served
 
 
 class AdaptiveLifoQueue[Work]:

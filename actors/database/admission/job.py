@@ -49,7 +49,7 @@ class Owner(Protocol):
         """None as long as somebody waits for the transaction."""
 
     @property
-    def memory_part(self) -> float:
+    def memory_fraction(self) -> float:
         """The part of the memory for queries that the transaction's statement has held at most."""
 
     @property
@@ -79,8 +79,8 @@ class Job[Work]:
         return self.owner is not None and self.owner.blocks_others
 
     @property
-    def memory_part(self) -> float:
-        return 0.0 if self.owner is None else self.owner.memory_part
+    def memory_fraction(self) -> float:
+        return 0.0 if self.owner is None else self.owner.memory_fraction
 
     def is_abandoned(self, now: float) -> bool:
         """Whether the job's client has gone, or its timeout has passed."""

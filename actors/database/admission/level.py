@@ -35,27 +35,27 @@ SLOTS = 4
 # Below this level there is no LAS, because no job keeps its slot for more than 80 ms.
 LAS_LEVEL_MIN = 3
 # A job is much shorter than another if it takes less than this part of the other's time.
-SHORTER_PART = 1 / 6
+SHORTER_FRACTION = 1 / 6
 # After a job has ended as predicted, LAS serves only much shorter ones, for this multiple of its
 # time.
 ALIKE_RUNS = 2 * SLOTS
 # In a surge, LAS gets only this part of the slots' time. Each sign of one counts for this
 # much work, and a job's end also for the next job's time.
-SURGE_LAS_PART = 1 / 32
+SURGE_LAS_FRACTION = 1 / 32
 SURGE_SECONDS = 1.0
 # All memory for queries weighs as much as this many threads.
 MEMORY_WEIGHT = 1_000
 # Memory is short once jobs hold this part of the memory for queries. The rest is left for the jobs
 # that have slots, whose needs are not known yet.
-SHORTAGE_MEMORY_PART = 1 / 8
+SHORTAGE_MEMORY_FRACTION = 1 / 8
 # In a shortage, a job that holds this part gets a slot before its turn.
-HOLDER_MEMORY_PART = 1 / 64
+HOLDER_MEMORY_FRACTION = 1 / 64
 # Neither policy gets further ahead of the other than this, even by an uninterruptible call.
 LEAD_SECONDS_MAX = 4 * SLICE_SECONDS
 
 _USED = attrgetter("used")
 _QUEUED_AT = attrgetter("queued_at")
-_MEMORY_PART = attrgetter("memory_part")
+_MEMORY_FRACTION = attrgetter("memory_fraction")
 
 
 @dataclass(slots=True, eq=False)
@@ -81,18 +81,18 @@ class MemoryShortage(NamedTuple):
 
     def holds_back(self, job: LongJob[Any]) -> bool:
         """Whether a job resembles the holders of the memory, and so must wait for a slot."""
-        return job is not self.largest and job.used >= SHORTER_PART * self.holder.used
+        return job is not self.largest and job.used >= SHORTER_FRACTION * self.holder.used
 
 
 def find_memory_shortage(jobs: Iterable[LongJob[Any]]) -> MemoryShortage | None:
     """The shortage that the jobs which have begun cause, if any."""
-    holders = sorted([job for job in jobs if job.memory_part], key=_USED)
+    holders = sorted([job for job in jobs if job.memory_fraction], key=_USED)
     part = 0.0
     for holder in holders:
-        part += holder.memory_part
-        if part >= SHORTAGE_MEMORY_PART:
-            largest = max(holders, key=_MEMORY_PART)
-            return MemoryShortage(holder, largest, sum(map(_MEMORY_PART, holders)))
+        part += holder.memory_fraction
+        if part >= SHORTAGE_MEMORY_FRACTION:
+            largest = max(holders, key=_MEMORY_FRACTION)
+            return MemoryShortage(holder, largest, sum(map(_MEMORY_FRACTION, holders)))
     return None
 
 
@@ -119,7 +119,7 @@ class Level[Work]:
     @property
     def weight(self) -> float:
         """A measure of the threads and the memory that the jobs in the queue hold."""
-        part = sum([job.memory_part for job in self._begun])
+        part = sum([job.memory_fraction for job in self._begun])
         return len(self._begun) + MEMORY_WEIGHT * part
 
     def put(self, job: LongJob[Work]) -> None:
@@ -143,8 +143,8 @@ class Level[Work]:
         is_full = len(self.running) >= (1 if is_surging else SLOTS)
         if is_full and not self.running[0].is_urgent:
             return None
-        job = max(self._begun, key=_MEMORY_PART, default=None)
-        if job is not None and job.memory_part >= HOLDER_MEMORY_PART and find_shortage():
+        job = max(self._begun, key=_MEMORY_FRACTION, default=None)
+        if job is not None and job.memory_fraction >= HOLDER_MEMORY_FRACTION and find_shortage():
             self.queue.discard(job)
         else:
             job = cast("LongJob[Work]", self.queue.take(now, len(self.running)))
@@ -190,7 +190,7 @@ class Level[Work]:
             if ends_slice:
                 self._las_job = None
         elif job in self.running:
-            part = SURGE_LAS_PART if self._used < self._surges_until else 1.0
+            part = SURGE_LAS_FRACTION if self._used < self._surges_until else 1.0
             self._las_seconds = min(self._las_seconds + part * seconds, LEAD_SECONDS_MAX)
             if ends_slice and job is self.running[0]:
                 self.running.rotate(-1)
@@ -199,7 +199,7 @@ class Level[Work]:
         """Learn from a job that was here, on ``level``, and has taken ``seconds`` in all."""
         if level_of(2 * seconds) >= level >= level_of(seconds / 2):
             self._alike_until = self._used + ALIKE_RUNS * seconds
-            self._shorter_seconds = SHORTER_PART * seconds
+            self._shorter_seconds = SHORTER_FRACTION * seconds
             if self.queue.loses_clients:
                 self._note_surge(seconds)
 

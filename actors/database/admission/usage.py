@@ -17,9 +17,9 @@ LATE_SECONDS = 0.2
 OVERLOAD_SECONDS = 2.0
 # A process is busy if its tenants use this part of the time. Otherwise its jobs wait for something
 # else, such as a distant majority.
-BUSY_PART = 0.1
+BUSY_FRACTION = 0.1
 # A tenant is loud if its short jobs take this part of the time, not counting their messages.
-LOUD_PART = 0.35
+LOUD_FRACTION = 0.35
 # A tenant counts as present for this time after its last job.
 PRESENT_SECONDS = 60.0
 
@@ -73,7 +73,7 @@ class Usage:
         """Update the figures, a few times a second. ``waits_since`` is that of the oldest job."""
         if (seconds := now - self._window_began) >= WINDOW_SECONDS:
             table, self._table, self._window_began = dict(self._table), {}, now
-            is_busy = sum(table.values()) >= BUSY_PART * seconds
+            is_busy = sum(table.values()) >= BUSY_FRACTION * seconds
             self._heaviest = _heaviest(table) if is_busy else None
             self._compare_tenants(table, seconds, now)
         if self._heaviest is not None and now - waits_since >= LATE_SECONDS:
@@ -91,8 +91,8 @@ class Usage:
             short[tenant] = short.get(tenant, 0.0) + seconds * is_short
         loudest = max(short, key=short.__getitem__)
         self._as_loud = {tenant for tenant in total if total[tenant] >= short[loudest]}
-        self._loud = loudest if short[loudest] >= LOUD_PART * window_seconds else None
-        self._busy = {tenant for tenant in short if short[tenant] >= BUSY_PART * window_seconds}
+        self._loud = loudest if short[loudest] >= LOUD_FRACTION * window_seconds else None
+        self._busy = {tenant for tenant in short if short[tenant] >= BUSY_FRACTION * window_seconds}
         seen = {one: at for one, at in self._seen_at.items() if now - at < PRESENT_SECONDS}
         self._seen_at = seen | {tenant: now for tenant in total if tenant is not NOBODY}
         self.is_shared = len(self._seen_at) > 1

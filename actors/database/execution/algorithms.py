@@ -38,7 +38,7 @@ from rayft.graph.gds.procedures import gds_procedures
 # The memory of a task's process before it works.
 PROCESS_BYTES = 64 * 2**20
 # A task is large if it needs more than this part of the memory that its container has left.
-LARGE_PART = 0.25
+LARGE_FRACTION = 0.25
 
 
 class TaskRunner:
@@ -94,7 +94,7 @@ class TaskRunner:
 def _room_for(job: Job, budget: Budget) -> Iterator[None]:
     """Let a large task wait for the container's other large tasks, and see whether it fits."""
     needed = _task_bytes(job, budget)
-    if needed <= LARGE_PART * container_spare_bytes():
+    if needed <= LARGE_FRACTION * container_spare_bytes():
         yield
         return
     with _large_task_lock(budget):

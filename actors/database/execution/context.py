@@ -108,7 +108,7 @@ class OpenTransaction(Struct, eq=False):
     cursors: set[int] = field(default_factory=set)
     # The most memory that a statement has held since the query log last read this.
     peak_bytes: int = 0
-    memory_part: float = 0.0  # the last such peak, as a part of the memory for queries
+    memory_fraction: float = 0.0  # the last such peak, as a part of the memory for queries
     parameters_reservation: object = None  # the memory reserved for the last large request
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
     mutex: RLock = field(default_factory=RLock)  # held during each phase of a statement

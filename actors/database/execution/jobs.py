@@ -17,7 +17,7 @@ from rayft.graph.errors import ErrorText, GraphError
 
 # A gateway passes on the time that is left of a timeout. If that is more than this part of the
 # server's limit, the client has set no timeout of its own.
-_SERVERS_TIMEOUT_PART = 0.9
+_SERVERS_TIMEOUT_FRACTION = 0.9
 
 
 def tenant_of(context: RequestContext) -> Tenant:
@@ -63,7 +63,7 @@ def refusal(context: RequestContext, now: float, seconds_max: float) -> GraphErr
     has_run = transaction.is_batched or transaction.has_outside_effects or context.has_started
     has_run |= 2 * context.run_seconds > seconds_max
     is_first = context.request is transaction.request and not has_run
-    is_limit = transaction.deadline - transaction.began_at > _SERVERS_TIMEOUT_PART * seconds_max
+    is_limit = transaction.deadline - transaction.began_at > _SERVERS_TIMEOUT_FRACTION * seconds_max
     if not (is_first and is_limit and now > transaction.deadline):
         return (transaction.aborted or timed_out)()
     return GraphError(

@@ -4,11 +4,11 @@ The limit is on what the operating system counts: resident memory, without the p
 files, which the system can drop. Estimates only decide which transaction to stop. The thresholds
 are these fractions of the limit::
 
-    70%   LARGE_WRITES_PART   data may grow to here (``state_machine/room_watch.py``)
-    78%   SMALL_WRITES_PART   small writes may add data to here, and then use their reserve
-    85%   INDEXES_PART        an index that is first used after startup may be filled to here
-    88%   QUERIES_PART        above, idle readers are stopped, then the largest transaction
-    95%   LAST_PART           above, any statement that requests more memory is stopped
+    70%   LARGE_WRITES_FRACTION   data may grow to here (``state_machine/room_watch.py``)
+    78%   SMALL_WRITES_FRACTION   small writes may add data to here, and then use their reserve
+    85%   INDEXES_FRACTION        an index that is first used after startup may be filled to here
+    88%   QUERIES_FRACTION        above, idle readers are stopped, then the largest transaction
+    95%   LAST_FRACTION           above, any statement that requests more memory is stopped
 
 A statement opens a *memory reservation* (``PoolReservation``) once it holds a MiB, or has processed
 several chunks, and reports its memory use to that reservation from then on
@@ -41,16 +41,16 @@ from rayft.actors.database.execution.stages import ENDED, MOVES, Event
 from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.graph.errors import ErrorText, GraphError
 
-LARGE_WRITES_PART = 0.70
-SMALL_WRITES_PART = 0.78
-INDEXES_PART = 0.85
-QUERIES_PART = 0.88
-LAST_PART = 0.95
+LARGE_WRITES_FRACTION = 0.70
+SMALL_WRITES_FRACTION = 0.78
+INDEXES_FRACTION = 0.85
+QUERIES_FRACTION = 0.88
+LAST_FRACTION = 0.95
 
 _MIB = 2**20
 # A tenth of a machine's memory is left to the operating system, and a fixed amount to Ray's
 # processes and a gateway. A database in a user's program has neither.
-_MACHINE_PART = 0.9
+_MACHINE_FRACTION = 0.9
 _OTHER_PROCESSES_BYTES = 384 * _MIB
 # Memory is measured again after this time, or once the reservations have grown by this many bytes.
 _MEASURE_SECONDS, _UNMEASURED_BYTES_MAX = 0.002, 1 << 18
@@ -70,7 +70,7 @@ _DATA_PER_LOG_BYTE = 16
 _DECODED_PER_BYTE = 12
 # While memory use is below this fraction of the limit, a busy server keeps its freed pages. It
 # would reuse them at once, and each returned page would cost a page fault.
-_AMPLE_PART = 0.125
+_AMPLE_FRACTION = 0.125
 # In a user's program, which has freed pages of its own, pages are kept until the process has grown
 # by this size.
 _PROGRAM_GROWTH_BYTES = 32 * _MIB
@@ -78,8 +78,8 @@ _PROGRAM_GROWTH_BYTES = 32 * _MIB
 # in again.
 _QUERIED_SECONDS = 1.0
 # A write is copied into about this many temporary buffers, whose memory the next write reuses. An
-# embedded database below ``_AMPLE_PART`` of its limit therefore keeps its freed pages, unless it
-# has grown by more than this factor times the bytes written to the log since the last sweep.
+# embedded database below ``_AMPLE_FRACTION`` of its limit therefore keeps its freed pages, unless
+# it has grown by more than this factor times the bytes written to the log since the last sweep.
 _BUFFERS_PER_LOG_BYTE = 12
 # The estimated memory of one uncommitted change to an entity.
 _STEP_BYTES = 512
@@ -90,14 +90,14 @@ _OLD_SECONDS = 2.0
 _FREEING_SECONDS = 0.1
 # A statement that holds less than ``_LARGE_BYTES`` is stopped if the server's memory has grown by
 # this fraction of the limit since the statement first met a shortage.
-_GROWTH_PART = 0.01
+_GROWTH_FRACTION = 0.01
 
 
 def default_limit(process: ProcessMemory, servers: int) -> int:
     """The default memory limit of each of the ``servers`` that share one machine."""
     machine = process.machine_bytes
     others_bytes = 0 if process.has_program else _OTHER_PROCESSES_BYTES
-    usable = max(int(machine * _MACHINE_PART) - others_bytes, machine // 2)
+    usable = max(int(machine * _MACHINE_FRACTION) - others_bytes, machine // 2)
     return max(usable // max(servers, 1) + process.shared_bytes, 2 * process.empty_bytes)
 
 
@@ -143,7 +143,7 @@ class PoolReservation:
         more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
         if self.transaction is not None and size_bytes > self.transaction.peak_bytes:
             self.transaction.peak_bytes = size_bytes
-            self.transaction.memory_part = size_bytes / self._pool.queries_bytes()
+            self.transaction.memory_fraction = size_bytes / self._pool.queries_bytes()
         if more >= 0:
             self._pool.make_room(self, more)
 
@@ -238,8 +238,8 @@ class MemoryPool:
 
     def queries_bytes(self) -> float:
         """The memory that the data leaves to all statements together."""
-        data_bytes = min(self.measured.data_bytes, SMALL_WRITES_PART * self.limit_bytes)
-        return max(QUERIES_PART * self.limit_bytes - data_bytes, _MIB)
+        data_bytes = min(self.measured.data_bytes, SMALL_WRITES_FRACTION * self.limit_bytes)
+        return max(QUERIES_FRACTION * self.limit_bytes - data_bytes, _MIB)
 
     def spare_bytes(self) -> int:
         """The memory that statements can still allocate before one of them is stopped."""
@@ -247,15 +247,15 @@ class MemoryPool:
 
     def can_spare(self, size_bytes: int) -> bool:
         """Whether the server has memory for an optional copy of ``size_bytes``."""
-        return self.resident_bytes() + size_bytes <= SMALL_WRITES_PART * self.limit_bytes
+        return self.resident_bytes() + size_bytes <= SMALL_WRITES_FRACTION * self.limit_bytes
 
     def may_fill_index(self) -> bool:
         """Whether the server has memory for more entries of an index that is being filled."""
-        return self.resident_bytes() <= INDEXES_PART * self.limit_bytes
+        return self.resident_bytes() <= INDEXES_FRACTION * self.limit_bytes
 
     def has_room_for_graph(self) -> bool:
         """Whether a second graph of the largest admissible size fits beside the current data."""
-        room = (LAST_PART - SMALL_WRITES_PART) * self.limit_bytes
+        room = (LAST_FRACTION - SMALL_WRITES_FRACTION) * self.limit_bytes
         return self.measured.data_bytes - self._process.empty_bytes <= room
 
     def _all_reservations(self) -> list[PoolReservation]:
@@ -303,7 +303,7 @@ class MemoryPool:
             return
         self._release(_REST_TIMES_WHEN_SHORT)
         self._shrink_readers(self.readers_bytes - self._excess(more_bytes))
-        spare = (LAST_PART - QUERIES_PART) * self.limit_bytes
+        spare = (LAST_FRACTION - QUERIES_FRACTION) * self.limit_bytes
         if self._excess(more_bytes) > (spare if self._is_freeing() else 0):
             self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
         excess = self._excess(more_bytes)
@@ -350,7 +350,9 @@ class MemoryPool:
         resident = self.resident_bytes()
         reservation.resident_before = reservation.resident_before or resident
         grown = resident - reservation.resident_before
-        return reservation.total_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
+        return (
+            reservation.total_bytes >= _LARGE_BYTES or grown > _GROWTH_FRACTION * self.limit_bytes
+        )
 
     def _excess(self, more_bytes: int) -> float:
         """By how many bytes ``more_bytes`` would push memory use over the limit for queries.
@@ -371,7 +373,7 @@ class MemoryPool:
 
     def _queries_bytes_max(self) -> float:
         """The resident memory of this process above which transactions are stopped."""
-        return QUERIES_PART * self.limit_bytes - self.readers_bytes
+        return QUERIES_FRACTION * self.limit_bytes - self.readers_bytes
 
     def _holders(self) -> list[tuple[OpenTransaction, int]]:
         """Transactions that can be stopped, and their bytes: the largest first, then by age."""
@@ -443,7 +445,7 @@ class MemoryPool:
     def sweep(self, index: int) -> None:
         """Return freed memory to the system, and measure the data as of log index ``index``."""
         log_bytes, resident = self.log_bytes, self.resident_bytes()
-        is_short = resident > LARGE_WRITES_PART * self.limit_bytes
+        is_short = resident > LARGE_WRITES_FRACTION * self.limit_bytes
         rest_times = _REST_TIMES_WHEN_SHORT if is_short else _REST_TIMES
         self._collect.due |= self._suspects_garbage(resident, is_short)
         self._collect.run(rest_times)
@@ -453,14 +455,14 @@ class MemoryPool:
             rest_times = min(rest_times, _REST_TIMES_IN_PROGRAM)
         else:
             is_idle = not written_bytes and not self._reservations
-            self._trim.due = is_idle or resident > _AMPLE_PART * self.limit_bytes
+            self._trim.due = is_idle or resident > _AMPLE_FRACTION * self.limit_bytes
         self._trim.run(rest_times)
         resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
         self.measured = MemoryMeasurement(
             self._data_bytes(resident, log_bytes), self.limit_bytes, index
         )
         self.unlent_bytes = max(resident - self.lent_bytes(), self.measured.data_bytes)
-        self._shrink_readers(QUERIES_PART * self.limit_bytes - resident)
+        self._shrink_readers(QUERIES_FRACTION * self.limit_bytes - resident)
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())
 
@@ -471,7 +473,7 @@ class MemoryPool:
             bool(self._reservations) or self._clock() - self._measured_at < _QUERIED_SECONDS
         )
         grown_bytes = resident - self._least_bytes
-        is_ample = resident < _AMPLE_PART * self.limit_bytes
+        is_ample = resident < _AMPLE_FRACTION * self.limit_bytes
         if is_ample and grown_bytes < _BUFFERS_PER_LOG_BYTE * written_bytes:
             return False
         has_grown = grown_bytes > _PROGRAM_GROWTH_BYTES

@@ -25,9 +25,9 @@ from rayft.graph.errors import ErrorText, LimitError
 # Free disk space: spill files may grow above the first threshold, and are closed below the second.
 _WRITING_FREE_BYTES = 4 * limits.DISK_FREE_BYTES_MIN
 _KEEPING_FREE_BYTES = 2 * limits.DISK_FREE_BYTES_MIN
-# A process has at most ``_FILES_MAX`` spill files, and uses at most 1 / ``_DESCRIPTOR_PARTS`` of
+# A process has at most ``_FILES_MAX`` spill files, and uses at most 1 / ``_DESCRIPTOR_DIVISOR`` of
 # its limit on open files (only 256 on macOS). Its log and connections need descriptors, too.
-_FILES_MAX, _DESCRIPTOR_PARTS = 256, 4
+_FILES_MAX, _DESCRIPTOR_DIVISOR = 256, 4
 # A larger file is closed in a separate thread, because the system takes a quarter of a second per
 # gigabyte to free it.
 _LARGE_BYTES = 32 << 20
@@ -129,7 +129,7 @@ def _files_max() -> int:
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if limit == resource.RLIM_INFINITY:
         return _FILES_MAX
-    return min(_FILES_MAX, limit // _DESCRIPTOR_PARTS)
+    return min(_FILES_MAX, limit // _DESCRIPTOR_DIVISOR)
 
 
 def _close(file: IO[bytes]) -> None:

@@ -18,7 +18,7 @@ from rayft.actors.base import limits, metrics
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
-from rayft.actors.database.execution.memory_pool import QUERIES_PART
+from rayft.actors.database.execution.memory_pool import QUERIES_FRACTION
 from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.morsels.relay import Relay
 from rayft.actors.database.readers import messages
@@ -270,7 +270,7 @@ class Fleet:
         """The bytes that queries may still use; negative if they exceed their limit."""
         memory = self._executor.memory
         used = memory.resident_bytes() + sum(link.report.memory_bytes for link in self.links)
-        return int(QUERIES_PART * memory.limit_bytes) - used
+        return int(QUERIES_FRACTION * memory.limit_bytes) - used
 
     def _count_memory(self) -> None:
         """Tell the server's memory pool how much it must leave to the readers."""

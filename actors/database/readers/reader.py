@@ -26,7 +26,7 @@ from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.memory_pool import QUERIES_PART
+from rayft.actors.database.execution.memory_pool import QUERIES_FRACTION
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.request_rules import accept, proceed
 from rayft.actors.database.execution.runtime import Runtime, Task
@@ -64,7 +64,7 @@ BEHIND_SECONDS = 0.4
 # (``kept_views.py``).
 HELD_SECONDS = 0.03
 # Hysteresis: a reader counts as busy once its loop uses 75 % of a core, until that falls to 30 %.
-BUSY_PARTS = (0.75, 0.3)
+BUSY_FRACTIONS = (0.75, 0.3)
 # The caller id of the server's own requests. A gateway's key is odd.
 SERVER = 0
 
@@ -468,7 +468,7 @@ class Reader(Keeper):
         (then, before), used = self._swept, self.executor.runtime.thread_time()
         # Skip intervals that are too short to measure, as when queued ticks arrive together.
         if now - then >= BEHIND_SECONDS:
-            self._is_busy = used - before > BUSY_PARTS[self._is_busy] * (now - then)
+            self._is_busy = used - before > BUSY_FRACTIONS[self._is_busy] * (now - then)
             self._swept = (now, used)
 
     def _newest_view(self, database: ServerDatabase) -> View | None:
@@ -491,7 +491,7 @@ class Reader(Keeper):
         memory, databases = executor.memory, self.follower.replica.databases
         shared_bytes = executor.runtime.process_memory.shared_bytes
         self.allowed_bytes = tick.memory_bytes_max
-        memory.limit_bytes = int((self.allowed_bytes + shared_bytes) / QUERIES_PART)
+        memory.limit_bytes = int((self.allowed_bytes + shared_bytes) / QUERIES_FRACTION)
         in_use = {one.database for one in self._transactions.all() if one.view or one.cursors}
         if len(databases.open) > limits.OPEN_DATABASES_MIN:
             databases.close_idle(now, in_use)

@@ -24,7 +24,7 @@ WEIGHT = 0.25
 SLACK = 0.3
 # Another reader is wanted when small reads keep each reader busy for more than this part of the
 # time.
-BUSY_PART = 0.6
+BUSY_FRACTION = 0.6
 # One gateway process is started per this many cores. The gateway accounts for about a third of the
 # processor time of a typical small read, and for almost none of a long read's.
 CORES_PER_GATEWAY = 4
@@ -86,7 +86,7 @@ class Demand:
         ``running`` counts the current long reads; ``read_seconds`` is the small ones' total time.
         """
         (then, before), self._looked = self._looked, (now, read_seconds)
-        busy = (read_seconds - before) / max(now - then, 0.001) / BUSY_PART
+        busy = (read_seconds - before) / max(now - then, 0.001) / BUSY_FRACTION
         self._average += WEIGHT * (running + busy - self._average)
         needed, peaks = ceil(self._average - SLACK), self._peaks
         while peaks and peaks[-1][1] <= needed:

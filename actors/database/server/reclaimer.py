@@ -25,7 +25,7 @@ from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.config import host_key, is_loopback
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.memory_pool import LARGE_WRITES_PART
+from rayft.actors.database.execution.memory_pool import LARGE_WRITES_FRACTION
 from rayft.actors.database.execution.query_threads import give_way
 from rayft.actors.database.server.threads import MachineThread
 from rayft.actors.database.storage.damage import DamageError
@@ -345,7 +345,7 @@ class Reclaimer:
         explained = _UNLENT_PER_LOG_BYTE * (now.log - least.log)
         grown = max(now.data - least.data, min(now.unlent - least.unlent, explained))
         before = least.unlent if grown > now.data - least.data else least.data
-        room = LARGE_WRITES_PART * pool.limit_bytes - before
+        room = LARGE_WRITES_FRACTION * pool.limit_bytes - before
         is_short = before + grown > _SHORT_PART * pool.limit_bytes
         is_short |= len(self._machine.replica.databases.unsaved) > _UNSAVED_DATABASES_MAX
         thread.is_short = is_short or grown > room / 2 or bool(self._freeing)

@@ -32,9 +32,9 @@ from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.memory_pool import (
-    LARGE_WRITES_PART,
-    LAST_PART,
-    SMALL_WRITES_PART,
+    LARGE_WRITES_FRACTION,
+    LAST_FRACTION,
+    SMALL_WRITES_FRACTION,
     MemoryPool,
 )
 from rayft.actors.database.rpc.peer_messages import DiskRoom, MemoryRoom
@@ -52,14 +52,14 @@ from rayft.graph.storage.writes.growth import data_bytes, memory_growth_bytes
 # The time after which a server's report expires.
 HEARD_SECONDS = 6.0
 # Hysteresis: writes resume only when the free space is this multiple of the minimum.
-ROOM_PART = 1.25
+ROOM_FACTOR = 1.25
 # A write is small if it adds at most ``SMALL_GROWTH_BYTES``. That is certain if it takes at most
 # ``SMALL_ENCODED_BYTES`` in the log.
 SMALL_GROWTH_BYTES = 32 * 1024
 SMALL_ENCODED_BYTES = 1024
 # When memory is full, small writes may still add this fraction of the limit. Each is also charged
 # for its log entry.
-RESERVE_PART = 0.01
+RESERVE_FRACTION = 0.01
 _ENTRY_BYTES = 256
 # The time for which a server is shown as short of memory after it caused a write to be refused.
 REFUSED_SECONDS = 10.0
@@ -69,7 +69,7 @@ STALLED_SECONDS = 60.0
 # The temporary memory that applying a deletion needs, in bytes per byte of its log entry.
 _APPLIED_PER_BYTE = 10
 # Deletions must leave 1/16 of the disk reserve free, for elections and for dropping databases.
-_LAST_DISK_PARTS = 16
+_LAST_DISK_DIVISOR = 16
 _MIB = 2**20
 
 
@@ -87,19 +87,19 @@ class _FreeSpace(Struct):
     def update(self, report: DiskRoom | MemoryRoom, now: float) -> None:
         self.when = now
         if isinstance(report, DiskRoom):
-            least = limits.DISK_FREE_BYTES_MIN * (ROOM_PART if self.disk_full else 1)
+            least = limits.DISK_FREE_BYTES_MIN * (ROOM_FACTOR if self.disk_full else 1)
             self.disk_free, self.disk_full = report.free_bytes, report.free_bytes < least
         else:
             self.memory = report
-            self.memory_full = report.data_bytes > SMALL_WRITES_PART * report.limit_bytes
+            self.memory_full = report.data_bytes > SMALL_WRITES_FRACTION * report.limit_bytes
             self.reserve_used_bytes = self.reserve_used_bytes if self.memory_full else 0
 
     @property
     def refuses_small_writes(self) -> bool:
         if (memory := self.memory) is None:
             return False
-        is_used_up = self.reserve_used_bytes >= RESERVE_PART * memory.limit_bytes
-        return is_used_up or memory.data_bytes > LAST_PART * memory.limit_bytes
+        is_used_up = self.reserve_used_bytes >= RESERVE_FRACTION * memory.limit_bytes
+        return is_used_up or memory.data_bytes > LAST_FRACTION * memory.limit_bytes
 
     def disk_trouble(self) -> str:
         free = self.disk_free // _MIB
@@ -109,7 +109,7 @@ class _FreeSpace(Struct):
         memory = self.memory
         if memory is None:
             return ""
-        short = memory.data_bytes > LARGE_WRITES_PART * memory.limit_bytes
+        short = memory.data_bytes > LARGE_WRITES_FRACTION * memory.limit_bytes
         if not short and now - self.refused_at > REFUSED_SECONDS:
             return ""
         writes = "writes" if self.refuses_small_writes else "large writes"
@@ -278,7 +278,7 @@ class RoomWatch:
 
     def has_disk_reserve(self, size_bytes: int = 0) -> bool:
         """Whether this leader and a majority have the disk space to log a deletion or a drop."""
-        least = limits.DISK_FREE_BYTES_MIN // _LAST_DISK_PARTS + size_bytes
+        least = limits.DISK_FREE_BYTES_MIN // _LAST_DISK_DIVISOR + size_bytes
         short = [room for _, room in self._voters() if room.disk_free < least]
         has_room = self._own.disk_free >= least and 2 * len(short) < len(self._host.voters())
         return has_room or not self.disk_refusal
@@ -300,7 +300,7 @@ class RoomWatch:
         """Raise ``GraphError`` if a voter lacks the memory to apply a write that only deletes."""
         for server, room in self._voters():
             memory = room.memory
-            if memory and memory.data_bytes + size_bytes > LAST_PART * memory.limit_bytes:
+            if memory and memory.data_bytes + size_bytes > LAST_FRACTION * memory.limit_bytes:
                 raise no_room(
                     ErrorText(
                         f"Server {server} would need about {size_bytes // _MIB} MiB for a "
@@ -329,7 +329,7 @@ class RoomWatch:
                     room.reserve_used_bytes += size_bytes + _ENTRY_BYTES
 
     @any_thread
-    def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
+    def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_FRACTION) -> None:
         """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
         if size_bytes and self.disk_refusal:
             raise no_room(self.disk_refusal)
@@ -396,7 +396,7 @@ def _memory_text(server: int, memory: MemoryRoom, size_bytes: int) -> ErrorText:
     return ErrorText(
         f"Server {server} has no room in memory for this write, which would add about "
         f"{-(-size_bytes // _MIB)} MiB: its {_usage(memory)} (--memory_limit), and "
-        f"{1 - LARGE_WRITES_PART:.0%} are reserved for queries.",
+        f"{1 - LARGE_WRITES_FRACTION:.0%} are reserved for queries.",
         "Reads, deletes and DROP INDEX still work. Delete data, or restart the servers with a "
         "higher limit.",
     )
@@ -408,7 +408,7 @@ def _process_text(memory: MemoryRoom, size_bytes: int, graphs_bytes: int) -> Err
     return ErrorText(
         "This process has no room in memory for this write, which would add about "
         f"{-(-size_bytes // _MIB)} MiB. It holds {memory.data_bytes // _MIB} MiB, its limit is "
-        f"{memory.limit_bytes // _MIB} MiB, and {1 - LARGE_WRITES_PART:.0%} are reserved for "
+        f"{memory.limit_bytes // _MIB} MiB, and {1 - LARGE_WRITES_FRACTION:.0%} are reserved for "
         "queries. The limit counts your program's own data, too; the graphs have about "
         f"{graphs_bytes // _MIB} MiB, with their caches.",
         f"{'Delete data' if is_graph else 'Free memory in the program'}, or open the database "

@@ -12,7 +12,7 @@ checkpoints are taken less often, so that they cost at most a tenth of the write
 have ended, or the server is stopping, a much shorter log makes a checkpoint due.
 
 A bulk load takes five times the bytes of its log in the heap, until a checkpoint has stored them.
-So a checkpoint is also due when the log's large entries reach 1/``BULK_PARTS`` of the last
+So a checkpoint is also due when the log's large entries reach 1/``BULK_DIVISOR`` of the last
 checkpoint's size, and at least ``BULK_BYTES_MIN``. The heap then stays in proportion to the data.
 Small writes do not count for this: they are scattered, so a checkpoint writes far more than their
 bytes.
@@ -44,7 +44,7 @@ from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES
 from rayft.actors.raft.messages import Entry
 
 # The number of entries kept for lagging followers is the threshold divided by this.
-KEPT_PART = 10
+KEPT_DIVISOR = 10
 # Servers stagger their first snapshots in ``PHASES`` steps of threshold / ``PHASE_PARTS`` entries.
 PHASES = 4
 PHASE_PARTS = 8
@@ -53,11 +53,11 @@ PHASE_PARTS = 8
 REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 30.0
 COST_TIMES = 10
 BURST_ENTRIES, BURST_SECONDS = 100, 15.0
-BULK_PARTS, BULK_BYTES_MIN = 32, 8 * 2**20
+BULK_DIVISOR, BULK_BYTES_MIN = 32, 8 * 2**20
 BULK_ENTRY_BYTES_MIN = 2**16
 # A running checkpoint stops pausing once a bulk load has added a quarter of the bytes that make the
 # next checkpoint due.
-OUTRUN_PARTS = 4
+OUTRUN_DIVISOR = 4
 # After ``IDLE_SECONDS`` without an entry, a checkpoint is due if the writes since the last one
 # exceed ``LEFT_SECONDS`` of processor time or ``LEFT_BYTES`` of log.
 IDLE_SECONDS = 2.0
@@ -146,13 +146,13 @@ class Compaction:
 
     @property
     def _bulk_bytes(self) -> int:
-        part = max(self._snapshot_bytes // BULK_PARTS, BULK_BYTES_MIN)
+        part = max(self._snapshot_bytes // BULK_DIVISOR, BULK_BYTES_MIN)
         return min(part, limits.LOG_REPLAYED_BYTES)
 
     @property
     def is_outrun(self) -> bool:
         """Whether a bulk load is so fast that the running checkpoint must not be throttled."""
-        return self.incremental and OUTRUN_PARTS * self._loaded_bytes >= self._bulk_bytes
+        return self.incremental and OUTRUN_DIVISOR * self._loaded_bytes >= self._bulk_bytes
 
     @property
     def is_overdue(self) -> bool:
@@ -207,7 +207,7 @@ class Compaction:
         """
         if self._threshold < 0:
             return 1
-        kept = 0 if frees_space else max(self._threshold // KEPT_PART, 1)
+        kept = 0 if frees_space else max(self._threshold // KEPT_DIVISOR, 1)
         kept_bytes = min(limits.LOG_KEPT_BYTES_MAX, self.kept_bytes_max)
         first = max(index + 1 - kept, self._first_within(kept_bytes), self._first_sendable)
         if sending is not None:

@@ -18,12 +18,12 @@ from math import inf
 from rayft.actors.database.storage.block_files import Place, padded
 
 # A file is small if its live bytes are below ``SMALL_BYTES``, or below the total divided by
-# ``SMALL_PARTS``. Few files of a bulk load (``compaction.BULK_BYTES_MIN``) should begin as small
+# ``SMALL_DIVISOR``. Few files of a bulk load (``compaction.BULK_BYTES_MIN``) should begin as small
 # ones, because their bytes are hashed and written twice.
 SMALL_BYTES = 8 * 2**20
-SMALL_PARTS = 64
+SMALL_DIVISOR = 64
 SMALL_FILES_MAX = 8
-LIVE_PART_MIN = 0.5
+LIVE_FRACTION_MIN = 0.5
 # A checkpoint that frees space starts on no further file once it has moved this many bytes.
 EMPTIED_BYTES = 256 * 2**20
 
@@ -47,11 +47,11 @@ def blocks_to_move(
         room: the bytes that the disk can spare.
         is_loading: whether a bulk load is under way.
     """
-    small_bytes = max(SMALL_BYTES, sum(used.values()) // SMALL_PARTS)
+    small_bytes = max(SMALL_BYTES, sum(used.values()) // SMALL_DIVISOR)
     by_use = sorted(used, key=used.__getitem__)
     chosen = _small_files([number for number in by_use if used[number] < small_bytes], used)
-    if not is_loading or sum(used.values()) < LIVE_PART_MIN * sum([sizes[n] for n in used]):
-        chosen += [n for n in by_use if used[n] < LIVE_PART_MIN * sizes[n] and n not in chosen]
+    if not is_loading or sum(used.values()) < LIVE_FRACTION_MIN * sum([sizes[n] for n in used]):
+        chosen += [n for n in by_use if used[n] < LIVE_FRACTION_MIN * sizes[n] and n not in chosen]
     moved: list[Place] = []
     left = min(3 * small_bytes + written, room)
     for place in (place for number in chosen for place in places_in(number)):
@@ -64,7 +64,7 @@ def blocks_to_move(
 
 def lasting_file_bytes(live_bytes: int) -> int:
     """The size for long-lived files: an eighth above the size below which files are merged."""
-    return max(SMALL_BYTES, live_bytes // SMALL_PARTS) * 9 // 8
+    return max(SMALL_BYTES, live_bytes // SMALL_DIVISOR) * 9 // 8
 
 
 def files_to_empty(used: Mapping[int, int], wanted: Iterable[int], room: float) -> list[int]:

@@ -48,7 +48,7 @@ _FIRST_CHECKPOINT_FORMAT = 6
 
 _INCOMING = "incoming.part"
 # The safety factor on the next snapshot's expected size, in the check for free disk space.
-ROOM_PART = 1.25
+ROOM_FACTOR = 1.25
 _LENT_MAX = limits.SNAPSHOT_LEASES_MAX
 
 
@@ -173,7 +173,7 @@ class SnapshotStore:
         with self._lock:
             name = self.newest()
             size = self.size(name) if name and self._checkpoint(name) is None else 0
-        needed = max(size, self._lacking_bytes) * ROOM_PART
+        needed = max(size, self._lacking_bytes) * ROOM_FACTOR
         return self.blocks.room_bytes() >= needed
 
     def forget_lack(self) -> None:

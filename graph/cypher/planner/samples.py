@@ -47,8 +47,8 @@ _KEPT_ARRAYS_MAX = 128
 _KEPT_NUMBERS_MAX = 4_096
 # The maximum number of a graph's caches for restricted users. Equal restrictions share one.
 _KEPT_VIEWS_MAX = 8  # randomized: 1..2
-# The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_PARTS.
-_DRIFT_PARTS = 128
+# The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_DIVISOR.
+_DRIFT_DIVISOR = 128
 # Values count as common if they occur this many times in a sample, on average.
 _COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
@@ -76,7 +76,7 @@ class _Known(Struct):
         pairs += [(root.label_count(name), count) for name, count in self.labels.copy().items()]
         pairs += [(root.type_count(name), count) for name, count in self.types.copy().items()]
         has_room = arrays <= _KEPT_ARRAYS_MAX and numbers <= _KEPT_NUMBERS_MAX
-        return has_room and all(abs(new - old) * _DRIFT_PARTS <= old for new, old in pairs)
+        return has_room and all(abs(new - old) * _DRIFT_DIVISOR <= old for new, old in pairs)
 
 
 # The cache is keyed by a graph's catalog of types, which all its versions share. A race between

@@ -43,9 +43,9 @@ _OBJECT_BYTES = 64
 # every check once it has a reservation or has made ``_REPORT_CHECKS`` checks.
 _REPORT_BYTES = 1 << 20
 _REPORT_CHECKS = 8
-# Rows are not spilled while they are below both 1 / ``_SPILLED_PARTS`` of the memory limit and
+# Rows are not spilled while they are below both 1 / ``_SPILLED_DIVISOR`` of the memory limit and
 # ``_SPILLED_BYTES``.
-_SPILLED_PARTS, _SPILLED_BYTES = 64, 4 << 20
+_SPILLED_DIVISOR, _SPILLED_BYTES = 64, 4 << 20
 # What an algorithm may hold for each node and relationship of its graph, if the limit is no
 # operator's choice. It suffices for a packed projection, and for the algorithms that read in pages.
 _NODE_BYTES = 64
@@ -285,7 +285,7 @@ class Budget:
         The rows need ``needed_bytes``, of which ``charged_bytes`` are already charged. They may use
         the fraction ``share`` of the available memory, or all of it if the disk has no room.
         """
-        if not self.may_spill or needed_bytes < min(self._max // _SPILLED_PARTS, _SPILLED_BYTES):
+        if not self.may_spill or needed_bytes < min(self._max // _SPILLED_DIVISOR, _SPILLED_BYTES):
             return False
         assert self._disk is not None
         room = self.spare_bytes() + charged_bytes

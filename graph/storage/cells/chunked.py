@@ -70,7 +70,7 @@ from rayft.graph.values.vector import IntArray
 # times the chunks that exist, plus a fixed allowance.
 _FLAT_SPARSENESS_MAX = 8  # randomized: 1..4
 _FLAT_SPARE_CHUNKS = 64  # randomized: 0..4
-_DENSE_PART = 0.8
+_DENSE_FRACTION = 0.8
 # The maximum number of cells in a stored patch. A checkpoint writes a new block beyond that.
 PATCH_CELLS_MAX = 256  # randomized: 1..2
 # The same for a patch over zeros. A small graph thus has plain arrays, which are faster to read.
@@ -233,14 +233,14 @@ def _slice_at(start: int, length: int) -> slice:
     return slice(start, start + length)
 
 
-def zeros_with_holes(length: int, dtype: Any, filled_part: float) -> npt.NDArray[Any]:
-    """Allocate a zeroed array, of which the fraction ``filled_part`` will be written.
+def zeros_with_holes(length: int, dtype: Any, filled_fraction: float) -> npt.NDArray[Any]:
+    """Allocate a zeroed array, of which the fraction ``filled_fraction`` will be written.
 
     If that fraction is small, the array is mapped so that unwritten pages take no memory.
 
     Ids are never reused, so a graph whose contents are replaced again and again is mostly holes.
     """
-    if filled_part > _DENSE_PART:
+    if filled_fraction > _DENSE_FRACTION:
         return np.zeros(length, dtype)
     pages = mmap.mmap(-1, length * np.dtype(dtype).itemsize, access=mmap.ACCESS_COPY)
     return np.frombuffer(pages, dtype)
@@ -1039,7 +1039,7 @@ class Chunked:
         if flat.pages is None:
             self.leave_flat()
 
-    def stale_part(self) -> float:
+    def stale_fraction(self) -> float:
         """The fraction of the flat arrays that later writes have made obsolete, from 0 to 1."""
         flat = self._flat
         if flat is None or not flat.dirty_any or flat.pages is not None:

@@ -38,8 +38,8 @@ _LISTS_MAX = 64  # randomized: 1..4
 _STALE_CHUNKS_MAX = 32  # randomized: 1..4
 # Up to this many ids, reading one by one is faster.
 _FEW_IDS = 32  # randomized: 0..4
-# A read builds a name's list if it touches at least 1 / _LISTED_CHUNKS_PART of the chunks.
-_LISTED_CHUNKS_PART = 4  # randomized: 1..16
+# A read builds a name's list if it touches at least 1 / _LISTED_CHUNKS_DIVISOR of the chunks.
+_LISTED_CHUNKS_DIVISOR = 4  # randomized: 1..16
 
 
 class CellList(NamedTuple):
@@ -136,7 +136,7 @@ class SparseCells(TaggedCells):
             pairs = np.array([self.cell(name, owner) for owner in ids.tolist()], dtype=np.int64)
             return pairs.ravel()[0::2].astype(np.uint8), pairs.ravel()[1::2].copy()
         touched = None if name in self._lists else distinct(ids >> CHUNK_BITS).tolist()
-        if touched is not None and _LISTED_CHUNKS_PART * len(touched) < len(self.chunks):
+        if touched is not None and _LISTED_CHUNKS_DIVISOR * len(touched) < len(self.chunks):
             found = self.in_chunks(name, touched)
         else:
             found = self.listed(name)

@@ -63,8 +63,8 @@ _STRING_BYTES = 60
 _STRUCTURE_BYTES = 400
 # Reads of single values reserve cache memory in steps of this size.
 _PORTION_BYTES = 4_096
-# A statement may add 1 / _STATEMENT_PARTS of its memory limit to the caches.
-_STATEMENT_PARTS = 8
+# A statement may add 1 / _STATEMENT_DIVISOR of its memory limit to the caches.
+_STATEMENT_DIVISOR = 8
 
 
 def encode_page(values: list[Any]) -> tuple[bytes, int]:
@@ -287,7 +287,7 @@ class CacheShare:
     __slots__ = ("_token", "left_bytes")
 
     def __init__(self, memory_bytes_max: int) -> None:
-        self.left_bytes = memory_bytes_max // _STATEMENT_PARTS
+        self.left_bytes = memory_bytes_max // _STATEMENT_DIVISOR
 
     def __enter__(self) -> None:
         self._token = _share.set(_share.get() or self)  # a nested statement uses the outer one's

@@ -20,8 +20,8 @@ from rayft.graph.storage.reading.state import RootState
 
 # The tolerated fraction of garbage in a heap, and of stale data in a flat form. Readers that scan
 # rebuild flat forms themselves.
-GARBAGE_PART = 0.25
-STALE_PART = 0.5
+GARBAGE_FRACTION = 0.25
+STALE_FRACTION = 0.5
 # The number of values above which a heap is large. Compacting this number takes about 25 ms.
 LARGE_HEAP_VALUES = 100_000  # randomized: 0..16
 _SHARED_HEAP_BYTES_MIN = 2**20
@@ -42,8 +42,10 @@ def compact(
     ``pause`` is called between the slices of a large heap.
     """
     changed = False
-    garbage_part, stale_part = (0.0, 0.0) if thorough else (GARBAGE_PART, STALE_PART)
-    for step in _steps(root, garbage_part, stale_part, pause):
+    garbage_fraction, stale_fraction = (
+        (0.0, 0.0) if thorough else (GARBAGE_FRACTION, STALE_FRACTION)
+    )
+    for step in _steps(root, garbage_fraction, stale_fraction, pause):
         step()
         changed = True
         if not goes_on():
@@ -54,7 +56,7 @@ def compact(
 def takes_long(root: RootState) -> bool:
     """Whether ``compact`` would work on a large heap, which it cannot do incrementally."""
     return any(
-        column.heap.count > LARGE_HEAP_VALUES and column.may_have_garbage(GARBAGE_PART)
+        column.heap.count > LARGE_HEAP_VALUES and column.may_have_garbage(GARBAGE_FRACTION)
         for column in root.heap_owners()
     )
 
@@ -98,7 +100,7 @@ def _chosen[Piece: Chunked | Topology](piece: Piece, old: Piece, new: Piece) -> 
 
 
 def _steps(
-    root: RootState, garbage_part: float, stale_part: float, pause: Callable[[], None]
+    root: RootState, garbage_fraction: float, stale_fraction: float, pause: Callable[[], None]
 ) -> Iterator[Callable[[], None]]:
     for table, own in (
         (root.labels_members, root.own_labels),
@@ -111,9 +113,11 @@ def _steps(
             heap_bytes = array.heap.size_bytes if isinstance(array, Column) else 0
             if heap_bytes < array.memory_bytes() and SPARE_MEMORY.has_room(array.memory_bytes()):
                 yield partial(_make_sparse, root, own, name)
-        yield from _table_steps(own() if thin else table, own, garbage_part, stale_part, pause)
+        yield from _table_steps(
+            own() if thin else table, own, garbage_fraction, stale_fraction, pause
+        )
     for piece, own_piece in ((root.alive, root.own_alive), (root.table, root.own_table)):
-        if piece.stale_part() > stale_part:
+        if piece.stale_fraction() > stale_fraction:
             yield own_piece().leave_flat
 
 
@@ -129,13 +133,13 @@ def _make_sparse(root: RootState, own: Callable[[], CellTable[Any]], name: int) 
 def _table_steps(
     table: CellTable[Any],
     own: Callable[[], CellTable[Any]],
-    garbage_part: float,
-    stale_part: float,
+    garbage_fraction: float,
+    stale_fraction: float,
     pause: Callable[[], None],
 ) -> Iterator[Callable[[], None]]:
     def tolerated(cells: TaggedCells) -> float:
         # Garbage in blocks takes no memory, while compacting it loads all other values.
-        return GARBAGE_PART if cells.heap.adopted.pages else garbage_part
+        return GARBAGE_FRACTION if cells.heap.adopted.pages else garbage_fraction
 
     if table.sparse.may_have_garbage(part := tolerated(table.sparse)):
         yield partial(own().own_sparse().compact, part, pause)
@@ -143,5 +147,5 @@ def _table_steps(
         if isinstance(array, Column) and array.may_have_garbage(part := tolerated(array)):
             table = own()
             yield partial(table.own_array(name).compact, part, pause)
-        if table.arrays[name].stale_part() > stale_part:
+        if table.arrays[name].stale_fraction() > stale_fraction:
             yield own().own_array(name).leave_flat

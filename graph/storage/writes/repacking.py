@@ -34,10 +34,10 @@ _RUN_CHUNKS_MIN = 4  # randomized: 2..3
 _STEP_CHUNKS_MAX = 1_024  # randomized: 256..16
 _STEP_ENTRIES_MAX = 1 << 18
 # No survey (a scan for chunks to pack) starts while at least this fraction of all slots is in use.
-_FULL_PART = 0.75
+_FULL_FRACTION = 0.75
 # A survey is due once the ids deleted or skipped since the last survey reach this fraction of the
 # live ids. So surveys have a constant amortized cost per deletion.
-_CHURN_PART = 1 / 16
+_CHURN_FRACTION = 1 / 16
 
 
 class _PackingSurvey(NamedTuple):
@@ -86,11 +86,11 @@ class Repacker:
     def _due(self, root: RootState, of_nodes: bool, thorough: bool) -> _PackingSurvey:
         survey, entities = self._surveys[of_nodes], root.alive if of_nodes else root.table
         unused_ids = _next_id(root, of_nodes) - entities.count
-        has_churned = abs(unused_ids - survey.unused_ids) > _CHURN_PART * entities.count
+        has_churned = abs(unused_ids - survey.unused_ids) > _CHURN_FRACTION * entities.count
         chunk_count = max(len(entities.chunks), len(entities.packing.packs))
         if unused_ids < CHUNK_IDS or root.dangling:
             return _PackingSurvey(unused_ids, None)
-        is_wasteful = entities.count < _FULL_PART * CHUNK_IDS * chunk_count
+        is_wasteful = entities.count < _FULL_FRACTION * CHUNK_IDS * chunk_count
         if thorough or (survey.next_chunk is None and has_churned and is_wasteful):
             return _PackingSurvey(unused_ids, 0)
         return survey

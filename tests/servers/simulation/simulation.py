@@ -369,7 +369,7 @@ def _tuned(swarm: Swarm) -> Any:
         (reader, "HELD_SECONDS", 0.005),
         (choosing, "AVOID_SECONDS", 0.02),
         (merging, "SMALL_FILES_MAX", 3),
-        (merging, "LIVE_PART_MIN", 0.1),  # or the few cold blocks would move each time
+        (merging, "LIVE_FRACTION_MIN", 0.1),  # or the few cold blocks would move each time
         (scrubber, "FIRST_SECONDS", 0.6),
         (limits, "STALL_SECONDS_MAX", swarm.stall_us_max / US),
     ]

@@ -35,7 +35,7 @@ from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.failures import no_room
-from rayft.actors.database.execution.memory_pool import QUERIES_PART
+from rayft.actors.database.execution.memory_pool import QUERIES_FRACTION
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import checkpoint
 from rayft.actors.database.execution.responder import Responder
@@ -256,7 +256,7 @@ class Restorer:
         blocks = upload.splitter.feed(part.data)
         try:
             for block in blocks:
-                room.check_growth(block.size, QUERIES_PART)
+                room.check_growth(block.size, QUERIES_FRACTION)
                 block.unpack()
         except GraphError as error:
             self._upload = None  # ``sweep`` discards the parts that are already logged

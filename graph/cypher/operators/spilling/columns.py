@@ -44,8 +44,8 @@ _SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
 # counts as shared once its average list has occurred in this many chunks. A table with a long
 # list also counts as shared if a single chunk has this many rows per list.
 _SHARING_ROWS = 8
-# Pinned shared values may use 1 / ``_PINNED_PARTS`` of the remaining memory.
-_PINNED_PARTS = 4
+# Pinned shared values may use 1 / ``_PINNED_DIVISOR`` of the remaining memory.
+_PINNED_DIVISOR = 4
 # Extension types of MessagePack, beside those of ``morsel_codec.py``.
 _PINNED, _TEXT = 64, 65
 _NUMBERS = frozenset((type(None), bool, int, float))
@@ -86,7 +86,7 @@ class ColumnCodec:
 
     def _share(self, value: Any, size_bytes: int) -> bool:
         """Keep a value that many rows share in memory, if it fits. Return whether it does."""
-        if fits := _PINNED_PARTS * (self.pinned_bytes + size_bytes) <= self._budget.left_bytes:
+        if fits := _PINNED_DIVISOR * (self.pinned_bytes + size_bytes) <= self._budget.left_bytes:
             self._pin(id(value), value, size_bytes)
         return fits
 

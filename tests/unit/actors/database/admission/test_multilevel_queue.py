@@ -36,7 +36,7 @@ class Processor:
         while self.now < end and (job := self.queue.next(self.now)) is not None:
             self._begun.add(job)
             self.most_begun = max(self.most_begun, len(self._begun))
-            memory = sum(one.owner.memory_part for one in self._begun if one.owner)
+            memory = sum(one.owner.memory_fraction for one in self._begun if one.owner)
             self.most_memory = max(self.most_memory, memory)
             left = 0.0 if job.is_abandoned(self.now) else job.work - job.used
             self.now += min(left, SLICE_SECONDS)
@@ -167,8 +167,8 @@ def test_an_abandoned_job_is_answered_without_waiting_for_a_slot():
     assert processor.queue.next(processor.now + 0.2) is job
 
 
-def transaction(memory_part=0):
-    return SimpleNamespace(aborted=None, blocks_others=False, memory_part=memory_part)
+def transaction(memory_fraction=0):
+    return SimpleNamespace(aborted=None, blocks_others=False, memory_fraction=memory_fraction)
 
 
 @pytest.fixture(
@@ -261,7 +261,7 @@ class Allocation:
         self.job = None
 
     @property
-    def memory_part(self):
+    def memory_fraction(self):
         return self.part if self.job.used >= self.seconds else 0
 
 

@@ -239,13 +239,13 @@ def test_files_and_their_garbage_and_the_work_stay_bounded() -> None:
             places.setdefault(homes[n], []).append((b"", homes[n], n, block))
         used = {file: len(found) * block for file, found in places.items()}
         rows = merging.blocks_to_move(used, sizes, places.__getitem__, len(new) * block, 2**40)
-        assert len(rows) <= 3 * len(homes) // merging.SMALL_PARTS + len(new) + 1
+        assert len(rows) <= 3 * len(homes) // merging.SMALL_DIVISOR + len(new) + 1
         for n in (*new, *(place[2] for place in rows)):
             homes[n] = number
         sizes[number] = (len(new) + len(rows)) * block
         sizes = {file: sizes[file] for file in set(homes)}
         written, moved = written + len(new), moved + len(rows)
-        assert len(sizes) <= merging.SMALL_PARTS + merging.SMALL_FILES_MAX + 1
+        assert len(sizes) <= merging.SMALL_DIVISOR + merging.SMALL_FILES_MAX + 1
         assert sum(sizes.values()) <= 2.5 * len(homes) * block
     assert 0 < moved < 4 * written
 
