@@ -22,8 +22,8 @@ from rayft.actors.database.execution.memory_pool import QUERIES_FRACTION
 from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.morsels.relay import Relay
 from rayft.actors.database.readers import messages
-from rayft.actors.database.readers.board import Board, Posting
 from rayft.actors.database.readers.link import ReaderCall, ReaderLauncher, ReaderLink
+from rayft.actors.database.readers.shared_log import PostedState, SharedLog
 from rayft.actors.database.readers.sizing import KEPT_SECONDS, Demand, readers_max
 from rayft.actors.database.rpc.codec import encode_requests
 from rayft.actors.database.rpc.morsel_messages import MorselMessage
@@ -99,7 +99,7 @@ class Fleet:
         self._cores = cores
         self._relay = relay
         self._numbers = count(1)
-        self._board: Board | None = None
+        self._shared_log: SharedLog | None = None
         self._demand = Demand()
         self._lock = threading.Lock()  # guards changes to the list of links
         self._gateways: set[int] = set()  # the subscribers to the list of readers
@@ -147,15 +147,15 @@ class Fleet:
 
         This must happen before the commit has any other effect, such as a reply.
         """
-        if (board := self._board) is None:
+        if (shared_log := self._shared_log) is None:
             return
         core, reading, now = self._core, self._machine.reading, self._clock()
         if (lease_until := core.lease_until_ms / 1000) == inf:
             lease_until = now + ALONE_LEASE_SECONDS
         fresh_at = now if self._machine.replica.leading_term else reading.freshness.since
         is_current = core.leader and reading.is_current()
-        board.post(
-            Posting(core.commit_index, lease_until, fresh_at if is_current else -inf), entries
+        shared_log.post(
+            PostedState(core.commit_index, lease_until, fresh_at if is_current else -inf), entries
         )
 
     # ----------------------------------------------------------------- gateways
@@ -308,9 +308,9 @@ class Fleet:
         link = ReaderLink(next(self._numbers), started_at=now, heard_at=now)
         with self._lock:
             if self._launcher is not None:
-                self._board = self._board or self._launcher.new_board()
+                self._shared_log = self._shared_log or self._launcher.new_shared_log()
                 receive, ended = partial(self._receive, link), partial(self._lose, link)
-                link.process = self._launcher.start(self._board, receive, ended)
+                link.process = self._launcher.start(self._shared_log, receive, ended)
                 self.links += (link,)
 
     def _remove(self, link: ReaderLink) -> bool:

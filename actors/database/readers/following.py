@@ -1,9 +1,9 @@
 """Applies the server's log in a reader, and delays requests until the reader has caught up.
 
-A request first learns which log index it needs, from the server's shared memory (``board.py``) or
-else by asking the server. One answer serves all requests that arrived before the question was sent.
-The request then waits until that index is applied. Entries come from the shared memory, or else in
-a message.
+A request first learns which log index it needs, from the server's shared memory (``shared_log.py``)
+or else by asking the server. One answer serves all requests that arrived before the question was
+sent. The request then waits until that index is applied. Entries come from the shared memory, or
+else in a message.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,9 +14,9 @@ from msgspec import Struct
 
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.memory_pool import MemoryPool
-from rayft.actors.database.readers.board import Board, Posting
 from rayft.actors.database.readers.log_follower import LogFollower
 from rayft.actors.database.readers.messages import Entries, EntriesWanted, IndexWanted, ToServer
+from rayft.actors.database.readers.shared_log import PostedState, SharedLog
 from rayft.actors.database.state_machine.freshness import questions_in_flight_max
 from rayft.actors.raft.messages import Entry
 from rayft.actors.raft.round_trip import RoundTrip
@@ -48,7 +48,7 @@ class Following:
     def __init__(
         self,
         follower: LogFollower,
-        board: Board | None,
+        shared_log: SharedLog | None,
         memory: MemoryPool,
         clock: Callable[[], float],
         send: Callable[[ToServer], None],
@@ -56,7 +56,7 @@ class Following:
     ) -> None:
         self.committed = 0  # the highest index that is known to be committed
         self._follower = follower
-        self._board = board
+        self._shared_log = shared_log
         self._memory = memory
         self._clock = clock
         self._send = send
@@ -78,9 +78,9 @@ class Following:
 
     def serve(self) -> None:
         """Apply the committed entries, and resume the requests whose index has been applied."""
-        # The lease check needs a time taken before the board is read (``raft/lease.py``).
+        # The lease check needs a time taken before the shared log is read (``raft/lease.py``).
         now = self._clock()
-        posting = None if self._board is None else self._board.posting()
+        posting = None if self._shared_log is None else self._shared_log.posting()
         if posting is not None and posting.commit_index > self.committed:
             self.committed = posting.commit_index
         arrived, self._arrived = self._arrived, []
@@ -107,8 +107,8 @@ class Following:
         if self._is_fetching or self._lacks_checkpoint:
             return
         replica = self._follower.replica
-        if self._board is not None:
-            self._apply(self._board.entries(replica.applied_index, self.committed))
+        if self._shared_log is not None:
+            self._apply(self._shared_log.entries(replica.applied_index, self.committed))
         if replica.applied_index < self.committed:
             self._is_fetching = True
             self._send(EntriesWanted(replica.applied_index))
@@ -165,7 +165,7 @@ class Following:
         return True
 
 
-def _is_enough(posting: Posting | None, waiting: Waiting, now: float) -> bool:
+def _is_enough(posting: PostedState | None, waiting: Waiting, now: float) -> bool:
     """Whether the commit index that the server has posted is fresh enough for a request."""
     staleness = waiting.staleness_seconds
     if posting is None:

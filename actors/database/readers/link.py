@@ -10,8 +10,8 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from rayft.actors.database.readers.board import Board
 from rayft.actors.database.readers.messages import ParallelRead, Report, ToReader, encode
+from rayft.actors.database.readers.shared_log import SharedLog
 from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.replies import Reply
 
@@ -32,11 +32,14 @@ class ReaderProcess(Protocol):
 class ReaderLauncher(Protocol):
     """Starts the readers of one server."""
 
-    def new_board(self) -> Board | None:
+    def new_shared_log(self) -> SharedLog | None:
         """Create the memory that the server shares with its readers; None if unsupported."""
 
     def start(
-        self, board: Board | None, receive: Callable[[bytes], None], ended: Callable[[], None]
+        self,
+        shared_log: SharedLog | None,
+        receive: Callable[[bytes], None],
+        ended: Callable[[], None],
     ) -> ReaderProcess:
         """Start a reader. ``receive`` is called with each message, and ``ended`` when it exits."""
 

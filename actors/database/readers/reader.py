@@ -35,10 +35,10 @@ from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.morsels.assembly import reader_exchange
 from rayft.actors.database.morsels.threads import NO_THREADS, MorselThreads
 from rayft.actors.database.readers import messages, moving
-from rayft.actors.database.readers.board import Board
 from rayft.actors.database.readers.following import Following, Waiting
 from rayft.actors.database.readers.heap_indexes import may_search_heap_index
 from rayft.actors.database.readers.log_follower import LogFollower
+from rayft.actors.database.readers.shared_log import SharedLog
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -98,7 +98,7 @@ class Reader(Keeper):
     def __init__(
         self,
         disk: Disk,
-        board: Board | None,
+        shared_log: SharedLog | None,
         settings: QuerySettings,
         runtime: Runtime,
         links: ReaderLinks,
@@ -131,7 +131,7 @@ class Reader(Keeper):
         self._transactions = self.executor.transactions
         self._responder = self.executor.responder
         self._following = Following(
-            self.follower, board, self.executor.memory, runtime.clock, self._send, self._update
+            self.follower, shared_log, self.executor.memory, runtime.clock, self._send, self._update
         )
         self._backups = Backups(
             self.executor.guard,

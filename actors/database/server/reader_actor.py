@@ -26,8 +26,8 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.morsels.threads import MorselThreads
-from rayft.actors.database.readers.board import open_board
 from rayft.actors.database.readers.reader import Reader
+from rayft.actors.database.readers.shared_log import open_shared_log
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.channels import Channels, frame_cutter
 from rayft.actors.database.rpc.codec import decode_requests
@@ -73,7 +73,7 @@ class ReaderActor:
         module_path: Sequence[str],
         slot: int,
         channel: tuple[Sequence[str], bytes, int],
-        board: str,
+        shared_log: str,
         server_id: int,
         directory: tuple[str, tuple[int, int]],
         settings: QuerySettings,
@@ -85,7 +85,8 @@ class ReaderActor:
             module_path: the server's ``sys.path``, so that users' functions find their modules.
             slot: the number in the name of the log file.
             channel: the server's endpoints and secret, and its number for this reader.
-            board: the path of the server's shared memory (``readers/board.py``); empty if none.
+            shared log: the path of the server's shared memory (``readers/shared_log.py``); empty if
+                none.
             directory: the path and the inode of the directory that the server has locked.
         """
         if version != installed_version():
@@ -108,7 +109,7 @@ class ReaderActor:
         connection = dial(endpoints, secret, Greeting.new(CallerKind.READER, number))
         if connection is None:
             raise RayftError("the reader cannot connect to its server")
-        _ReaderLoop(connection, server_id, secret, root, board, settings).start()
+        _ReaderLoop(connection, server_id, secret, root, shared_log, settings).start()
         log.info("reader started", pid=os.getpid())
 
 
@@ -121,7 +122,7 @@ class _ReaderLoop:
         server_id: int,
         secret: bytes,
         directory: OpenDirectory,
-        board: str,
+        shared_log: str,
         settings: QuerySettings,
     ) -> None:
         self._server, self._pid = server, os.getpid()
@@ -147,7 +148,9 @@ class _ReaderLoop:
         disk = FileDisk(directory)
         engines = engine_with_tasks()
         threads = MorselThreads(usable_cores())
-        self._reader = Reader(disk, open_board(board), settings, runtime, self, engines, threads)
+        self._reader = Reader(
+            disk, open_shared_log(shared_log), settings, runtime, self, engines, threads
+        )
 
     def start(self) -> None:
         SPARE_MEMORY.has_room = self._reader.executor.memory.can_spare

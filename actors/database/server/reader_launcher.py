@@ -19,7 +19,7 @@ from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import log
 from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.readers.board import Board, shared_board
+from rayft.actors.database.readers.shared_log import SharedLog, shared_shared_log
 from rayft.actors.database.rpc.channels import Channels, frame_cutter
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.frames import ChannelFrame, FrameKind, encode_frame
@@ -74,25 +74,28 @@ class ActorLauncher:
         # The slot numbers of running readers, which name their log files.
         self._slots: set[int] = set()
 
-    def new_board(self) -> Board | None:
-        return shared_board()
+    def new_shared_log(self) -> SharedLog | None:
+        return shared_shared_log()
 
     def start(
-        self, board: Board | None, receive: Callable[[bytes], None], ended: Callable[[], None]
+        self,
+        shared_log: SharedLog | None,
+        receive: Callable[[bytes], None],
+        ended: Callable[[], None],
     ) -> _LaunchedReader:
         number = next(self._numbers)
         process = _LaunchedReader(receive, ended)
         slot = next(slot for slot in count(1) if slot not in self._slots)
         self._processes[number] = process
         self._slots.add(slot)
-        arguments = number, slot, process, "" if board is None else board.path
+        arguments = number, slot, process, "" if shared_log is None else shared_log.path
         try:
             threading.Thread(target=self._keep, args=arguments, name="actor", daemon=True).start()
         except RuntimeError:  # no more threads are allowed; the fleet times the reader out
             self._forget(number, slot)
         return process
 
-    def _keep(self, number: int, slot: int, process: _LaunchedReader, board: str) -> None:
+    def _keep(self, number: int, slot: int, process: _LaunchedReader, shared_log: str) -> None:
         """Create the actor, and hold its handle until the reader is stopped.
 
         Ray ends the actor once the handle is released.
@@ -104,7 +107,7 @@ class ActorLauncher:
             handle = actor.options(**options).remote()
             channel = self._channels().endpoints, self._channels().secret, number
             call = handle.start.remote(
-                installed_version(), sys.path, slot, channel, board, *self._arguments
+                installed_version(), sys.path, slot, channel, shared_log, *self._arguments
             )
             while not process.stopped.is_set():
                 if ray.wait([call], timeout=1.0)[0]:

@@ -29,7 +29,7 @@ from rayft.actors.database.gateway.commands import tables
 from rayft.actors.database.morsels import coordinator, exchange
 from rayft.actors.database.morsels.threads import MorselThreads
 from rayft.actors.database.readers import following, link, reader
-from rayft.actors.database.readers.board import BOARD_BYTES, Board
+from rayft.actors.database.readers.shared_log import SHARED_LOG_BYTES, SharedLog
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.launch.in_process import gateway, server
 from rayft.graph.engine import Engine, QueryLimits
@@ -66,15 +66,17 @@ class _ReaderThreads:
         self.reply = links.reply
         return self.assembly
 
-    def new_board(self):
-        return Board(bytearray(BOARD_BYTES))
+    def new_shared_log(self):
+        return SharedLog(bytearray(SHARED_LOG_BYTES))
 
-    def start(self, board, receive, ended):
+    def start(self, shared_log, receive, ended):
         assembly = self.assembly
         runtime = Runtime(run_reads=self._queries.submit, spill_files=SpillFiles())
         self.send = lambda data: assembly.mailbox.requests.submit(partial(receive, data))
         disk, settings = assembly.directory.disk, assembly.settings.queries
-        self.reader = reader.Reader(disk, board, settings, runtime, self, Engine, MorselThreads(1))
+        self.reader = reader.Reader(
+            disk, shared_log, settings, runtime, self, Engine, MorselThreads(1)
+        )
         return SimpleNamespace(send=self._receive, stop=lambda: None)
 
     def _receive(self, data):

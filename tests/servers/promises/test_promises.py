@@ -21,7 +21,7 @@ from rayft.actors.database.execution.failures import no_room, terminated
 from rayft.actors.database.execution.memory_pool import MemoryPool
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.statement_context import StatementContext
-from rayft.actors.database.readers.board import Board
+from rayft.actors.database.readers.shared_log import SharedLog
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.state_machine.commit.runs import WriteRunner
 from rayft.actors.database.state_machine.reading import PendingReads
@@ -148,10 +148,12 @@ def _without_majority(server):
         for context in contexts:
             server.executors[0].responder.fail(context, GraphError("There is no majority."))
 
-    posting = Board.posting
+    posting = SharedLog.posting
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(PendingReads, "_confirm", refuse)
-        patch.setattr(Board, "posting", lambda b: (p := posting(b)) and p._replace(lease_until=0))
+        patch.setattr(
+            SharedLog, "posting", lambda b: (p := posting(b)) and p._replace(lease_until=0)
+        )
         yield
 
 

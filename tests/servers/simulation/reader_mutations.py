@@ -5,20 +5,20 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.database.readers.board import Board, Posting
 from rayft.actors.database.readers.reader import Reader
+from rayft.actors.database.readers.shared_log import PostedState, SharedLog
 
 __all__ = ["PATCHES"]
 
 
-def stale_lease_on_board(patch: pytest.MonkeyPatch) -> None:
+def stale_lease_on_shared_log(patch: pytest.MonkeyPatch) -> None:
     """a reader relies on a lease that has ended"""
-    post = Board.post
+    post = SharedLog.post
 
-    def post_(self: Board, posting: Posting, entries: Any) -> None:
+    def post_(self: SharedLog, posting: PostedState, entries: Any) -> None:
         post(self, posting._replace(lease_until=posting.lease_until and inf), entries)
 
-    patch.setattr(Board, "post", post_)
+    patch.setattr(SharedLog, "post", post_)
 
 
 def stale_right_in_reader(patch: pytest.MonkeyPatch) -> None:
@@ -41,4 +41,4 @@ def stale_right_in_reader(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Reader, "_sweep", sweep_)
 
 
-PATCHES = (stale_lease_on_board, stale_right_in_reader)
+PATCHES = (stale_lease_on_shared_log, stale_right_in_reader)

@@ -1,7 +1,7 @@
 """A simulated server's readers: the real ``Reader``, with sockets and threads made of virtual time.
 
 Messages keep their order. A reader goes on while its server is paused, and ends with it. Now and
-then it is killed, or its lane is slow for a while. Some servers have no board.
+then it is killed, or its lane is slow for a while. Some servers have no shared log.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.execution.runtime import Runtime
-from rayft.actors.database.readers.board import BOARD_BYTES, Board
 from rayft.actors.database.readers.reader import Reader
+from rayft.actors.database.readers.shared_log import SHARED_LOG_BYTES, SharedLog
 from rayft.actors.database.rpc.codec import decode_requests, encode_replies
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import Begin
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 __all__ = ["ReaderLine", "SimulatedLauncher"]
 
 SLOW_TURNS = 0.005
-WITHOUT_BOARD = 0.1
+WITHOUT_SHARED_LOG = 0.1
 LIFE_US_MAX = 6 * US
 
 Action = Callable[[], None]
@@ -59,19 +59,19 @@ class SimulatedLauncher:
 
     def __init__(self, process: Process) -> None:
         self._process = process
-        self._has_board: bool | None = None
-        self._board: Board | None = None
+        self._has_shared_log: bool | None = None
+        self._shared_log: SharedLog | None = None
         self.readers: dict[tuple[str, ...], SimulatedReader] = {}
 
-    def new_board(self) -> Board | None:
-        if self._has_board is None:
-            self._has_board = self._process.random.random() > WITHOUT_BOARD
-        self._board = Board(bytearray(BOARD_BYTES)) if self._has_board else None
-        return self._board
+    def new_shared_log(self) -> SharedLog | None:
+        if self._has_shared_log is None:
+            self._has_shared_log = self._process.random.random() > WITHOUT_SHARED_LOG
+        self._shared_log = SharedLog(bytearray(SHARED_LOG_BYTES)) if self._has_shared_log else None
+        return self._shared_log
 
     def check_lease(self, committed_index: int) -> None:
         """Fail if readers would miss a commit now, even if their server is paused."""
-        posting, host = self._board and self._board.posting(), self._process.host
+        posting, host = self._shared_log and self._shared_log.posting(), self._process.host
         if not posting or posting.lease_until <= host.clock.seconds():
             return
         # Followers may have synced an entry before their leader. Nobody has acted on that commit.
@@ -84,10 +84,10 @@ class SimulatedLauncher:
             raise SimulationFailure("correctness", "Stale lease", what)
 
     def start(
-        self, board: Board | None, receive: Callable[[bytes], None], ended: Action
+        self, shared_log: SharedLog | None, receive: Callable[[bytes], None], ended: Action
     ) -> _ReaderProcess:
         endpoints = (f"reader {len(self.readers)}",)
-        reader = SimulatedReader(self._process, endpoints, board, receive, ended)
+        reader = SimulatedReader(self._process, endpoints, shared_log, receive, ended)
         self.readers[endpoints] = reader
         return _ReaderProcess(reader)
 
@@ -104,7 +104,7 @@ class SimulatedReader:
         self,
         process: Process,
         endpoints: tuple[str, ...],
-        board: Board | None,
+        shared_log: SharedLog | None,
         receive: Callable[[bytes], None],
         ended: Action,
     ) -> None:
@@ -125,7 +125,7 @@ class SimulatedReader:
             rng=Random(process.random.getrandbits(64)),
         )
         settings = process.assembly.settings.queries
-        self.reader = Reader(process.host.disk, board, settings, runtime, self, Engine)
+        self.reader = Reader(process.host.disk, shared_log, settings, runtime, self, Engine)
         self._after(LIFE_US_MAX, self._die_in_storm)
 
     def receive(self, data: bytes) -> None:

@@ -24,7 +24,7 @@ import structlog
 
 from rayft.actors.base import formats, limits
 from rayft.actors.database.gateway.cluster import readers as choosing
-from rayft.actors.database.readers import board, following, reader
+from rayft.actors.database.readers import following, reader, shared_log
 from rayft.actors.database.server import scrubber
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.storage import block_table, merging
@@ -364,7 +364,7 @@ def _tuned(swarm: Swarm) -> Any:
         (block_table, "REPEATED_ROWS_MIN", 100),
         (apply, "CHANGES_MIN", 2),
         (regrouped, "_ROWS_MIN", 2),
-        (board, "ENTRY_BYTES_MAX", 300),
+        (shared_log, "ENTRY_BYTES_MAX", 300),
         (following, "WAIT_SECONDS_MAX", 0.1),
         (reader, "HELD_SECONDS", 0.005),
         (choosing, "AVOID_SECONDS", 0.02),

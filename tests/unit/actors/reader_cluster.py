@@ -19,8 +19,8 @@ from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.session.transaction import GatewayTransaction, StatementResult
-from rayft.actors.database.readers.board import BOARD_BYTES, Board
 from rayft.actors.database.readers.reader import Reader
+from rayft.actors.database.readers.shared_log import SHARED_LOG_BYTES, SharedLog
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -42,13 +42,13 @@ def _raise(error: BaseException) -> None:
 class LittleLauncher:
     """The ``ReaderLauncher`` of one life of a server, which finds it as ``server.launcher``."""
 
-    def __init__(self, server: Server, *, has_board: bool = True) -> None:
+    def __init__(self, server: Server, *, has_shared_log: bool = True) -> None:
         self.started: list[LittleReader] = []
-        self._server, self._has_board = server, has_board
+        self._server, self._has_shared_log = server, has_shared_log
         server.launcher = self
 
-    def new_board(self) -> Board | None:
-        return Board(bytearray(BOARD_BYTES)) if self._has_board else None
+    def new_shared_log(self) -> SharedLog | None:
+        return SharedLog(bytearray(SHARED_LOG_BYTES)) if self._has_shared_log else None
 
     def start(self, *arguments: Any) -> Any:
         self.started.append(reader := LittleReader(self._server, *arguments))
@@ -59,7 +59,11 @@ class LittleReader:
     """A reader and its connections. It is that reader's ``ReaderLinks``."""
 
     def __init__(
-        self, server: Server, board: Board | None, receive: Callable, ended: Callable[[], None]
+        self,
+        server: Server,
+        shared_log: SharedLog | None,
+        receive: Callable,
+        ended: Callable[[], None],
     ) -> None:
         self.alive, self.endpoints = True, (f"reader {next(_NUMBERS)}",)
         self.told: list[bytes] = []  # to its server
@@ -78,7 +82,7 @@ class LittleReader:
         )
         settings = server.assembly.settings.queries
         threads = server.cluster.morsel_threads(lambda: self.alive)
-        self.reader = Reader(server.disk, board, settings, runtime, self, Engine, threads)
+        self.reader = Reader(server.disk, shared_log, settings, runtime, self, Engine, threads)
         self.lane = _Worker("lane", _raise, self.reader.finish)
         self.submit = self.lane.submit
         server.workers += [self.inbound, self.lane, self.threads, self.outbound]
@@ -211,10 +215,10 @@ class ReaderCluster(LittleCluster):
         size: int = 1,
         readers: int | None = 1,
         cores: int = 2,
-        has_board: bool = True,
+        has_shared_log: bool = True,
         **settings: Any,
     ) -> None:
-        self._cores, self._has_board = cores, has_board
+        self._cores, self._has_shared_log = cores, has_shared_log
         self.routers: dict[int, Router] = {}
         self.asked: list[Any] = []  # the requests that gateways have sent to servers
         self._loop = _Loop(self)
@@ -260,7 +264,7 @@ class ReaderCluster(LittleCluster):
             super().settle()
 
     def further_surroundings(self, server: Server) -> dict[str, Any]:
-        launcher = LittleLauncher(server, has_board=self._has_board)
+        launcher = LittleLauncher(server, has_shared_log=self._has_shared_log)
         return {"reader_launcher": launcher, "cores": self._cores}
 
     def readers(self, server: Server) -> list[LittleReader]:

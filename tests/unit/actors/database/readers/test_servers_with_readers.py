@@ -154,9 +154,9 @@ def test_one_read_index_serves_the_reads_that_wait_on_a_follower() -> None:
     assert reader.told.count(messages.encode(messages.IndexWanted(1))) == 1
 
 
-@pytest.mark.parametrize("has_board", [True, False])
-def test_reads_are_linearizable_under_writes_and_checkpoints(has_board: bool) -> None:
-    cluster, leader = filled(3, has_board=has_board)
+@pytest.mark.parametrize("has_shared_log", [True, False])
+def test_reads_are_linearizable_under_writes_and_checkpoints(has_shared_log: bool) -> None:
+    cluster, leader = filled(3, has_shared_log=has_shared_log)
     rng, servers = Random(1), list(cluster.servers.values())
     writes, reads = [], []
     for _ in range(30):
@@ -674,13 +674,13 @@ def test_the_readers_of_a_deposed_leader_show_nothing_stale(mode: dict[str, Any]
     assert cluster.readers(old) == [reader]
 
 
-def test_a_leader_takes_its_lease_off_the_board_before_it_hands_over() -> None:
+def test_a_leader_takes_its_lease_off_the_shared_log_before_it_hands_over() -> None:
     cluster, leader = filled(3)
     in_reader(cluster, leader, COUNT)
-    board, leases = leader.assembly.fleet._board, []
-    assert board.posting().lease_until > cluster.now
+    shared_log, leases = leader.assembly.fleet._shared_log, []
+    assert shared_log.posting().lease_until > cluster.now
     send = leader.send
-    leader.send = lambda *message: [leases.append(board.posting().lease_until), send(*message)]
+    leader.send = lambda *message: [leases.append(shared_log.posting().lease_until), send(*message)]
     leader.inbox.post(TransferLeadership(NOBODYS_TOKEN))
     cluster.settle()
     assert leases and not any(leases)
@@ -705,10 +705,12 @@ def test_damage_that_a_reader_finds_is_repaired_by_its_server() -> None:
 # --- Number and memory ----------------------------------------------------------------------------
 
 
-def test_two_cores_get_no_reader_no_board_and_no_kept_views() -> None:
+def test_two_cores_get_no_reader_no_shared_log_and_no_kept_views() -> None:
     cluster, server = filled(readers=None, cores=2)
     assert not server.launcher.started and storage(cluster)["readers"] == 0
-    assert server.assembly.fleet._board is server.machine.replica.databases.replaced_views is None
+    assert (
+        server.assembly.fleet._shared_log is server.machine.replica.databases.replaced_views is None
+    )
 
 
 def test_small_reads_fill_one_reader_before_the_next_and_avoid_a_long_one() -> None:

@@ -8,9 +8,9 @@ instead::
     slots    for each of the newest entries, by its index: where its data is
     ring     the data of those entries
 
-A reader looks at this memory, the *board*, only after it has received a request. The system calls
-that carried the request act as memory barriers, so the reader sees every commit that the server
-posted before acknowledging it to the client.
+A reader looks at this memory, the *shared log*, only after it has received a request. The system
+calls that carried the request act as memory barriers, so the reader sees every commit that the
+server posted before acknowledging it to the client.
 """
 
 import mmap
@@ -26,8 +26,8 @@ from zlib_ng.zlib_ng import crc32
 from rayft.actors.platform.memory_files import memory_file
 from rayft.actors.raft.messages import Entry, EntryKind
 
-# The board's capacity in entries and in bytes. A reader applies the log at least twice a second, so
-# the board must hold half a second of small writes at their highest rate.
+# The shared log's capacity in entries and in bytes. A reader applies the log at least twice a
+# second, so the shared log must hold half a second of small writes at their highest rate.
 SLOTS = 4_096
 RING_BYTES = 2**21
 ENTRY_BYTES_MAX = RING_BYTES // 8
@@ -37,10 +37,10 @@ _SLOT = struct.Struct("<qqBII")  # index, term, kind, place in the ring, length
 _SUM_BYTES = 4
 _HEAD_BYTES, _SLOT_BYTES = _HEAD.size + _SUM_BYTES, _SLOT.size + _SUM_BYTES
 _RING_AT = _HEAD_BYTES + SLOTS * _SLOT_BYTES
-BOARD_BYTES = _RING_AT + RING_BYTES
+SHARED_LOG_BYTES = _RING_AT + RING_BYTES
 
 
-class Posting(NamedTuple):
+class PostedState(NamedTuple):
     """A server's most recently posted state. Times are those of ``server_clock``."""
 
     commit_index: int
@@ -51,7 +51,7 @@ class Posting(NamedTuple):
     fresh_at: float
 
 
-class Board:
+class SharedLog:
     """The shared memory that a server writes and its readers read.
 
     Other processes of the same user and host open it at ``path``.
@@ -62,7 +62,7 @@ class Board:
         self._memory = memory
         self._free_at = _RING_AT
 
-    def post(self, posting: Posting, entries: Sequence[Entry]) -> None:
+    def post(self, posting: PostedState, entries: Sequence[Entry]) -> None:
         """Publish the server's state, and its newly committed entries."""
         memory, head = self._memory, _HEAD.pack(*posting)
         # Write the commit index first, so that no reader serves an entry that another reader does
@@ -72,18 +72,18 @@ class Board:
             size = len(entry.data)
             if size > ENTRY_BYTES_MAX:
                 continue
-            at = self._free_at if self._free_at + size <= BOARD_BYTES else _RING_AT
+            at = self._free_at if self._free_at + size <= SHARED_LOG_BYTES else _RING_AT
             self._free_at = at + size
             memory[at : at + size] = entry.data
             slot = _SLOT.pack(entry.index, entry.term, entry.kind, at, size)
             place = _slot_at(entry.index)
             memory[place : place + _SLOT_BYTES] = slot + _checksum(slot, entry.data)
 
-    def posting(self) -> Posting | None:
+    def posting(self) -> PostedState | None:
         """The server's posted state; None before the first post, or during a post."""
         stored = self._memory[:_HEAD_BYTES]
         head = stored[:-_SUM_BYTES]
-        return Posting(*_HEAD.unpack(head)) if stored[-_SUM_BYTES:] == _checksum(head) else None
+        return PostedState(*_HEAD.unpack(head)) if stored[-_SUM_BYTES:] == _checksum(head) else None
 
     def entries(self, after: int, until: int) -> list[Entry]:
         """The entries after index ``after``, up to ``until`` or the first missing one."""
@@ -101,20 +101,20 @@ class Board:
         return found
 
 
-def shared_board() -> Board | None:
-    """Create a board in anonymous shared memory; None outside Linux."""
+def shared_shared_log() -> SharedLog | None:
+    """Create a shared log in anonymous shared memory; None outside Linux."""
     if sys.platform != "linux":
         return None
-    descriptor, path = memory_file(b"rayft-board")
-    os.ftruncate(descriptor, BOARD_BYTES)
-    return Board(mmap.mmap(descriptor, BOARD_BYTES), path)
+    descriptor, path = memory_file(b"rayft-shared_log")
+    os.ftruncate(descriptor, SHARED_LOG_BYTES)
+    return SharedLog(mmap.mmap(descriptor, SHARED_LOG_BYTES), path)
 
 
-def open_board(path: str) -> Board | None:
+def open_shared_log(path: str) -> SharedLog | None:
     """Map a server's shared memory read-only; None if there is none or it cannot be opened."""
     try:
         with Path(path).open("rb") as file:
-            return Board(mmap.mmap(file.fileno(), BOARD_BYTES, access=mmap.ACCESS_READ))
+            return SharedLog(mmap.mmap(file.fileno(), SHARED_LOG_BYTES, access=mmap.ACCESS_READ))
     except OSError, ValueError:
         return None
 
