@@ -4,7 +4,7 @@ The limit is on what the operating system counts: resident memory, without the p
 files, which the system can drop. Estimates only decide which transaction to stop. The thresholds
 are these fractions of the limit::
 
-    70%   LARGE_WRITES_FRACTION   data may grow to here (``state_machine/room_watch.py``)
+    70%   LARGE_WRITES_FRACTION   data may grow to here (``state_machine/capacity_watch.py``)
     78%   SMALL_WRITES_FRACTION   small writes may add data to here, and then use their reserve
     85%   INDEXES_FRACTION        an index that is first used after startup may be filled to here
     88%   QUERIES_FRACTION        above, idle readers are stopped, then the largest transaction
@@ -204,7 +204,9 @@ class MemoryPool:
         self.readers_bytes = 0  # memory that reader processes hold for this server's queries
         self._shrink_readers = shrink_readers  # takes the target size in bytes
         self.log_bytes = 0  # log bytes that the state machine has applied
-        self.refusing = False  # set by ``RoomWatch`` while even small writes must call ``admit``
+        self.refusing = (
+            False  # set by ``CapacityWatch`` while even small writes must call ``admit``
+        )
         self.admit = admit  # raises if the given number of additional bytes does not fit
         self._mutex = threading.Lock()
         self._reservations: WeakSet[PoolReservation] = WeakSet()

@@ -218,14 +218,14 @@ class Scheduler:
             self._reply_all([(context, reply)])
 
 
-class Overran(Exception):  # a signal to restart the write as a long one
+class InlineTimeout(Exception):  # a signal to restart the write as a long one
     """A write took too long in the state machine's thread, and ``InlineTrial`` stopped it."""
 
 
 class InlineTrial:
     """A context manager that limits how long a write runs in the state machine's thread.
 
-    It raises ``Overran`` on exit if it has stopped the write.
+    It raises ``InlineTimeout`` on exit if it has stopped the write.
 
     The limit is mainly on processor time, so that a small statement does not count as long on a
     busy server. An operation on many rows cannot be interrupted, so the write is stopped before it.
@@ -246,7 +246,7 @@ class InlineTrial:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         # Raise even without an error, since a procedure may have caught the stopping error.
         if self._overran and isinstance(error, GraphError | None):
-            raise Overran
+            raise InlineTimeout
 
     def stops(self) -> bool:
         """Whether the run must stop, because it takes long or its transaction is aborted."""

@@ -17,7 +17,7 @@ from rayft.actors.database.past.branch_assignments import BranchAssignments
 from rayft.actors.database.past.journal import Mark
 from rayft.actors.database.past.old_data import OldData
 from rayft.actors.database.past.past import Past, database_of, retained
-from rayft.actors.database.past.states import END_OF_TIME, PastState, Recipe
+from rayft.actors.database.past.states import END_OF_TIME, PastState, ReplayPlan
 from rayft.actors.database.past.version_store import FIRST_NUMBER, VersionStore
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import Roots
@@ -148,8 +148,8 @@ class Pasts:
 
     def find(
         self, past: Past, position: PastPosition, present: Root, index: int
-    ) -> PastState | Recipe:
-        """Return the state at ``position`` if current or cached, or else a ``Recipe`` for it.
+    ) -> PastState | ReplayPlan:
+        """Return the state at ``position`` if current or cached, or else a ``ReplayPlan`` for it.
 
         ``present`` is the current graph, as of the log index ``index``.
         """
@@ -168,7 +168,7 @@ class Pasts:
         It is built in the caller's thread, unless it is cached. ``check`` may raise.
         """
         found = self._cached_or_recipe(past, position, present)
-        if not isinstance(found, Recipe):
+        if not isinstance(found, ReplayPlan):
             return found
         state = found.build(check)
         if state.start.log_index < state.end.log_index:  # else it is the newest, and has no end
@@ -178,7 +178,7 @@ class Pasts:
 
     def _cached_or_recipe(
         self, past: Past, position: PastPosition, present: Root
-    ) -> PastState | Recipe | None:
+    ) -> PastState | ReplayPlan | None:
         if (place := past.period_at(position)) is None:
             return None
         period, end = place
@@ -192,7 +192,7 @@ class Pasts:
         journal = past.journal_of(period)
         if root is None or period.serial < past.periods[0].serial:
             return None
-        return Recipe(
+        return ReplayPlan(
             past,
             position,
             root,
@@ -221,7 +221,7 @@ class Pasts:
                 "log from an older backup"
             )
         found = self.find(past, PastPosition.at_index(index), present, index)
-        return (found.build() if isinstance(found, Recipe) else found).root.fork()
+        return (found.build() if isinstance(found, ReplayPlan) else found).root.fork()
 
     def remember(self, state: PastState) -> None:
         """Cache a rebuilt state. If the cache is full, evict the least recently used one."""

@@ -1,7 +1,7 @@
 """Rebuilds a graph as it was at an earlier position, for time-travel queries.
 
-A ``RetentionWindow`` checks that a position may still be read. A ``Recipe`` then names the retained
-snapshot and the journal whose replay gives the graph at that position (``past.py``).
+A ``RetentionWindow`` checks that a position may still be read. A ``ReplayPlan`` then names the
+retained snapshot and the journal whose replay gives the graph at that position (``past.py``).
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -48,7 +48,7 @@ class PastState(Struct, frozen=True, eq=False):
         return position.includes(*self.start[:2]) and not position.includes(*self.end[:2])
 
 
-class Recipe(Struct, frozen=True):
+class ReplayPlan(Struct, frozen=True):
     """The snapshot and journal from which any thread can rebuild the graph at ``position``."""
 
     past: Past

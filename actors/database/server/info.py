@@ -223,7 +223,7 @@ def storage_info(
         metrics.TRIGGER_BACKLOG.row(
             sum(one.recent_root().triggers.backlog_count for one in backlogged)
         ),
-        metrics.TRIGGER_FAILURES.row(machine.writer.firer.failures),
+        metrics.TRIGGER_FAILURES.row(machine.writer.trigger_runner.failures),
         metrics.STUCK.row(len(machine.stuck())),
         *fleet.storage_items(),
         *machine.expiry.storage_items(),

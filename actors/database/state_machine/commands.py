@@ -50,11 +50,11 @@ from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.engine_changes import engine_change
+from rayft.actors.database.state_machine.forks.background_work import BackgroundWork
 from rayft.actors.database.state_machine.forks.branching import Branching
 from rayft.actors.database.state_machine.forks.merge_writes import MergePreparer
 from rayft.actors.database.state_machine.forks.past_commands import PastCommands
 from rayft.actors.database.state_machine.forks.past_states import PastStates
-from rayft.actors.database.state_machine.forks.side_work import SideWork
 from rayft.actors.database.state_machine.group_statements import GroupSharing
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import NOBODY, DatabasesChanged, UsersChanged
@@ -98,10 +98,10 @@ class CommandQueue:
         self._guard = guard = executor.guard
         self._settings = settings = executor.settings
         self._runtime = runtime = executor.runtime
-        side_work = SideWork(runtime, executor.memory, responder, host.submit)
+        background_work = BackgroundWork(runtime, executor.memory, responder, host.submit)
         self.sharing = GroupSharing(replica, databases, host)
         states = PastStates(
-            replica, databases.pasts, executor.window, side_work, responder, runtime
+            replica, databases.pasts, executor.window, background_work, responder, runtime
         )
         self.past_states = states
         preparer = MergePreparer(guard, settings)
@@ -109,7 +109,7 @@ class CommandQueue:
             replica,
             writer,
             states,
-            side_work,
+            background_work,
             responder,
             guard,
             preparer,
@@ -123,7 +123,7 @@ class CommandQueue:
                 replica.take_lead,
                 writer,
                 states,
-                side_work,
+                background_work,
                 responder,
                 guard,
                 preparer,
@@ -135,7 +135,7 @@ class CommandQueue:
             replica,
             writer,
             executor.transactions,
-            side_work,
+            background_work,
             responder,
             runtime.clock,
             self._resume,

@@ -48,7 +48,6 @@ from rayft.actors.database.state_machine import job_entries, log_commands
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
 from rayft.actors.database.state_machine.entry_handlers import HANDLERS, transaction_of
 from rayft.actors.database.state_machine.failed_entry import database_names, databases_of
-from rayft.actors.database.state_machine.gathered import PendingWriteSets, apply_logged
 from rayft.actors.database.state_machine.log_commands import (
     NOBODY,
     Command,
@@ -61,6 +60,7 @@ from rayft.actors.database.state_machine.log_commands import (
 )
 from rayft.actors.database.state_machine.moving.arrivals import Arrivals
 from rayft.actors.database.state_machine.outcomes import OutcomeTable
+from rayft.actors.database.state_machine.pending_write_sets import PendingWriteSets, apply_logged
 from rayft.actors.database.state_machine.restoring.restore_entries import adopted
 from rayft.actors.database.state_machine.restoring.restore_parts import RestoreParts
 from rayft.actors.database.storage.damage import DamageError, Keeper

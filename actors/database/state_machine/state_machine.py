@@ -118,7 +118,7 @@ class StateMachine:
         )
         self.expiry = Expiry(replica, databases, runtime, self.own_writes, writer.long_writes)
         self._drafts = AbandonedDrafts(databases, self._transactions, self.own_writes)
-        self._trigger_users = writer.firer.users
+        self._trigger_users = writer.trigger_runner.users
         self._backlogs = TriggerBacklogs(
             replica, databases, self.own_writes, self._trigger_users, self._clock
         )
@@ -407,7 +407,7 @@ class StateMachine:
         self.expiry.sweep(now)
         if self.starts_own_writes and self.replica.leading_term:
             self._drafts.sweep(now)
-        self.writer.firer.sweep(now)
+        self.writer.trigger_runner.sweep(now)
         self._compare_digests()
         self._report_room()
         self._hand_over_if_full()

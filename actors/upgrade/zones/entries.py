@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.past.past import UNMIGRATED
-from rayft.actors.database.state_machine.gathered import apply_logged
 from rayft.actors.database.state_machine.log_commands import (
     ZoneRulesFixed,
     ZonesMigrated,
     ZonesRestated,
 )
+from rayft.actors.database.state_machine.pending_write_sets import apply_logged
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.upgrade.zones import values
 from rayft.graph.storage.base.zone_codec import ZoneRules, old_zone_names

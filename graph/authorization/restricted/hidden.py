@@ -6,7 +6,7 @@ types of which nothing is hidden. Without them it evaluates its rule for each id
 *Sharing.* A set belongs to one rule and to the pieces of a root that the rule reads: some labels,
 some columns, and perhaps the bitmap of all nodes. The pieces are compared by identity, and only if
 no root can change them in place any more. So a set serves all users with that rule and all roots
-with those pieces, and a write of other data keeps it.
+with those split_by_chunk, and a write of other data keeps it.
 
 *Cost.* Each read reports the ids that it checks as *credit*. The search for a set begins when the
 credit equals its price, and each read then continues it for a bounded number of ids. So no read
@@ -28,7 +28,7 @@ from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunk_index import CHUNK_IDS
-from rayft.graph.storage.cells.chunked import Epoch, pieces
+from rayft.graph.storage.cells.chunked import Epoch, split_by_chunk
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -98,7 +98,7 @@ class _HiddenSet:
     def _add(self, ids: IntArray, id_bytes: int) -> bool:
         """Add new, distinct ids. Without memory for them, give up the search and return False."""
         if len(ids):
-            parts, chunks = pieces(ids), self.members.chunks
+            parts, chunks = split_by_chunk(ids), self.members.chunks
             size_bytes = id_bytes * len(ids) + CHUNK_IDS * sum(
                 [p.chunk not in chunks for p in parts]
             )

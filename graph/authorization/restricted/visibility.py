@@ -25,7 +25,7 @@ from rayft.graph.authorization.restricted.hidden import (
 from rayft.graph.authorization.restricted.rules import ReadRules
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cells.bitmaps import Bitmap
-from rayft.graph.storage.cells.chunked import Epoch, pieces
+from rayft.graph.storage.cells.chunked import Epoch, split_by_chunk
 from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
@@ -109,7 +109,7 @@ class Visibility:
 
     def note_own(self, ids: IntArray, of_nodes: bool, key: str | None) -> None:
         """Let the transaction see the entities it created, or (with ``key``) a property it set."""
-        self._own.setdefault((of_nodes, key), Bitmap(Epoch())).add(pieces(distinct(ids)))
+        self._own.setdefault((of_nodes, key), Bitmap(Epoch())).add(split_by_chunk(distinct(ids)))
 
     def note_change(self) -> None:
         """Invalidate cached lookups after the root has changed."""

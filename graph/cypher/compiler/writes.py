@@ -37,7 +37,9 @@ def _properties(
     return PropertySource(whole=compiler.own_expression(properties, columns))
 
 
-def _blueprint(compiler: Compiler, plan: p.Create | p.Merge, columns: Columns) -> create.Blueprint:
+def _blueprint(
+    compiler: Compiler, plan: p.Create | p.Merge, columns: Columns
+) -> create.CreationTemplate:
     nodes = tuple(
         create.NodeTemplate(
             n.variable,
@@ -58,7 +60,7 @@ def _blueprint(compiler: Compiler, plan: p.Create | p.Merge, columns: Columns) -
         )
         for r in plan.relationships
     )
-    return create.Blueprint(nodes, relationships)
+    return create.CreationTemplate(nodes, relationships)
 
 
 def _create(compiler: Compiler, plan: p.Create, outer: Columns) -> tuple[Operator, Columns]:

@@ -43,7 +43,7 @@ from rayft.graph.cypher.plan.terms import terms_of
 from rayft.graph.cypher.plan.walk import inner_plans, stacked, with_children
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
-from rayft.graph.cypher.rules.counted_patterns import Gathered, only_narrows
+from rayft.graph.cypher.rules.counted_patterns import CountedPatternBuilder, only_narrows
 from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.reversed_patterns import node_scan
 from rayft.graph.cypher.rules.weighted_aggregates import has_path_weight, measurable, with_weights
@@ -368,7 +368,7 @@ def _longest_run(
     """Return the longest prefix of ``chain`` that forms a pattern worth counting, if any."""
     if not isinstance(chain[0], (p.Expand, p.RelationshipScan, p.IndexSeek)):
         return None
-    gathered, longest = Gathered(), None
+    gathered, longest = CountedPatternBuilder(), None
     for length, step in enumerate(chain, 1):
         if not gathered.take(step):
             return None if _is_join(step, gathered) else longest
@@ -378,7 +378,7 @@ def _longest_run(
     return longest
 
 
-def _is_join(step: p.Plan, gathered: Gathered) -> bool:
+def _is_join(step: p.Plan, gathered: CountedPatternBuilder) -> bool:
     """Whether a step is a selective equality filter in a two-hop pattern.
 
     ``memoize.py`` turns such a filter into a hash join, which is faster than counting.
@@ -392,7 +392,10 @@ def _is_join(step: p.Plan, gathered: Gathered) -> bool:
 
 
 def _run_of(
-    gathered: Gathered, run: Sequence[p.Step], asked: _ChainRequirements, place: _OuterRows
+    gathered: CountedPatternBuilder,
+    run: Sequence[p.Step],
+    asked: _ChainRequirements,
+    place: _OuterRows,
 ) -> _PatternSteps | None:
     """Plan the count for the steps ``run``. Return None if that is impossible or does not pay."""
     pattern, needed = gathered.pattern(), asked.needs[len(run) - 1]
@@ -473,7 +476,7 @@ def _lists_last_link(last: p.Step, axes: set[str], statistics: Statistics, work:
     return work < _REPEATED_SHARE * statistics.relationships_of(last.types)
 
 
-def _as_degree(gathered: Gathered, first: p.Step, needed: Names) -> p.Degree | None:
+def _as_degree(gathered: CountedPatternBuilder, first: p.Step, needed: Names) -> p.Degree | None:
     """Return a ``Degree`` step for a one-hop pattern with an unused, unfiltered end, or None.
 
     A relationship scan is replaced by a scan of the other end's nodes, if there are fewer of those.

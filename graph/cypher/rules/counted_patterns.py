@@ -30,7 +30,7 @@ def only_narrows(step: p.Plan) -> bool:
     return isinstance(step, p.Prune)
 
 
-class Gathered:
+class CountedPatternBuilder:
     """Builds a pattern from plan steps, which ``take`` adds one at a time.
 
     ``anchor`` is the node that the input rows provide, if any. ``owners`` maps each column to the

@@ -35,7 +35,7 @@ from rayft.graph.storage.adjacency.runs import (
 from rayft.graph.storage.base.chunk_map import ChunkMap, forked_chunks
 from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_MASK
-from rayft.graph.storage.cells.chunked import Epoch, is_scattered, pieces, sorted_by_chunk
+from rayft.graph.storage.cells.chunked import Epoch, is_scattered, sorted_by_chunk, split_by_chunk
 from rayft.graph.storage.cells.packing import NO_PACKS
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.cells.relocation import Relocation

@@ -11,7 +11,7 @@ from math import gcd
 import numpy as np
 
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK
-from rayft.graph.storage.cells.chunked import Chunked, Epoch, Piece
+from rayft.graph.storage.cells.chunked import Chunked, ChunkRows, Epoch
 from rayft.graph.storage.cells.patches import Layout
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
@@ -55,7 +55,7 @@ class Bitmap(Chunked):
         self.put_cells(member, (False,))
         self.count -= 1
 
-    def add(self, parts: list[Piece]) -> int:
+    def add(self, parts: list[ChunkRows]) -> int:
         """Add distinct ids, and return how many of them are new."""
         added = self.put_pieces(parts, (True,)).count(0)
         self.count += added
@@ -76,11 +76,11 @@ class Bitmap(Chunked):
         self.count += is_member - was_member
         return was_member != 0
 
-    def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
+    def write(self, parts: list[ChunkRows], vector: Vector, *, fresh: bool = False) -> int:
         """Add distinct ids, and return how many of them were members."""
         return len(vector) - self.add(parts)
 
-    def clear(self, parts: list[Piece]) -> int:
+    def clear(self, parts: list[ChunkRows]) -> int:
         """Remove distinct ids, and return how many of them were members."""
         removed = len(self.clear_pieces(parts))
         self.count -= removed

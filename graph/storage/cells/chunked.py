@@ -6,7 +6,7 @@ costs nothing.
 
 *Slots.* Chunks are laid out by slot (``packing.py``). The bitmap of all nodes and the relationship
 table translate ids by their ``packing``. The arrays of a ``CellTable`` have no packs of their own,
-because the table gives them slots. A ``Piece`` always refers to slots.
+because the table gives them slots. A ``ChunkRows`` always refers to slots.
 
 *Copy on write.* A chunked array and each of its chunks carry the epoch in which they were made. A
 chunk of the array's own epoch is written in place. Whoever shares the array through a fork has
@@ -112,7 +112,7 @@ class Epoch:
     __slots__ = ()
 
 
-class Piece(NamedTuple):
+class ChunkRows(NamedTuple):
     """The rows of an id array that fall in one chunk: ``ids[rows] & mask == offsets``."""
 
     chunk: int
@@ -151,12 +151,12 @@ class StoredChunk(NamedTuple):
         return Patch.of_rows(format, self.patch)
 
 
-def pieces(ids: IntArray) -> list[Piece]:
+def split_by_chunk(ids: IntArray) -> list[ChunkRows]:
     """Group the non-empty, possibly unsorted ``ids`` by chunk. Consecutive ids give slices."""
     count = len(ids)
     first = ids.item(0)
     if count == 1:
-        return [Piece(first >> CHUNK_BITS, _FIRST_ROW, _slice_at(first & CHUNK_MASK, 1), 1)]
+        return [ChunkRows(first >> CHUNK_BITS, _FIRST_ROW, _slice_at(first & CHUNK_MASK, 1), 1)]
     if _is_range(ids):
         return _range_pieces(first, count)
     order, numbers, cuts = sorted_by_chunk(ids)
@@ -164,7 +164,7 @@ def pieces(ids: IntArray) -> list[Piece]:
     result = []
     for number, (start, stop) in zip(numbers, pairwise(cuts), strict=True):
         rows: Any = slice(start, stop) if order is None else order[start:stop]
-        result.append(Piece(number, rows, offsets[start:stop], stop - start))
+        result.append(ChunkRows(number, rows, offsets[start:stop], stop - start))
     return result
 
 
@@ -217,14 +217,16 @@ def _is_range(ids: IntArray) -> bool:
     return ids.item(-1) - ids.item(0) == len(ids) - 1 and not np.count_nonzero(ids[1:] <= ids[:-1])
 
 
-def _range_pieces(first: int, count: int) -> list[Piece]:
+def _range_pieces(first: int, count: int) -> list[ChunkRows]:
     result = []
     row = 0
     while row < count:
         offset = (first + row) & CHUNK_MASK
         length = min(count - row, CHUNK_IDS - offset)
         number = (first + row) >> CHUNK_BITS
-        result.append(Piece(number, slice(row, row + length), _slice_at(offset, length), length))
+        result.append(
+            ChunkRows(number, slice(row, row + length), _slice_at(offset, length), length)
+        )
         row += length
     return result
 
@@ -745,7 +747,7 @@ class Chunked:
             self.drop(number)
         return old
 
-    def put_pieces(self, parts: list[Piece], cells: Sequence[Any]) -> bytes:
+    def put_pieces(self, parts: list[ChunkRows], cells: Sequence[Any]) -> bytes:
         """Write the non-empty cells of distinct slots, and return their previous first fields.
 
         ``cells`` has, for each field, one value or an array with a value for each row. The result
@@ -768,7 +770,7 @@ class Chunked:
                 singles.append(self._put(number, offset, one))
         return b"".join([*replaced, np.array(singles, self.layout[0][0]).tobytes()])
 
-    def clear_pieces(self, parts: list[Piece]) -> bytes:
+    def clear_pieces(self, parts: list[ChunkRows]) -> bytes:
         """Empty the cells of distinct slots, and drop the chunks that have no cell left.
 
         Returns the first fields of the cells that were not empty, in the form of ``put_pieces``.
@@ -820,7 +822,7 @@ class Chunked:
         """Whether this array may write to the arrays of ``chunk``."""
         return chunk.epoch is self.epoch and chunk.patch is None
 
-    def copied_chunks(self, parts: list[Piece]) -> list[CellChunk]:
+    def copied_chunks(self, parts: list[ChunkRows]) -> list[CellChunk]:
         """Return the chunks that a write to ``parts`` would copy if a fork shared them."""
         return [
             chunk
@@ -950,7 +952,7 @@ class Chunked:
             self._debt += 1 + count // _READS_PER_PIECE
             out = self._gather_singly(ids, fields)
         else:
-            parts = pieces(ids)
+            parts = split_by_chunk(ids)
             self._debt += len(parts)
             out = self._gather_chunks(parts, count, fields)
         if self._debt > _FLAT_SPARE_CHUNKS + len(self.chunks):
@@ -976,7 +978,7 @@ class Chunked:
             out.append(np.array(cells, self.layout[place][0]))
         return tuple(out)
 
-    def _gather_chunks(self, parts: list[Piece], count: int, fields: slice) -> Arrays:
+    def _gather_chunks(self, parts: list[ChunkRows], count: int, fields: slice) -> Arrays:
         out = tuple([np.empty(count, dtype) for dtype, _ in self.layout[fields]])
         empty = _empty_chunk(self.layout)
         for number, rows, offsets, _ in parts:

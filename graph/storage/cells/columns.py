@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_MASK
-from rayft.graph.storage.cells.chunked import Chunked, Epoch, Piece
+from rayft.graph.storage.cells.chunked import Chunked, ChunkRows, Epoch
 from rayft.graph.storage.cells.heap_matrices import heap_matrix
 from rayft.graph.storage.cells.patches import Layout
 from rayft.graph.storage.cells.tagged_cells import (
@@ -203,7 +203,7 @@ class Column(Chunked, TaggedCells):
         self._count_change(old, cells[0])
         return old != NULL
 
-    def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
+    def write(self, parts: list[ChunkRows], vector: Vector, *, fresh: bool = False) -> int:
         """Set distinct ids to values that are not null, and return how many had one.
 
         ``fresh`` guarantees that none of the ids has a value yet.
@@ -220,7 +220,7 @@ class Column(Chunked, TaggedCells):
         self._sweep()
         return before
 
-    def clear(self, parts: list[Piece]) -> int:
+    def clear(self, parts: list[ChunkRows]) -> int:
         """Remove the values of distinct ids, and return how many there were."""
         return self._count_removed(self.clear_pieces(parts))
 

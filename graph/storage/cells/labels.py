@@ -13,7 +13,7 @@ import numpy as np
 from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS
-from rayft.graph.storage.cells.chunked import Epoch, Piece
+from rayft.graph.storage.cells.chunked import ChunkRows, Epoch
 from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import CellTable, texts_of
@@ -53,7 +53,7 @@ class Labels(CellTable[Bitmap]):
     def __iter__(self) -> Iterator[Bitmap | SparseMembers | PackedMembers]:
         return map(self.__getitem__, self.used())
 
-    def add(self, label: int, ids: IntArray, parts: list[Piece] | None = None) -> int:
+    def add(self, label: int, ids: IntArray, parts: list[ChunkRows] | None = None) -> int:
         """Give distinct nodes a label, and return how many did not have it."""
         chunks = self.arrays.get(label, _NO_MEMBERS).chunks
         if parts is not None and len(parts) == 1 and parts[0].chunk in chunks:

@@ -15,7 +15,7 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS
-from rayft.graph.storage.cells.chunked import Chunked, Epoch, pieces
+from rayft.graph.storage.cells.chunked import Chunked, Epoch, split_by_chunk
 from rayft.graph.storage.cells.columns import Column
 from rayft.graph.storage.cells.packing import Packing
 from rayft.graph.storage.cells.portions import sizes_of

@@ -9,7 +9,7 @@ import numpy.typing as npt
 
 from rayft.graph.storage.cells.bitmaps import scan_chunks
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK
-from rayft.graph.storage.cells.chunked import FIRST_FIELD, Chunked, Epoch, Piece
+from rayft.graph.storage.cells.chunked import FIRST_FIELD, Chunked, ChunkRows, Epoch
 from rayft.graph.storage.cells.patches import Layout
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -70,7 +70,7 @@ class RelationshipTable(Chunked):
         self.count += 1
 
     def write(
-        self, parts: list[Piece], types: IntArray | int, sources: IntArray, targets: IntArray
+        self, parts: list[ChunkRows], types: IntArray | int, sources: IntArray, targets: IntArray
     ) -> None:
         """Store new relationships. ``types`` is one type id for all, or one for each."""
         self.put_pieces(parts, (types + 1, sources, targets))
@@ -81,7 +81,7 @@ class RelationshipTable(Chunked):
         self.put_cells(relationship, (DEAD, 0, 0))
         self.count -= 1
 
-    def erase(self, parts: list[Piece]) -> None:
+    def erase(self, parts: list[ChunkRows]) -> None:
         """Remove relationships that exist."""
         self.clear_pieces(parts)
         self.count -= sum([part.length for part in parts])

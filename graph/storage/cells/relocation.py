@@ -17,7 +17,7 @@ from rayft.graph.storage.cells.chunked import (
     CellChunk,
     Chunked,
     StoredChunk,
-    pieces,
+    split_by_chunk,
 )
 from rayft.graph.storage.cells.packing import NO_PACKS, NO_SLOT, Packing
 from rayft.graph.storage.cells.patches import Arrays, row_format

@@ -18,7 +18,7 @@ from rayft.graph.storage.base.chunk_map import ChunkMap, forked_chunks
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_MASK
-from rayft.graph.storage.cells.chunked import Epoch, pieces
+from rayft.graph.storage.cells.chunked import Epoch, split_by_chunk
 from rayft.graph.storage.cells.sparse_chunks import (
     NO_CELL,
     NO_ROWS,

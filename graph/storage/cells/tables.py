@@ -23,7 +23,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.forked_dict import forked
 from rayft.graph.storage.cells.bitmaps import Bitmap, scan_chunks
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK
-from rayft.graph.storage.cells.chunked import FIRST_FIELD, Epoch, Piece, pieces
+from rayft.graph.storage.cells.chunked import FIRST_FIELD, ChunkRows, Epoch, split_by_chunk
 from rayft.graph.storage.cells.columns import Column
 from rayft.graph.storage.cells.packing import NO_PACKS
 from rayft.graph.storage.cells.relocation import Relocation
@@ -175,7 +175,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         array = self.new_array(Epoch()) if array is None else array.copy(Epoch())
         ids, tags, cells = self.sparse.in_chunks(name, sorted(self.sparse.chunks))
         if len(ids):
-            array.write(pieces(ids), self.sparse.vector_of(tags, cells), fresh=True)
+            array.write(split_by_chunk(ids), self.sparse.vector_of(tags, cells), fresh=True)
         return array
 
     def memory_bytes(self) -> int:
@@ -183,7 +183,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         dense = sum([array.memory_bytes() for array in self.arrays.values()])
         return dense + CELL_BYTES * self.sparse.count
 
-    def copied_bytes(self, parts: list[Piece]) -> int:
+    def copied_bytes(self, parts: list[ChunkRows]) -> int:
         """Estimate the bytes of the chunks that ``erase`` copies if a fork shares them."""
         size = 0
         for name, some in self._by_dense_name(parts).items():
@@ -196,9 +196,9 @@ class CellTable[Dense: (Column, Bitmap)]:
                         size += CELL_BYTES * chunk.size
         return size
 
-    def _by_dense_name(self, parts: list[Piece]) -> dict[int, list[Piece]]:
+    def _by_dense_name(self, parts: list[ChunkRows]) -> dict[int, list[ChunkRows]]:
         """Map each key or label to those of ``parts`` in whose chunks it is dense."""
-        of_names: dict[int, list[Piece]] = {}
+        of_names: dict[int, list[ChunkRows]] = {}
         if self.arrays:
             for part in parts:
                 for name in self.dense_in(part.chunk):
@@ -218,7 +218,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         if array is None and len(ids) < DENSE_CELLS_MIN:
             return 0
         array = array or self.new_array(self.epoch)
-        parts = pieces(ids)
+        parts = split_by_chunk(ids)
         each = min(len(ids) // len(parts), CHUNK_IDS)
         count = sum([chunk.extent is not None for chunk in array.copied_chunks(parts)])
         if each >= DENSE_CELLS_MIN or array.count > DENSE_CELLS_MIN * len(array.chunks):
@@ -285,7 +285,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         name: int,
         ids: IntArray,
         values: Vector,
-        parts: list[Piece] | None = None,
+        parts: list[ChunkRows] | None = None,
         *,
         fresh: bool = False,
     ) -> int:
@@ -298,7 +298,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         array = self.arrays.get(name)
         if not len(ids) or (array is None and len(ids) <= _FEW_CELLS):
             return self._put_each(name, ids, values)
-        parts, sparse = parts or pieces(ids), []
+        parts, sparse = parts or split_by_chunk(ids), []
         average = len(ids) // len(parts)
         for part in parts:
             if array is None or part.chunk not in array.chunks:
@@ -312,13 +312,15 @@ class CellTable[Dense: (Column, Bitmap)]:
             if len(sparse) == len(parts):
                 return had
             is_dense = ~_mask_of(sparse, len(ids))
-            parts, values = pieces(ids[is_dense]), values.take(is_dense)
+            parts, values = split_by_chunk(ids[is_dense]), values.take(is_dense)
         return had + self.own_array(name).write(parts, values, fresh=fresh)
 
     def _put_each(self, name: int, ids: IntArray, values: Vector) -> int:
         return sum(map(self._put, [name] * len(ids), ids.tolist(), values.to_list()))
 
-    def _write_sparse(self, name: int, parts: list[Piece], ids: IntArray, values: Vector) -> int:
+    def _write_sparse(
+        self, name: int, parts: list[ChunkRows], ids: IntArray, values: Vector
+    ) -> int:
         """Write the rows ``parts`` of ``ids`` and ``values``, where ``name`` is sparse."""
         had = 0
         few = []
@@ -356,10 +358,12 @@ class CellTable[Dense: (Column, Bitmap)]:
             held = ids[self.sparse.gather(name, ids)[0] != 0]
             if len(held):
                 nulls = Vector.constant(None, len(held))
-                removed = self._write_sparse(name, pieces(held), held, nulls)
-        return removed + (self._clear_array(name, pieces(ids)) if name in self.arrays else 0)
+                removed = self._write_sparse(name, split_by_chunk(held), held, nulls)
+        return removed + (
+            self._clear_array(name, split_by_chunk(ids)) if name in self.arrays else 0
+        )
 
-    def _clear_array(self, name: int, parts: list[Piece]) -> int:
+    def _clear_array(self, name: int, parts: list[ChunkRows]) -> int:
         numbers = [part.chunk for part in parts if part.chunk in self.arrays[name].chunks]
         if not numbers:
             return 0
@@ -377,7 +381,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         for name in self.sparse.row(owner):
             self._put(name, owner, None)
 
-    def erase(self, parts: list[Piece]) -> None:
+    def erase(self, parts: list[ChunkRows]) -> None:
         """Remove all cells of distinct entities."""
         if self.sparse.chunks:
             for part in parts:
@@ -386,7 +390,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         for name, some in self._by_dense_name(parts).items():
             self._clear_array(name, some)
 
-    def _erase_sparse(self, chunk: SparseChunk, part: Piece) -> None:
+    def _erase_sparse(self, chunk: SparseChunk, part: ChunkRows) -> None:
         offsets = _OFFSETS[part.offsets]
         if part.length <= _FEW_CELLS:
             cells = [(offset, name) for offset in offsets.tolist() for name in chunk.row(offset)]
@@ -460,7 +464,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         moved = arrays.take(np.isin(arrays.names, names))
         for name, rows in by_name(np.arange(moved.size), moved.names.astype(np.int64)):
             some = moved.take(rows)
-            part = Piece(number, slice(None), some.offsets, some.size)
+            part = ChunkRows(number, slice(None), some.offsets, some.size)
             values = self.sparse.vector_of(some.tags, some.cells)
             self.arrays[name].write([part], values, fresh=True)
         if moved.size:
@@ -504,7 +508,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         """Move a key's or label's cells to sparse storage in each chunk where it is rare."""
         array = self.arrays[name]
         ids = scan_chunks(array, 0, array.count)[0]
-        by_chunk = pieces(ids) if len(ids) else []
+        by_chunk = split_by_chunk(ids) if len(ids) else []
         parts = [part for part in by_chunk if part.length < DENSE_CELLS_MIN]
         sparse = self.own_sparse()
         for number, rows, _, count in parts:
@@ -553,7 +557,7 @@ class _DenseNames:
         self.by_chunk, self.count = by_chunk, count
 
 
-def _mask_of(parts: list[Piece], count: int) -> BoolArray:
+def _mask_of(parts: list[ChunkRows], count: int) -> BoolArray:
     """Return a mask of ``count`` rows, which is true for the rows of ``parts``."""
     mask = np.zeros(count, dtype=np.bool_)
     for part in parts:

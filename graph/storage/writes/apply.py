@@ -16,7 +16,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct, is_ascending
-from rayft.graph.storage.cells.chunked import Piece, pieces
+from rayft.graph.storage.cells.chunked import ChunkRows, split_by_chunk
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.entity_changes import (
     LabelAdded,
@@ -127,7 +127,7 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
     counters.nodes_created += count
     counters.labels_added += count * len(op.labels)
     make_slots(root, True, ids)
-    parts = pieces(ids)
+    parts = split_by_chunk(ids)
     root.own_alive().add(parts)
     for label in op.labels:
         root.own_labels().add(root.label_names.ids[label], ids, parts)
@@ -159,11 +159,11 @@ def _set_property(
 
 
 def _write_column(
-    columns: Properties, key: int, ids: IntArray, vector: Vector, new: list[Piece] | None = None
+    columns: Properties, key: int, ids: IntArray, vector: Vector, new: list[ChunkRows] | None = None
 ) -> int:
     """Set or remove distinct cells, and return the number of properties set or removed.
 
-    If the entities are being created, ``new`` is ``pieces(ids)``.
+    If the entities are being created, ``new`` is ``split_by_chunk(ids)``.
     """
     removed = 0
     fresh = new is not None
@@ -238,7 +238,7 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
     ids = ids[root.nodes_alive(ids)]
     if not len(ids):
         return
-    parts = pieces(root.alive.packing.slots(ids))
+    parts = split_by_chunk(root.alive.packing.slots(ids))
     before = entries_before(root, _exact_indexes(root, NODE, ids), ids)
     root.own_labels().erase(parts)
     root.own_node_columns().erase(parts)
@@ -262,7 +262,7 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     make_slots(root, False, ids)
     table = root.own_table()
     key_ids = root.key_names.ids
-    parts = pieces(ids)
+    parts = split_by_chunk(ids)
     table.write(parts, number, op.sources, op.targets)
     root.own_topology().add(
         table, number, ids, op.sources, op.targets, may_have_existed=may_have_existed
@@ -287,7 +287,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
         ids, types, sources, targets = ids[alive], types[alive], sources[alive], targets[alive]
     if not len(ids):
         return
-    parts = pieces(root.table.packing.slots(ids))
+    parts = split_by_chunk(root.table.packing.slots(ids))
     before = entries_before(root, _exact_indexes(root, RELATIONSHIP, ids), ids)
     table = root.own_table()
     table.erase(parts)

@@ -13,7 +13,7 @@ import numpy as np
 
 from rayft.graph.storage.base.nested_values import nested_bytes, top_keys_of
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS
-from rayft.graph.storage.cells.chunked import Piece, pieces
+from rayft.graph.storage.cells.chunked import ChunkRows, split_by_chunk
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import OBJECT, STRING
 from rayft.graph.storage.entity_changes import (
@@ -155,12 +155,12 @@ def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> i
     return size
 
 
-def _sampled_pieces(slots: IntArray) -> tuple[list[Piece], int]:
+def _sampled_pieces(slots: IntArray) -> tuple[list[ChunkRows], int]:
     """Return the pieces of every n-th chunk that the sorted ``slots`` touch, and that n."""
     numbers = slots >> CHUNK_BITS
     ranks = (np.diff(numbers, prepend=numbers[0]) != 0).cumsum()
     step = ranks.item(-1) // _SAMPLE_ROWS + 1
-    return pieces(slots[ranks % step == 0]), step
+    return split_by_chunk(slots[ranks % step == 0]), step
 
 
 def _step_bytes(root: RootState, step: Step) -> int:

@@ -22,9 +22,9 @@ from rayft.actors.database.server.repair import erasure
 from rayft.actors.database.server.repair.block_server import BlockServer
 from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.space import Space
+from rayft.actors.database.state_machine.capacity_watch import CapacityWatch
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.spares import Spares
 from rayft.backup import choosing, pruning, remote, retention, verification
@@ -106,7 +106,7 @@ def restore_keeps_the_damaged_block(patch: MonkeyPatch) -> None:
 
 @mutation("fill_and_free_disks")
 def full_disk_refuses_deletions(patch: MonkeyPatch) -> None:
-    patch.setattr(RoomWatch, "has_disk_reserve", lambda self, *_: not self.disk_refusal)
+    patch.setattr(CapacityWatch, "has_disk_reserve", lambda self, *_: not self.disk_refusal)
 
 
 @mutation("fill_and_free_disks", servers=1)

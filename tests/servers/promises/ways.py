@@ -24,7 +24,7 @@ from rayft.actors.database.morsels.exchange import Exchange
 from rayft.actors.database.morsels.threads import NO_THREADS
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.commit.runs import WriteRunner
-from rayft.actors.database.state_machine.commit.triggers import Firer
+from rayft.actors.database.state_machine.commit.triggers import TriggerRunner
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.graph.cypher.codegen import ADAPTIVE, NEVER, Policy, run
@@ -183,7 +183,7 @@ def batches(client, value):
 def trigger(client, value):
     body = f"MATCH (n:Item) SET n.value = {value}"
     client.handle.query(f"CREATE TRIGGER t SECURITY INVOKER ON UPDATE BEFORE COMMIT EXECUTE {body}")
-    client.count(Firer, "_run")
+    client.count(TriggerRunner, "_run")
     try:
         client.run(TOUCH)
     finally:

@@ -9,7 +9,7 @@ import pytest
 from neo4j.time import DateTime
 
 from rayft.graph.engine import Engine, Transaction
-from rayft.graph.storage.cells.chunked import pieces
+from rayft.graph.storage.cells.chunked import split_by_chunk
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.writes.index_maintenance import enter_new
 from tests.support.checkers.integrity import check_integrity
@@ -84,7 +84,7 @@ def test_a_fork_and_its_parent_pass() -> None:
 
 
 def _parts(*ids: int) -> Any:
-    return pieces(np.array(ids, dtype=np.int64))
+    return split_by_chunk(np.array(ids, dtype=np.int64))
 
 
 def _person(root: Root) -> int:

@@ -22,7 +22,7 @@ from rayft.actors.database.execution.isolation.refreshing import (
     survives_crossing,
 )
 from rayft.actors.database.execution.projections import changes_only_catalog
-from rayft.actors.database.execution.scheduler import InlineTrial, Overran
+from rayft.actors.database.execution.scheduler import InlineTimeout, InlineTrial
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Settle
 from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
@@ -212,7 +212,7 @@ class Intake:
                 context.transaction.has_met_guard = True
         except BlockedByLongWrite:
             self.long_writes.hold(context)
-        except Overran:
+        except InlineTimeout:
             self.long_writes.add(context)
         except Exception as error:
             self._fail(context, error)
@@ -220,7 +220,7 @@ class Intake:
     def _run_inline(self, context: RequestContext) -> Write:
         """Run a statement or a queued trigger run on the newest graph, in this thread.
 
-        Raises ``Overran`` if it takes too long.
+        Raises ``InlineTimeout`` if it takes too long.
         """
         start, transaction = self.pipeline.newest(), context.transaction
         assert transaction is not None, "all writes of clients belong to one"
@@ -336,7 +336,7 @@ class Intake:
             )
         except BlockedByLongWrite:
             self.long_writes.hold(context)
-        except Overran:
+        except InlineTimeout:
             self.long_writes.add(context)
         except (RequiredPropertyError, ConnectedNodeError) as error:
             # The transaction itself is at fault. A relationship that another transaction attached
@@ -452,14 +452,14 @@ class Intake:
     def _run_trigger_backlog(self, context: RequestContext, finished: LongWrite | None) -> None:
         """Execute the queued runs of an AFTER COMMIT trigger, each as a transaction of its own."""
         pipeline = self.pipeline
-        firer = self.long_writes.runner.firer
+        trigger_runner = self.long_writes.runner.trigger_runner
         clock = self.executor.runtime.clock
         has_begun = False
         if not self._backlogs_end:
             self._backlogs_end = clock() + limits.TRIGGER_BATCH_SECONDS
         end = self._backlogs_end
         while finished is not None or (
-            firer.is_due(context, pipeline.base) and not (has_begun and clock() > end)
+            trigger_runner.is_due(context, pipeline.base) and not (has_begun and clock() > end)
         ):
             try:
                 if finished is None:
@@ -468,7 +468,7 @@ class Intake:
                     pipeline.commit(write)
                 else:
                     self._commit_long_write(finished, None)
-            except (BlockedByLongWrite, Overran) as wait:
+            except (BlockedByLongWrite, InlineTimeout) as wait:
                 if has_begun:
                     # Commit the firings that have already run, and leave this one for later.
                     break
@@ -478,7 +478,7 @@ class Intake:
                     self.long_writes.add(context)
                 return
             except Exception as error:
-                failed = firer.backlog_failure(context, pipeline.base, error)
+                failed = trigger_runner.backlog_failure(context, pipeline.base, error)
                 if not self._record_trigger_failure(context, failed):
                     self.entry.fail(context, error)
                     return
@@ -503,8 +503,8 @@ class Intake:
         """Record a trigger's failure for SHOW TRIGGERS; return whether its run was discarded."""
         if not isinstance(error, TriggerFailed):
             return False
-        firer = self.long_writes.runner.firer
-        if not firer.note_failure(context.database, self.pipeline.base, error):
+        trigger_runner = self.long_writes.runner.trigger_runner
+        if not trigger_runner.note_failure(context.database, self.pipeline.base, error):
             return False
         with suppress(GraphError):  # such as on a full disk
             self.pipeline.commit(Write(context, [WritePart(error.record, set(), set())]))

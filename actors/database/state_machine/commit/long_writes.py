@@ -377,7 +377,7 @@ class LongWrites:
                 if write.attempts == 1:
                     attempt.own = own_fork(write.transaction, attempt.start.fork)
                 if attempt.start.triggers.by_name:
-                    write.read_set = self.runner.firer.read_set(
+                    write.read_set = self.runner.trigger_runner.read_set(
                         write.context, self._read_set(write.context)
                     )
                 write.transaction.on(Event.RUN)

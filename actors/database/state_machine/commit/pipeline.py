@@ -28,13 +28,13 @@ from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.missed_writes import MissedWrites
-from rayft.actors.database.execution.scheduler import Overran
+from rayft.actors.database.execution.scheduler import InlineTimeout
+from rayft.actors.database.state_machine.capacity_watch import CapacityWatch
 from rayft.actors.database.state_machine.commit.cdc import Capture
 from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
-from rayft.actors.database.state_machine.gathered import apply_logged, is_small_capture
-from rayft.actors.database.state_machine.room_watch import RoomWatch
+from rayft.actors.database.state_machine.pending_write_sets import apply_logged, is_small_capture
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
@@ -87,7 +87,7 @@ class CommitPipeline:
         database: ServerDatabase,
         entry: DraftEntry,
         capture: Capture,
-        room: RoomWatch,
+        room: CapacityWatch,
         long_writes: LongWrites,
         would_stage: Callable[[ServerDatabase, int], bool],
         log_format: int,
@@ -202,8 +202,8 @@ class CommitPipeline:
     def commit(self, write: Write) -> None:
         """Validate a write, and add it to the log entry.
 
-        Raises ``GraphError``, ``BlockedByLongWrite``, ``Locked`` or ``Overran``, and then changes
-        nothing.
+        Raises ``GraphError``, ``BlockedByLongWrite``, ``Locked`` or ``InlineTimeout``, and then
+        changes nothing.
         """
         if not write.parts:
             return
@@ -242,7 +242,7 @@ class CommitPipeline:
             assert not self._unapplied, "a fork is made of the newest graph"
             self.base = root
         if write.own_keys is not None:
-            long_writes.runner.firer.note_given_up(database, write.parts[0].write_set)
+            long_writes.runner.trigger_runner.note_given_up(database, write.parts[0].write_set)
 
     def _note_for_past(self, write: Write) -> None:
         database = self.database
@@ -319,7 +319,7 @@ class CommitPipeline:
             check_size(size)
             is_large = size > limits.LONG_WRITE_BYTES_MIN and write.may_become_long
             if is_large and self._would_stage(self.database, size):
-                raise Overran
+                raise InlineTimeout
             self._room.admit(self.database, write_set, len(part.encoded))
             if given is None:
                 is_small = is_packed(part.encoded) or is_small_capture(write_set, part.encoded)

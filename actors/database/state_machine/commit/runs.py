@@ -15,7 +15,11 @@ from rayft.actors.database.execution.context import ContextOf, OpenTransaction, 
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.stages import Event
-from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, defers_checks
+from rayft.actors.database.state_machine.commit.triggers import (
+    Supervision,
+    TriggerRunner,
+    defers_checks,
+)
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.graph.authorization.restricted.view import keeps_visibility, stored_root
 from rayft.graph.engine import Result, Transaction
@@ -31,9 +35,9 @@ from rayft.graph.transactions.split_writes import may_split
 class WriteRunner:
     """Runs requests to produce ``Write`` objects, in any thread. Methods raise ``GraphError``."""
 
-    def __init__(self, context_of: ContextOf, firer: Firer) -> None:
+    def __init__(self, context_of: ContextOf, trigger_runner: TriggerRunner) -> None:
         self._context_of = context_of
-        self.firer = firer
+        self.trigger_runner = trigger_runner
 
     def run(self, context: RequestContext, start: Root, supervision: Supervision) -> Write:
         """Run an autocommit statement with its triggers, or a trigger's oldest queued run."""
@@ -41,7 +45,7 @@ class WriteRunner:
         transaction = context.transaction
         assert transaction is not None and context.prepared is not None, "it is prepared"
         if context.trigger:
-            write_set = self.firer.run_backlog(context, root := start.fork(), supervision)
+            write_set = self.trigger_runner.run_backlog(context, root := start.fork(), supervision)
             return _write_of(context, start, write_set, root, [])
         fires = bool(start.triggers.active)
         # An idempotency key stands for one transaction.
@@ -103,7 +107,9 @@ class WriteRunner:
         for part in write.parts:
             assert write.author is not None, "it is a transaction"
             own, root, unique = part.write_set, applied(write, start), part.unique_keys(start)
-            part.write_set = whole = self.firer.fire(write.author, start, root, own, supervision)
+            part.write_set = whole = self.trigger_runner.fire(
+                write.author, start, root, own, supervision
+            )
             write.own_keys = part.entities
             if steps := whole.steps[len(own.steps) :]:
                 added = WritePart.of(WriteSet(steps, whole.merged[len(own.merged) :]), start)

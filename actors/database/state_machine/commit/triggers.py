@@ -3,10 +3,10 @@
 A *firing* is one pending run of an AFTER COMMIT trigger, with its events. A trigger's *backlog* is
 the queue of its firings.
 
-``Firer.fire`` follows a transaction's statements on a fork. It runs the BEFORE COMMIT triggers, and
-adds their writes to the transaction's write set. For each AFTER COMMIT trigger it adds a firing to
-that write set. ``Firer.run_backlog`` later runs the oldest firing of a trigger, and returns its
-writes together with the firing's removal. Followers only apply write sets.
+``TriggerRunner.fire`` follows a transaction's statements on a fork. It runs the BEFORE COMMIT
+triggers, and adds their writes to the transaction's write set. For each AFTER COMMIT trigger it
+adds a firing to that write set. ``TriggerRunner.run_backlog`` later runs the oldest firing of a
+trigger, and returns its writes together with the firing's removal. Followers only apply write sets.
 
 The events are those of the transaction's own steps, and nobody calls ``fire`` for the writes of a
 backlog. So no trigger fires a trigger.
@@ -118,14 +118,14 @@ class _Fired(NamedTuple):
 def defers_checks(root: Root) -> bool:
     """Whether the check of required properties waits until BEFORE COMMIT triggers have run.
 
-    If so, a transaction is applied as ``partial``, and ``Firer.fire`` does the check.
+    If so, a transaction is applied as ``partial``, and ``TriggerRunner.fire`` does the check.
     """
     return root.schema.has_required and any(
         not trigger.definition.after_commit for trigger in root.triggers.active
     )
 
 
-class Firer:
+class TriggerRunner:
     """Runs triggers with their users' privileges and limits. Any thread may use it."""
 
     def __init__(

@@ -39,6 +39,7 @@ from rayft.actors.database.past.authors import ANONYMOUS, FOLLOWED, Author, enco
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import ChangeLog
 from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.capacity_watch import CapacityWatch
 from rayft.actors.database.state_machine.commit.cdc import capture
 from rayft.actors.database.state_machine.commit.entry import Answer, DraftEntry, done
 from rayft.actors.database.state_machine.commit.intake import Intake
@@ -51,13 +52,12 @@ from rayft.actors.database.state_machine.commit.pipeline import CommitPipeline, 
 from rayft.actors.database.state_machine.commit.runs import WriteRunner
 from rayft.actors.database.state_machine.commit.staging import Staging
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
-from rayft.actors.database.state_machine.commit.triggers import Firer
+from rayft.actors.database.state_machine.commit.triggers import TriggerRunner
 from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.state_machine.events import WriteProposal
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import StagedPart
 from rayft.actors.database.state_machine.replica import Replica, Speculation
-from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.actors.database.statements.transaction_rows import connection_name
 from rayft.actors.raft.ready import RefusalReason, Role
 from rayft.actors.raft.window import overlapping_batches
@@ -104,14 +104,16 @@ class Writer:
         self.work_seconds = 0.0  # processor time since the checkpoint scheduler last reset it
         users = TriggerUsers(executor.binder, replica.databases)
         context_of = executor.context_of
-        self.firer = Firer(executor.binder, users, context_of, executor.memory, self._clock)
-        runner = WriteRunner(context_of, self.firer)
+        self.trigger_runner = TriggerRunner(
+            executor.binder, users, context_of, executor.memory, self._clock
+        )
+        runner = WriteRunner(context_of, self.trigger_runner)
         self.long_writes = LongWrites(
             runtime, executor.scheduler, context_of, host.submit, runner, self._capture
         )
         # The version of the last proposal that changes the database directory.
         self._directory_version = 0
-        self.room = RoomWatch(replica, replica.databases, host, executor.memory, self._clock)
+        self.room = CapacityWatch(replica, replica.databases, host, executor.memory, self._clock)
         self._generation = 0  # see ``WriteProposal``
         self._committed_at = -inf
         self._commit_seconds = 0.0  # the moving average of the time from proposal to commit

@@ -49,6 +49,7 @@ from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.forks.background_work import BackgroundWork
 from rayft.actors.database.state_machine.forks.merge_writes import (
     ATTEMPTS_BESIDE_MAX,
     MergeAttempt,
@@ -58,7 +59,6 @@ from rayft.actors.database.state_machine.forks.merge_writes import (
     write_of,
 )
 from rayft.actors.database.state_machine.forks.past_states import PastStates
-from rayft.actors.database.state_machine.forks.side_work import SideWork
 from rayft.actors.database.state_machine.log_commands import (
     NOBODY,
     BranchMerged,
@@ -122,14 +122,14 @@ class Branching:
         replica: Replica,
         writer: Writer,
         states: PastStates,
-        side_work: SideWork,
+        background_work: BackgroundWork,
         responder: Responder,
         guard: PrivilegeGuard,
         preparer: MergePreparer,
         wall_clock: WallClock,
         resume: Callable[[RequestContext, object], None],
     ) -> None:
-        self._side_work = side_work
+        self._background_work = background_work
         self._responder = responder
         self._guard = guard
         self._preparer = preparer
@@ -246,7 +246,7 @@ class Branching:
         with_names = self._guard.may(context.request, _P.TRIGGER, parent.record)
 
         def work() -> None:
-            check = self._side_work.limits_check(context)
+            check = self._background_work.limits_check(context)
             reviewer = self._reviewer(context.request, parent.record, check)
             start = base.recent_root()
             own = diff.diff(start, theirs, check)
@@ -262,7 +262,7 @@ class Branching:
             self._answer(context, [changes, behind, warnings, is_of_past])
 
         if _is_large(parent, branch):
-            self._side_work.run(context, work)
+            self._background_work.run(context, work)
         else:
             work()
 
@@ -312,7 +312,7 @@ class Branching:
         window = self._states.window_of(parent)
 
         def work() -> PreparedMerge | None:
-            check, start = self._side_work.limits_check(context), base.recent_root()
+            check, start = self._background_work.limits_check(context), base.recent_root()
             reviewer = self._reviewer(context.request, parent.record, check)
             if state is not None:
                 if reviewer.state(diff.diff(start, theirs, check)) != state:
@@ -367,9 +367,9 @@ class Branching:
     ) -> None:
         def run() -> None:
             if (prepared := work()) is not None:
-                self._side_work.submit(partial(self._resume, context, attempt_of(prepared)))
+                self._background_work.submit(partial(self._resume, context, attempt_of(prepared)))
 
-        self._side_work.run(context, run)
+        self._background_work.run(context, run)
 
     def _work_out(
         self,

@@ -19,8 +19,8 @@ from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.past.pasts import Pasts
-from rayft.actors.database.past.states import PastState, Recipe, RetentionWindow, not_kept
-from rayft.actors.database.state_machine.forks.side_work import SideWork
+from rayft.actors.database.past.states import PastState, ReplayPlan, RetentionWindow, not_kept
+from rayft.actors.database.state_machine.forks.background_work import BackgroundWork
 from rayft.actors.database.state_machine.log_commands import RestoreEnded, class_of
 from rayft.actors.database.state_machine.progress import Progress
 from rayft.bolt import status as codes
@@ -52,14 +52,14 @@ class PastStates:
         progress: Progress,
         pasts: Pasts,
         window: Callable[[ServerDatabase], RetentionWindow | None],
-        side_work: SideWork,
+        background_work: BackgroundWork,
         responder: Responder,
         runtime: Runtime,
     ) -> None:
         self._progress = progress
         self._pasts = pasts
         self.window_of = window
-        self._side_work = side_work
+        self._background_work = background_work
         self._responder = responder
         self._runtime = runtime
         self._waiting: deque[_PastStateRequest] = deque()
@@ -148,7 +148,7 @@ class PastStates:
             resolved = window.resolved(wanted.position)
         except Exception as error:
             self._responder.fail(wanted.context, error)
-        self._side_work.submit(partial(self._on_resolved, wanted, resolved, latest))
+        self._background_work.submit(partial(self._on_resolved, wanted, resolved, latest))
 
     @confined_to(MACHINE)
     def _on_resolved(
@@ -161,14 +161,14 @@ class PastStates:
             self._resolved = kept
         self._go_on(None if resolved is None else wanted._replace(position=resolved))
 
-    def _build(self, wanted: _PastStateRequest, recipe: Recipe) -> None:
+    def _build(self, wanted: _PastStateRequest, recipe: ReplayPlan) -> None:
         """Build a state within its request's limits of time and memory, in a query thread."""
         state = None
         try:
-            state = recipe.build(self._side_work.limits_check(wanted.context))
+            state = recipe.build(self._background_work.limits_check(wanted.context))
         except Exception as error:
             self._responder.fail(wanted.context, error)
-        self._side_work.submit(partial(self._built, wanted, state))
+        self._background_work.submit(partial(self._built, wanted, state))
 
     @confined_to(MACHINE)
     def _built(self, wanted: _PastStateRequest, state: PastState | None) -> None:

@@ -31,6 +31,7 @@ from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.cdc import check_not_following
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.forks.background_work import BackgroundWork
 from rayft.actors.database.state_machine.forks.later_commits import LaterCommits, checked_now
 from rayft.actors.database.state_machine.forks.merge_writes import (
     ATTEMPTS_BESIDE_MAX,
@@ -41,7 +42,6 @@ from rayft.actors.database.state_machine.forks.merge_writes import (
     write_of,
 )
 from rayft.actors.database.state_machine.forks.past_states import PastStates
-from rayft.actors.database.state_machine.forks.side_work import SideWork
 from rayft.actors.database.state_machine.log_commands import BranchReverted, DatabasesChanged
 from rayft.actors.database.state_machine.progress import Progress
 from rayft.bolt import status as codes
@@ -103,7 +103,7 @@ class Reverting:
         take_lead: Callable[[ServerDatabase], None],
         writer: Writer,
         states: PastStates,
-        side_work: SideWork,
+        background_work: BackgroundWork,
         responder: Responder,
         guard: PrivilegeGuard,
         preparer: MergePreparer,
@@ -114,7 +114,7 @@ class Reverting:
         self._take_lead = take_lead
         self._writer = writer
         self._states = states
-        self._side_work = side_work
+        self._background_work = background_work
         self._responder = responder
         self._guard = guard
         self._preparer = preparer
@@ -201,7 +201,7 @@ class Reverting:
             return
         number = 1 if earlier is None else earlier.number + 1
         if earlier is not None and earlier.later is not None and number > ATTEMPTS_BESIDE_MAX:
-            check = self._side_work.limits_check(context)
+            check = self._background_work.limits_check(context)
             assigned = earlier.later.up_to_head()
             if (prepared := self._work_out(task, target.head, assigned, check)) is not None:
                 self._propose(task, prepared)
@@ -214,7 +214,7 @@ class Reverting:
         later = LaterCommits(self._states.window_of, task.database, since, reverts, first)
 
         def run() -> None:
-            check = self._side_work.limits_check(context)
+            check = self._background_work.limits_check(context)
             if earlier is None:
                 self._check_range(task, check)
             if fork is not None and lacks_changes(sides, fork.recent_root(), check):
@@ -224,9 +224,9 @@ class Reverting:
                 )
             if (prepared := self._work_out(task, present, later.read(check), check)) is not None:
                 further = _Found(found.states, MergeAttempt(number, premises, later, prepared))
-                self._side_work.submit(partial(self._resume, context, further))
+                self._background_work.submit(partial(self._resume, context, further))
 
-        self._side_work.run(context, run)
+        self._background_work.run(context, run)
 
     @any_thread
     def _check_range(self, task: _Task, check: Check) -> None:

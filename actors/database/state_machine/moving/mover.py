@@ -37,7 +37,7 @@ from rayft.actors.database.moves.space import shortage, working_bytes
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import MoveStep
 from rayft.actors.database.state_machine.commit.writer import Writer
-from rayft.actors.database.state_machine.forks.side_work import SideWork
+from rayft.actors.database.state_machine.forks.background_work import BackgroundWork
 from rayft.actors.database.state_machine.log_commands import (
     BlocksArrived,
     MoveAdvanced,
@@ -78,13 +78,13 @@ class Mover:
         replica: Replica,
         writer: Writer,
         transactions: OpenTransactions,
-        side_work: SideWork,
+        background_work: BackgroundWork,
         responder: Responder,
         clock: Callable[[], float],
         resume: Callable[[RequestContext, object], None],
     ) -> None:
         self._transactions = transactions
-        self._side_work = side_work
+        self._background_work = background_work
         self._responder = responder
         self._clock = clock
         self._replica = replica
@@ -142,9 +142,9 @@ class Mover:
 
             def check() -> None:
                 arrivals.check(after.top)
-                self._side_work.submit(partial(self._resume, context, after))
+                self._background_work.submit(partial(self._resume, context, after))
 
-            self._side_work.run(context, check)
+            self._background_work.run(context, check)
             return
         elif after.stage is MoveStage.SERVING:
             manifest = arrivals.manifest(after.top)
@@ -187,7 +187,9 @@ class Mover:
             export.go_on(self._replica, self._held(step.move), stage)
             self._export = export
 
-            self._side_work.run(context, lambda: self._answer(context, export.next_piece(stage)))
+            self._background_work.run(
+                context, lambda: self._answer(context, export.next_piece(stage))
+            )
         else:
             raise refused("The leader that was sending the blocks was lost", codes.LEADER_SWITCH)
 

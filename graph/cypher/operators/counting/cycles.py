@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from rayft.graph.cypher.operators.counting.factors import Floats, Pairs
+from rayft.graph.cypher.operators.counting.memory import CountMemory
 from rayft.graph.cypher.operators.counting.network import FactorNetwork
-from rayft.graph.cypher.operators.counting.room import CountMemory
 from rayft.graph.values.arrays import pieces, spans
 from rayft.graph.values.vector import IntArray
 

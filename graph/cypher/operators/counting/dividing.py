@@ -13,7 +13,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.counting.factors import Floats, Weights
-from rayft.graph.cypher.operators.counting.room import CountMemory, NoRoomError
+from rayft.graph.cypher.operators.counting.memory import CountMemory, NoRoomError
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.plan import CountedPattern
 from rayft.graph.cypher.runtime.budget import vector_bytes

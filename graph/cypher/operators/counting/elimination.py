@@ -25,8 +25,8 @@ from rayft.graph.cypher.operators.counting.factors import (
     places_in,
     sparse_of,
 )
+from rayft.graph.cypher.operators.counting.memory import CountMemory
 from rayft.graph.cypher.operators.counting.network import FactorNetwork
-from rayft.graph.cypher.operators.counting.room import CountMemory
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import IntArray
 

@@ -19,8 +19,8 @@ import numpy as np
 from rayft.graph.cypher.expressions.logic import accepted_rows
 from rayft.graph.cypher.operators.base import Execution, Operator, by_bytes, slices
 from rayft.graph.cypher.operators.counting.factors import Pairs, Weights, csr, places_in
+from rayft.graph.cypher.operators.counting.memory import CannotCountError, CountMemory
 from rayft.graph.cypher.operators.counting.network import FactorNetwork
-from rayft.graph.cypher.operators.counting.room import CannotCountError, CountMemory
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.operators.scans import with_ends
 from rayft.graph.cypher.plan import CountedPattern, Link, NodePlan

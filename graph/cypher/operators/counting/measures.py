@@ -14,8 +14,8 @@ import numpy as np
 from rayft.graph.cypher.operators.counting.elimination import counted
 from rayft.graph.cypher.operators.counting.factors import EXACT_MAX, Floats, Weights, places_in
 from rayft.graph.cypher.operators.counting.loading import CompiledPattern, Factors
+from rayft.graph.cypher.operators.counting.memory import CannotCountError, CountMemory
 from rayft.graph.cypher.operators.counting.network import FactorNetwork
-from rayft.graph.cypher.operators.counting.room import CannotCountError, CountMemory
 from rayft.graph.cypher.operators.sort_keys import permutation
 from rayft.graph.cypher.plan import Measure
 from rayft.graph.cypher.plan.terms import Term

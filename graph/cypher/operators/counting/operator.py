@@ -34,8 +34,8 @@ from rayft.graph.cypher.operators.counting.elimination import (
 from rayft.graph.cypher.operators.counting.factors import EXACT_MAX, Floats, Weights, places_in
 from rayft.graph.cypher.operators.counting.loading import CompiledPattern, Factors, Terms
 from rayft.graph.cypher.operators.counting.measures import Measurer
+from rayft.graph.cypher.operators.counting.memory import CannotCountError, CountMemory, NoRoomError
 from rayft.graph.cypher.operators.counting.network import FactorNetwork
-from rayft.graph.cypher.operators.counting.room import CannotCountError, CountMemory, NoRoomError
 from rayft.graph.cypher.plan import OUTPUTS_MAX, CountMatches
 from rayft.graph.cypher.plan.terms import Term
 from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes

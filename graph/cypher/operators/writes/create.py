@@ -1,7 +1,7 @@
 """Implements the CREATE operator, and the description of the entities that it creates.
 
-MERGE uses the same description, a ``Blueprint``, for rows that match nothing. ``clause.py`` says
-how a write operator handles many rows.
+MERGE uses the same description, a ``CreationTemplate``, for rows that match nothing. ``clause.py``
+says how a write operator handles many rows.
 """
 
 from collections.abc import Iterable
@@ -74,7 +74,7 @@ class RelationshipTemplate(Struct, frozen=True):
             step.create_relationships(ids[rows], type, sources[rows], targets[rows], part)
 
 
-class Blueprint(Struct, frozen=True):
+class CreationTemplate(Struct, frozen=True):
     """The nodes and relationships that are created for each input row."""
 
     nodes: tuple[NodeTemplate, ...]
@@ -143,7 +143,7 @@ def _end(columns: dict[str, Vector], relationship: RelationshipTemplate, name: s
 class CreateOperator(WriteOperator, kw_only=True):
     """Creates nodes, then relationships. A row computes all their properties first."""
 
-    blueprint: Blueprint
+    blueprint: CreationTemplate
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
         writer, own = writer_of(execution), BatchRows(execution, rows).reading(execution)

@@ -30,7 +30,7 @@ from rayft.graph.cypher.operators.base import (
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.operators.writes.batches import BatchRows, unrecorded
 from rayft.graph.cypher.operators.writes.clause import WriteOperator
-from rayft.graph.cypher.operators.writes.create import Blueprint, one_type
+from rayft.graph.cypher.operators.writes.create import CreationTemplate, one_type
 from rayft.graph.cypher.operators.writes.merge_lookups import (
     index_for,
     matching_neighbours,
@@ -70,7 +70,7 @@ class MergeOperator(WriteOperator, kw_only=True):
 
     plan: p.Merge
     match: Operator
-    blueprint: Blueprint
+    blueprint: CreationTemplate
     actions: tuple[WriteOperator | None, WriteOperator | None]
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
@@ -247,7 +247,7 @@ def _searching(execution: Execution, searches: Iterable[Access]) -> Iterator[Non
 
 
 def _completed(
-    execution: Execution, chunk: Chunk, blueprint: Blueprint, found: _Found, mark: Hashable
+    execution: Execution, chunk: Chunk, blueprint: CreationTemplate, found: _Found, mark: Hashable
 ) -> tuple[Chunk, BoolArray]:
     """Create the entities that were not found, and join each row with its entities.
 

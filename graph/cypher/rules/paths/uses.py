@@ -15,8 +15,8 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import PROJECTIONS, assigned_by, bound_by, read_for
 from rayft.graph.cypher.algebra.failures import can_fail
 from rayft.graph.cypher.algebra.types import call
+from rayft.graph.cypher.rules.paths.folds import ELEMENT, PathList, PathScope
 from rayft.graph.cypher.rules.paths.readers import Exit
-from rayft.graph.cypher.rules.paths.spellings import ELEMENT, PathList, PathScope
 from rayft.graph.cypher.syntax.kinds import NODE, RELATIONSHIP
 from rayft.graph.cypher.syntax.trees import bound_variables, rebuild, substitute
 from rayft.graph.cypher.syntax.variables import free_variables, rewrite

@@ -9,7 +9,7 @@ from rayft.graph.storage.adjacency import groups
 from rayft.graph.storage.adjacency.groups import is_tail
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.cells.chunk_index import CHUNK_IDS
-from rayft.graph.storage.cells.chunked import Chunked, Epoch, pieces
+from rayft.graph.storage.cells.chunked import Chunked, Epoch, split_by_chunk
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec

@@ -14,7 +14,7 @@ import rayft
 from rayft.actors.base import limits
 from rayft.actors.database.execution.rights import _Admitted
 from rayft.actors.database.gateway.connections.metrics import Metrics
-from rayft.actors.database.state_machine.commit.triggers import Firer
+from rayft.actors.database.state_machine.commit.triggers import TriggerRunner
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.backup.standby import cluster as standby_cluster
 from rayft.backup.standby.cluster import StandbyCluster
@@ -156,14 +156,14 @@ def test_a_trigger_cannot_use_a_right_that_is_revoked_just_before_it_runs(
     denying_users = guard.users
     db.site.run(f"REVOKE DENY WRITE ON GRAPH * FROM {owner}_role")
     db.run("CREATE ({id: 1})")
-    run = Firer._run
+    run = TriggerRunner._run
 
     def deny_and_run(*arguments, **options):
         with monkeypatch.context() as patch:
             patch.setattr(guard, "_admitted", _Admitted(denying_users, None, {}))
             return run(*arguments, **options)
 
-    monkeypatch.setattr(Firer, "_run", deny_and_run)
+    monkeypatch.setattr(TriggerRunner, "_run", deny_and_run)
     with pytest.raises(ClientError, match=r"trigger `before`.*Writing to the graph .* denied"):
         db.run("CREATE ({id: 2})")
     assert db.run(AUDITED) == [1]

@@ -24,7 +24,7 @@ from rayft.actors.database.rpc.requests import (
 )
 from rayft.actors.database.server import reclaimer
 from rayft.actors.database.server.reclaimer import servers_on_host
-from rayft.actors.database.state_machine import room_watch
+from rayft.actors.database.state_machine import capacity_watch
 from rayft.actors.database.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.actors.platform.process_memory import ProcessMemory, is_scarce, machine_bytes
 from rayft.bolt.limits import RESULTS
@@ -233,10 +233,10 @@ def test_garbage_is_collected_once_large_work_has_ended(peak_mib: int, left_mib:
 def test_a_load_that_is_only_slowed_down_logs_no_error(
     monkeypatch: pytest.MonkeyPatch, used_mib: int, has_room_again: bool, advised: int
 ) -> None:
-    monkeypatch.setattr(room_watch, "STALLED_SECONDS", 5.0)
+    monkeypatch.setattr(capacity_watch, "STALLED_SECONDS", 5.0)
     errors: list[str] = []
     log = SimpleNamespace(error=lambda text, **_: errors.append(text), info=lambda *_, **__: None)
-    monkeypatch.setattr(room_watch, "log", log)
+    monkeypatch.setattr(capacity_watch, "log", log)
     cluster = LittleCluster(1, queries=QuerySettings(server_bytes_max=LIMIT))
     server = cluster.servers[1]
     server.memory = Memory()

@@ -5,8 +5,8 @@ from functools import cache
 import pytest
 
 from rayft.graph.cypher.operators import aggregate
+from rayft.graph.cypher.operators.counting.memory import CannotCountError
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
-from rayft.graph.cypher.operators.counting.room import CannotCountError
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import LimitError

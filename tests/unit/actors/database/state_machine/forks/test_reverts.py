@@ -12,7 +12,7 @@ from rayft.actors.database.past.journal import journal_in
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.conflict_rows import decode_revert_row
 from rayft.actors.database.state_machine import log_commands
-from rayft.actors.database.state_machine.gathered import apply_logged
+from rayft.actors.database.state_machine.pending_write_sets import apply_logged
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer

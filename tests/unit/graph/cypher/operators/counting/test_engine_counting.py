@@ -16,8 +16,8 @@ import pytest
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators.counting import cycles, operator
+from rayft.graph.cypher.operators.counting.memory import CannotCountError
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
-from rayft.graph.cypher.operators.counting.room import CannotCountError
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner import planner, samples
 from rayft.graph.cypher.planner.samples import Sample

@@ -120,7 +120,7 @@ class _FreeSpace(Struct):
         return [ServerNote(kind, text) for kind, text in texts.items() if text]
 
 
-class RoomWatch:
+class CapacityWatch:
     """Tracks the servers' free disk space and memory, and refuses writes that do not fit.
 
     Any thread may read the descriptions of shortages.

@@ -19,7 +19,7 @@ from rayft.actors.database.execution.runtime import Runtime, Task
 _CALLS_PER_CHECK: Final = 16
 
 
-class SideWork:
+class BackgroundWork:
     """Moves a request's work to a query thread, and back. Thread-safe.
 
     ``submit`` runs a task in the state machine's thread.
