@@ -101,7 +101,7 @@ class SharedLog:
         return found
 
 
-def shared_shared_log() -> SharedLog | None:
+def create_shared_log() -> SharedLog | None:
     """Create a shared log in anonymous shared memory; None outside Linux."""
     if sys.platform != "linux":
         return None

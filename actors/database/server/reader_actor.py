@@ -85,7 +85,7 @@ class ReaderActor:
             module_path: the server's ``sys.path``, so that users' functions find their modules.
             slot: the number in the name of the log file.
             channel: the server's endpoints and secret, and its number for this reader.
-            shared log: the path of the server's shared memory (``readers/shared_log.py``); empty if
+            shared_log: the path of the server's shared memory (``readers/shared_log.py``); empty if
                 none.
             directory: the path and the inode of the directory that the server has locked.
         """

@@ -19,7 +19,7 @@ from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import log
 from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.readers.shared_log import SharedLog, shared_shared_log
+from rayft.actors.database.readers.shared_log import SharedLog, create_shared_log
 from rayft.actors.database.rpc.channels import Channels, frame_cutter
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.frames import ChannelFrame, FrameKind, encode_frame
@@ -75,7 +75,7 @@ class ActorLauncher:
         self._slots: set[int] = set()
 
     def new_shared_log(self) -> SharedLog | None:
-        return shared_shared_log()
+        return create_shared_log()
 
     def start(
         self,

@@ -6,7 +6,7 @@ types of which nothing is hidden. Without them it evaluates its rule for each id
 *Sharing.* A set belongs to one rule and to the pieces of a root that the rule reads: some labels,
 some columns, and perhaps the bitmap of all nodes. The pieces are compared by identity, and only if
 no root can change them in place any more. So a set serves all users with that rule and all roots
-with those split_by_chunk, and a write of other data keeps it.
+with those pieces, and a write of other data keeps it.
 
 *Cost.* Each read reports the ids that it checks as *credit*. The search for a set begins when the
 credit equals its price, and each read then continues it for a bounded number of ids. So no read

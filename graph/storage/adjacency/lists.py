@@ -163,7 +163,7 @@ class Adjacency:
         slots = self.packing.slots(nodes)
         keys = (slots & CHUNK_MASK) << TYPE_BITS | numbers
         groups = self.unbuffered()[0]  # a buffered entry is never dead
-        for number, rows, _, _ in pieces(slots):
+        for number, rows, _, _ in split_by_chunk(slots):
             group = groups.get(number)
             local = slots[rows] & CHUNK_MASK
             if group is not None and group.dead and group.nodes_with_dead & node_bits(local):
@@ -205,7 +205,7 @@ class Adjacency:
         if self._copies:
             self._mark(nodes, numbers)
         nodes = self.packing.slots(nodes)
-        for number, _, local, count in pieces(nodes):
+        for number, _, local, count in split_by_chunk(nodes):
             self._count_deleted(table, number, count, node_bits(local))
 
     def remove_one(self, table: RelationshipTable, number: int, node: int) -> None:
@@ -235,7 +235,7 @@ class Adjacency:
         keys, relationships, neighbours = concatenated(parts)
         entries = (slots & CHUNK_MASK) << TYPE_BITS | keys & TYPE_MASK, relationships, neighbours
         if len(slots):
-            for number, rows, _, _ in pieces(slots):
+            for number, rows, _, _ in split_by_chunk(slots):
                 self.groups[number] = AdjacencyGroup(
                     self.epoch, (AdjacencyRun.of(taken(entries, rows)),)
                 )

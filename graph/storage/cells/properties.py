@@ -287,6 +287,6 @@ class SparseColumn:
             ids := ids[(cells == cell) & (tags == TAG_OF_TYPE[type(value)])]
         ):
             return dense
-        sparse = [(part.chunk, ids[part.rows]) for part in pieces(ids)]
+        sparse = [(part.chunk, ids[part.rows]) for part in split_by_chunk(ids)]
         by_chunk = merge(zip(self._column.order(), dense, strict=False), sparse, key=itemgetter(0))
         return map(itemgetter(1), by_chunk)

@@ -54,7 +54,7 @@ class Relocation(NamedTuple):
             return
         slots = self.new_slots(numbers, offsets)
         fields = [np.concatenate(field) for field in zip(*parts, strict=True)]
-        for number, rows, _, _ in pieces(slots):
+        for number, rows, _, _ in split_by_chunk(slots):
             cells = tuple([field[rows] for field in fields])
             yield number, _new_chunk(array, slots[rows] & CHUNK_MASK, cells)
 
@@ -65,7 +65,7 @@ class Relocation(NamedTuple):
         parts = [sparse.chunks[number].arrays() for number in numbers]
         slots = self.new_slots(numbers, [part.offsets for part in parts])
         joined = CellArrays(*map(np.concatenate, zip(*parts, strict=True)))
-        for number, rows, _, _ in pieces(slots):
+        for number, rows, _, _ in split_by_chunk(slots):
             some = joined.take(rows)
             names = some.names.astype(np.int64)
             yield number, CellArrays.of(names, slots[rows] & CHUNK_MASK, some.tags, some.cells)

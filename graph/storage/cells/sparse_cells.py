@@ -113,7 +113,7 @@ class SparseCells(TaggedCells):
         if not self.chunks or not len(ids):
             return
         every, singles = np.arange(len(ids)), list[tuple[int, int, int, int]]()
-        for number, rows, _, count in pieces(ids):
+        for number, rows, _, count in split_by_chunk(ids):
             if (chunk := self.chunks.get(number)) is None:
                 continue
             offsets = ids[rows] & CHUNK_MASK

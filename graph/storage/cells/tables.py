@@ -136,7 +136,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         if len(self.arrays) <= _EXPECTED_NAMES or not len(ids):
             return [(sorted(self.arrays), every)]
         groups: dict[tuple[int, ...], list[IntArray]] = {}
-        for number, rows, _, _ in pieces(ids):
+        for number, rows, _, _ in split_by_chunk(ids):
             groups.setdefault(self.dense_in(number), []).append(every[rows])
         names = sorted(set().union(*groups))
         if len(names) <= 2 * max(map(len, groups)):

@@ -8,8 +8,8 @@ import pytest
 
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.functions import aggregates
-from rayft.graph.cypher.rules import division
-from rayft.graph.cypher.statements import division as choice
+from rayft.graph.cypher.rules import parallel_plan
+from rayft.graph.cypher.statements import parallel_execution as choice
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.storage.store import IdAllocator, Root
 from tests.queries.differential.compare import _INDEXES, _NOW, Difference
@@ -149,7 +149,7 @@ def test_a_wrong_merge_is_noticed(fault, monkeypatch):
         counting = aggregates.definition_of("count")._replace(merge="count")
         monkeypatch.setitem(aggregates._DEFINITIONS, "count", counting)
     else:
-        monkeypatch.setattr(division, "_identities", lambda *_: {"any": None})
+        monkeypatch.setattr(parallel_plan, "_identities", lambda *_: {"any": None})
     with pytest.raises(Difference):
         for seed in range(30):
             check_seed(seed)

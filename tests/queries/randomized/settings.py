@@ -11,7 +11,7 @@ import pytest
 from msgspec import structs
 
 from rayft.graph.cypher import codegen
-from rayft.graph.cypher.operators.counting import loading, operator, room
+from rayft.graph.cypher.operators.counting import loading, memory, operator
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.statements import prepared
@@ -163,7 +163,7 @@ def _with_gaps(reserve):
 
 def _factors_of_few_nodes(compiled, given, *rest):
     if given is None or len(given.nodes) > 2:
-        raise room.NoRoomError
+        raise memory.NoRoomError
     return loading.Factors(compiled, given, *rest)
 
 

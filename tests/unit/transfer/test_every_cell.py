@@ -107,9 +107,7 @@ def json_lines(rng: Random) -> Drawn:
 
 
 def lists_and_fields(rng: Random) -> Drawn:
-    document: Record = {
-        f"SHARED_LOG0{n}": [{"name": f"member {n}"}] for n in range(rng.randint(1, 4))
-    }
+    document: Record = {f"BOARD0{n}": [{"name": f"member {n}"}] for n in range(rng.randint(1, 4))}
     records = [{**rows[0], "list": key} for key, rows in document.items()]
     Path("things.json").write_text(json.dumps({**document, "source": "our books"}))
     return "things.json", [*records, {"source": "our books"}]

@@ -123,13 +123,13 @@ def test_only_these_modules_look_behind_a_view():
         # To refuse a load from which the part or the rows of an entity are hidden.
         "bulk_reads",
         "delete",  # for the memory that a deletion takes
-        # To name the state that other processes must have; it reads nothing of it.
-        "parallel_execution",
         "graph_schema",  # it takes the counters of chunks, and then applies the rules itself
         "hidden_values",  # to refuse a rewrite that would destroy what its caller cannot see
         "layouts",  # for the state of the labels and properties that a cached layout depends on
         "local_searches",  # for the counts that decide whether a search becomes a job
         "neighbours",  # for the state and the cost of a copy, which it reads through the view
+        # To name the state that other processes must have; it reads nothing of it.
+        "parallel_execution",
         "prepared",  # for when to plan again
         "procedure_writes",  # as "batches", for the log of its pending writes
         "samples",  # for when to sample again; the samples come from the view

@@ -279,7 +279,7 @@ def test_pieces_cover_every_row_once(seed: int) -> None:
         ids = ids[:1]
     rebuilt = np.full(len(ids), -1)
     covered = np.zeros(len(ids), dtype=int)
-    for number, rows, offsets, length in pieces(ids):
+    for number, rows, offsets, length in split_by_chunk(ids):
         local = np.arange(CHUNK_IDS)[offsets]
         assert len(local) == length
         rebuilt[rows] = local + number * CHUNK_IDS

@@ -18,7 +18,7 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
-from rayft.graph.cypher.statements import division
+from rayft.graph.cypher.statements import parallel_execution
 from tests.support.make_request import Autocommit
 
 pytestmark = pytest.mark.extended(needs="whole servers")
@@ -126,8 +126,8 @@ def cluster(monkeypatch):
 
 @pytest.fixture
 def always_long(monkeypatch):
-    monkeypatch.setattr(division.Division, "_may_pay", lambda *_: True)
-    monkeypatch.setattr(division._SpeedupTrial, "judge", lambda *_: None)
+    monkeypatch.setattr(parallel_execution.ParallelExecution, "_may_pay", lambda *_: True)
+    monkeypatch.setattr(parallel_execution._SpeedupTrial, "judge", lambda *_: None)
 
 
 def _others(cluster, server):

@@ -17,7 +17,7 @@ def entries(first: int, last: int, size: int = 3) -> list[Entry]:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a shared_log")
 def test_another_mapping_shows_what_is_posted() -> None:
-    own = shared_log.shared_shared_log()
+    own = shared_log.create_shared_log()
     other = shared_log.open_shared_log(own.path)
     assert other.posting() is None and shared_log.open_shared_log("") is None
     own.post(POSTING, entries(5, 7))

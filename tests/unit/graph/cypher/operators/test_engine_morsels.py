@@ -12,7 +12,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators import morsels
 from rayft.graph.cypher.operators.gather import Task
 from rayft.graph.cypher.runtime.morsel_codec import pack_tree
-from rayft.graph.cypher.statements import division
+from rayft.graph.cypher.statements import parallel_execution
 from rayft.graph.cypher.statements.remote_morsels import run_task
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
@@ -275,9 +275,11 @@ OPTIONAL = "MATCH (a:A) OPTIONAL MATCH (a)-[:R]->(b) WHERE b.k = 1"
 )
 @pytest.mark.parametrize("fate", ["here", "sent"])
 def test_without_the_option_each_run_has_the_same_rows(graph, monkeypatch, text, is_divided, fate):
-    monkeypatch.setattr(division._SpeedupTrial, "judge", lambda *_: None)
+    monkeypatch.setattr(parallel_execution._SpeedupTrial, "judge", lambda *_: None)
     ended = []  # the runs in morsels
-    monkeypatch.setattr(division.Division, "_learn", lambda *run: ended.append(run))
+    monkeypatch.setattr(
+        parallel_execution.ParallelExecution, "_learn", lambda *run: ended.append(run)
+    )
     whole = graph.fork().run(text)
     for _ in range(3):
         workers = ShuffledWorkers(graph.root, fates=[fate])
@@ -301,7 +303,7 @@ def test_a_statement_that_took_long_is_divided(graph):
 
 
 def test_a_first_run_with_many_rows_is_judged_by_one_morsel(graph, monkeypatch):
-    monkeypatch.setattr(division, "_MANY_ROWS", 100)
+    monkeypatch.setattr(parallel_execution, "_MANY_ROWS", 100)
     assert _opened(graph, LINEAR, 0.001, 2) == [1, 0]
     assert _opened(graph, LINEAR + " AS s", 0.5, 1) == [29]
 
@@ -310,10 +312,12 @@ def test_a_first_run_with_many_rows_is_judged_by_one_morsel(graph, monkeypatch):
 def test_morsels_that_gain_little_are_compared_with_one_piece(
     graph, monkeypatch, busy_cores, second_run
 ):
-    monkeypatch.setattr(division, "_MANY_ROWS", 100)
-    learn = division.Division._learn
+    monkeypatch.setattr(parallel_execution, "_MANY_ROWS", 100)
+    learn = parallel_execution.ParallelExecution._learn
     monkeypatch.setattr(
-        division.Division, "_learn", lambda self, all_, _: learn(self, all_, all_ / busy_cores)
+        parallel_execution.ParallelExecution,
+        "_learn",
+        lambda self, all_, _: learn(self, all_, all_ / busy_cores),
     )
     assert _opened(graph, LINEAR, 0.5, 2) == [29, second_run]
 
