@@ -9,7 +9,9 @@ from typing import Final, NamedTuple
 
 
 class Diagnostics(NamedTuple):
-    """What an error tells drivers beside its code and message. Fields travel by position.
+    """The details that an error gives drivers besides its code and message.
+
+    The fields are serialized by position.
 
     If ``status`` and ``cause`` are both empty, they follow from the code and from openCypher's name
     of the error. If only one is, that one does.

@@ -26,7 +26,7 @@ Entity = Node | Relationship
 
 
 class EntityDiff(Struct, frozen=True):
-    """How the nodes, or the relationships, of two roots differ. All ids ascend.
+    """The differences between the nodes, or the relationships, of two roots. All ids ascend.
 
     ``properties`` maps each key to the entities whose value differs. ``labels`` maps each label to
     the nodes that have gained or lost it. Both cover the entities of the new root, including

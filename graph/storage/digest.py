@@ -69,7 +69,7 @@ class _Hash(Protocol):
 
 
 class _Scan(NamedTuple):
-    """How one digest visits the chunks."""
+    """The options with which one digest visits the chunks."""
 
     anew: Callable[[int], bool]  # whether the chunk with this number is hashed despite its cache
     rest: Callable[[], None]  # called between steps; it may sleep

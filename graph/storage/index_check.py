@@ -104,7 +104,7 @@ class IndexCheck:
 
 
 def _indexable(root: Root, index: SearchIndex, ids: IntArray) -> IntArray:
-    """Those of the ascending ``ids`` that have a value which the index takes."""
+    """Return the ids, among the ascending ``ids``, that have a value which the index takes."""
     if not len(ids):
         return ids
     if isinstance(index, VectorIndex):

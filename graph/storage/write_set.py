@@ -84,7 +84,7 @@ _SHORT_NAME = NAME_BYTES_MAX // 4
 
 
 class Counters(Struct, gc=False):
-    """What a write set changed, for the query's summary."""
+    """The numbers of changes that a write set made, for the query's summary."""
 
     nodes_created: int = 0
     nodes_deleted: int = 0

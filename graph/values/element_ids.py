@@ -20,7 +20,7 @@ def relationship_element_id(database: str, number: int) -> str:
 
 
 def element_id_prefix(database: str, *, of_node: bool) -> str:
-    """What precedes the number in each element id of a database."""
+    """Return the text that precedes the number in each element id of a database."""
     return (node_element_id if of_node else relationship_element_id)(database, 0)[:-1]
 
 

@@ -249,9 +249,9 @@ class Chunk:
         return Chunk(columns, stop - start)
 
     def with_columns(self, columns: dict[str, Vector]) -> Chunk:
-        """This chunk with some columns added or replaced."""
+        """Return a copy of this chunk with some columns added or replaced."""
         return Chunk({**self.columns, **columns}, self.length)
 
     def without(self, name: str) -> Chunk:
-        """This chunk without the column ``name``."""
+        """Return a copy of this chunk without the column ``name``."""
         return Chunk({other: v for other, v in self.columns.items() if other != name}, self.length)

@@ -407,7 +407,7 @@ class Executor:
         return self._run_recorded
 
     def _common_view(self, context: RequestContext) -> View | None:
-        """For a transaction that begins with a parallel read, a view that all servers have.
+        """Return a snapshot that all servers have, if the transaction begins with a parallel read.
 
         Returns None for any other transaction.
         """

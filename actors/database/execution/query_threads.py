@@ -81,7 +81,7 @@ class _QueryThread(Struct, eq=False):
 
 
 class _Look(NamedTuple):
-    """What the watcher has seen of the task that has the turn."""
+    """The watcher's latest observation of the task that is running."""
 
     job: LongJob[Task]
     at: float

@@ -58,7 +58,7 @@ class StatementContext(Struct, frozen=True, eq=False):
         return cls(-1, Request(login=NOBODY), SYSTEM, engine, runtime, limits)
 
     def limited(self, **limits: Any) -> StatementContext:
-        """This context with other values for some fields of ``limits``."""
+        """Return a copy of this context with other values for some fields of ``limits``."""
         return replace(self, limits=replace(self.limits, **limits))
 
     def new_transaction(

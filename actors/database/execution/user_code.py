@@ -70,7 +70,7 @@ class Registration(Struct, frozen=True):
 
     @property
     def interface(self) -> tuple[object, ...]:
-        """What must be the same on all servers: how the function is called, and by whom."""
+        """Return the parts that must be equal on all servers: how it is called, and by whom."""
         arguments = len(self.inputs), len(self.defaults), self.more_inputs
         return self.procedure, arguments, self.outputs, self.right, self.writes
 

@@ -20,7 +20,9 @@ def assigned_after(
     reverted: Iterable[Sequence[str]] = (),
     first: int | None = None,
 ) -> Assignments:
-    """What the commits after a log index have assigned. Raises ``CorruptionError``.
+    """Return the values that the commits after a log index have set or relied on.
+
+    Raises ``CorruptionError``.
 
     Reverts, resets and what they have undone do not count, nor do the ranges ``reverted``.
     But the ``identities`` are those of all commits after the log index ``first``.

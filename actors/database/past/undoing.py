@@ -17,7 +17,7 @@ _BEGINNING: Final = PastPosition(-(2**62), True, "")
 
 
 class VisitedState(NamedTuple):
-    """What the metadata says about the commits of one state."""
+    """The commits of one past state, as their metadata describes them."""
 
     undone_by: int | None  # the log index of the revert or reset that has undone them
     undoes: bool  # whether they are a revert or a reset

@@ -354,7 +354,7 @@ class Recovery:
 
 
 def _changed_by(payload: bytes, replica: Replica) -> list[str]:
-    """For each change that a client has made by a command, the name of its database."""
+    """Return the database's name for each change that a client has made by a log command."""
     try:
         command = log_commands.decode(payload, replica.newest_format)
     except CorruptionError:

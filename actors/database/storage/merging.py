@@ -68,7 +68,7 @@ def lasting_file_bytes(live_bytes: int) -> int:
 
 
 def files_to_empty(used: Mapping[int, int], wanted: Iterable[int], room: float) -> list[int]:
-    """Those of the ``wanted`` files that one checkpoint empties, the cheapest first.
+    """Choose which of the ``wanted`` files one checkpoint empties, the cheapest first.
 
     Only whole files are chosen, because to move a part of one would take space and free none.
     """

@@ -218,7 +218,7 @@ def _tally(numbers: IntArray) -> dict[int, int]:
 
 
 class _RuleSets:
-    """What a rule for nodes reads of a root, and its hidden sets for recent states."""
+    """Caches the hidden sets of one rule for recent states, with the data that the rule reads."""
 
     def __init__(self, rule: AccessRule) -> None:
         self.labels = sorted(

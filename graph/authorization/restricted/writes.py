@@ -123,7 +123,7 @@ class CheckedWrites:
         self._counts: dict[Any, Any] = {}  # cached counts, valid until the root changes
 
     def fork(self) -> Self:
-        """The same user's view of a fork of the root, with the transaction's writes so far."""
+        """Return the same user's view of a fork of the root, with the transaction's writes."""
         twin = type(self)(self._root.fork(), self._restrictions)
         twin._visible = self._visible.fork(twin._root)
         return twin

@@ -33,7 +33,7 @@ _PROCEDURE_NOT_FOUND: Final = "Neo.ClientError.Procedure.ProcedureNotFound"
 
 
 class ProcedureSignature(Struct, frozen=True):
-    """What is known of a procedure: names and kinds of its inputs and outputs, in order.
+    """The names and static types of a procedure's inputs and outputs, in order.
 
     The last ``optional`` inputs may be left out. ``memgraph`` marks Memgraph's procedures, which
     allow ``YIELD *`` even in the middle of a query.

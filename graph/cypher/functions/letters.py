@@ -38,7 +38,10 @@ class Letters(NamedTuple):
 
     @staticmethod
     def of(column: Vector, as_words: bool) -> Letters | None:
-        """With ``as_words``, the units are in lower case, and all blanks are spaces."""
+        """Convert a column of strings to arrays, or return None if they do not fit this form.
+
+        With ``as_words``, the characters are in lower case, and all blanks are spaces.
+        """
         array = text_array(column)
         array = array and in_case(array, str.lower) if as_words else array
         # From the byte 0xF0 on, a character is two units.

@@ -44,7 +44,7 @@ class PathFold:
 
 @dataclass(frozen=True, slots=True)
 class PathPenalty:
-    """Says that a fold is written as ``rest + per_step * length(p)``.
+    """A cost for each step, in a fold that is written as ``rest + per_step * length(p)``.
 
     With ``precedes_target``, the statement adds the ``at_target`` of ``rest`` after that.
     """

@@ -106,7 +106,7 @@ class _WeightedPlan(NamedTuple):
 
 
 class _ChainRequirements(NamedTuple):
-    """What a chain of steps must provide.
+    """The requirements that the plan above places on a chain of steps.
 
     ``needs`` has the columns that are needed after each step. ``reader`` aggregates the chain's
     output.

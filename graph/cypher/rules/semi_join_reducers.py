@@ -112,7 +112,7 @@ class _Route(NamedTuple):
 
 @dataclass(frozen=True)
 class _Pattern:
-    """What a row of the scan of the variable ``scanned`` must match.
+    """The pattern that a row from the scan of the variable ``scanned`` must match.
 
     ``bound`` has the columns that the scan and the later steps assign, and ``read`` those that they
     read. A column that is read and not bound is *known*: it has its value before the scan.

@@ -243,7 +243,7 @@ class Scope:
         self.element = element
 
     def child(self, variables: Mapping[str, Kind | None], element: str = "") -> Scope:
-        """This scope with more variables, which shadow those of the same name."""
+        """Return a copy of this scope with more variables, which shadow those of the same name."""
         return Scope({**self.kinds, **variables}, self.functions, element, self.own - {*variables})
 
     def __contains__(self, name: str) -> bool:

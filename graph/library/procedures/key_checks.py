@@ -45,9 +45,9 @@ _Id = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 
 
 class KeyRule(msgspec.Struct, frozen=True):
-    """What identifies the entities of a label or type.
+    """Defines the identity of the entities of one label or type, by their keys and ends.
 
-    Without ends and keys, all are conflicting duplicates.
+    Without ends and keys, all entities count as conflicting duplicates of each other.
     """
 
     name: str

@@ -386,7 +386,7 @@ class CellChunk:
         return self.first_cells()
 
     def first_cells(self) -> npt.NDArray[Any]:
-        """The same as ``first_array``, but the chunk keeps its patch."""
+        """Return the same cells as ``first_array``, without folding the chunk's patch into it."""
         patch, arrays = self.layers()
         if patch is None:
             return arrays[0]

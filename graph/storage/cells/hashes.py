@@ -64,7 +64,10 @@ def entries_of(values: list[Any], first: int) -> Entries:
 
 @cache
 def _crc_tables() -> tuple[npt.NDArray[np.uint32], ...]:
-    """What each lower and each upper half of a word adds to a CRC, and the CRCs of zeros."""
+    """Return lookup tables for a vectorized CRC-32.
+
+    They have what each lower and each upper half of a word adds to a CRC, and the CRCs of zeros.
+    """
     zeros = np.array([crc32(bytes(size)) for size in range(_SHORT_BYTES + 1)], np.uint32)
     words = [(byte << 8 * place).to_bytes(4, "little") for place in range(4) for byte in range(256)]
     of_bytes = (np.array(list(map(crc32, words)), np.uint32) ^ zeros[4]).reshape(2, 2, 256)

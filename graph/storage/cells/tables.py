@@ -543,7 +543,7 @@ class CellTable[Dense: (Column, Bitmap)]:
 
 
 class _Lineage:
-    """What a table and all its copies know of each other."""
+    """The state that a table shares with all its copies."""
 
     uses_dense_names = False  # whether one of them has built its ``_DenseNames``
 

@@ -290,7 +290,7 @@ def _ranked(terms: list[bytes]) -> tuple[list[bytes], IntArray]:
 
 
 def _bounds(values: npt.NDArray[Any]) -> IntArray:
-    """Where each run of equal values begins, and where the last one ends."""
+    """Return where each run of equal values begins, and where the last one ends."""
     changes = np.empty(len(values) + 1, np.bool_)
     changes[0] = changes[-1] = True
     changes[1:-1] = values[1:] != values[:-1]

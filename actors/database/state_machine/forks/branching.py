@@ -439,7 +439,7 @@ class Branching:
         self._writer.propose_directory(payload, [answer], [parent], {parent: [context]})
 
     def _assigned_in(self, branch: ServerDatabase) -> assignments.Assignments:
-        """What a branch's commits have set or found, with those that are only proposed."""
+        """Return the values that a branch's commits have set or relied on, proposed ones too."""
         assigned = self._replica.pasts.branches.read(branch.record.number)
         if assigned is None:
             assigned = assignments.Assignments()

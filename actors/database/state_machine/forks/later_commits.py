@@ -53,7 +53,7 @@ class LaterCommits:
 
     @any_thread
     def read(self, check: Check) -> Assignments:
-        """What the commits up to this object's creation have assigned."""
+        """Return the assignments of the commits that were made before this object was created."""
         if self._window is None or self._since is None:
             self._assigned.is_incomplete = True
         else:
@@ -73,7 +73,7 @@ class LaterCommits:
         return self._assigned
 
     def missed(self) -> Assignments:
-        """What ``read`` may lack: the commits since, and those that are only proposed."""
+        """Return the assignments that ``read`` may lack: of newer and of proposed commits."""
         window = self._window_of(self._database)
         missed = Assignments()
         if window is None or self._window is None or window.past is not self._window.past:
@@ -95,7 +95,7 @@ class LaterCommits:
         assigned.unknown_until.clear()
 
     def up_to_head(self) -> Assignments:
-        """What all later commits have assigned. ``read`` must have returned."""
+        """Return the assignments of all later commits. ``read`` must have returned before."""
         self._assigned.extend(self.missed())
         return self._assigned
 

@@ -69,14 +69,14 @@ _WINNERS: Final = {"present": Side.PARENT, "past": Side.BRANCH}
 
 
 class _Found(NamedTuple):
-    """What a revert has got from query threads so far."""
+    """The intermediate results that query threads have computed for a revert."""
 
     states: tuple[PastState, ...] = ()  # the earlier state, and then the later one
     attempt: MergeAttempt | None = None
 
 
 class _Task(NamedTuple):
-    """All that a thread needs to compute a revert."""
+    """The inputs from which a query thread computes a revert."""
 
     context: RequestContext
     change: Revert

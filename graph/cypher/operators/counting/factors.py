@@ -191,7 +191,7 @@ class Pairs:
         return Weights(self.sources.take(rows.take(found)), self.rows.data.take(found))
 
     def marks(self) -> Pairs:
-        """The same matrix with every entry set to 1."""
+        """Return a matrix with the same entries, each set to 1."""
         if self.is_simple:
             return self
         rows = self.rows

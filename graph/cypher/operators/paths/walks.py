@@ -73,7 +73,7 @@ class FoundPaths(NamedTuple):
         )
 
     def turned(self) -> FoundPaths:
-        """The same paths, each from its last node to its first."""
+        """Return the same paths reversed, each from its last node to its first."""
         return FoundPaths(
             self.lasts,
             self.firsts,

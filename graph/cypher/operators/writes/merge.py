@@ -137,7 +137,7 @@ class MergeOperator(WriteOperator, kw_only=True):
         return (self.blueprint.nodes[0].labels, *sorted(values[0].columns)) if is_exact else None
 
     def _searches(self, values: _Values) -> Iterator[Access]:
-        """All that decides whether a row finds the pattern."""
+        """Yield the reads that decide whether a row finds the pattern."""
         nodes, relationships = self.blueprint.nodes, self.blueprint.relationships
         for node, wanted in zip(nodes, values, strict=False):
             for label in node.labels or (None,):

@@ -240,7 +240,7 @@ def _ids(ids: Iterable[int]) -> IntArray:
 
 
 def _accesses(key: _Key) -> list[Access]:
-    """What the pending changes of one kind may write, for any entity."""
+    """List what the pending changes of one kind may write, for any entity."""
     kind, *names = key
     if kind == "delete":
         return [Access(Action.OTHER, "", None)]

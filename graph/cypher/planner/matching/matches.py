@@ -77,7 +77,7 @@ def _is_bound(condition: Expression) -> bool:
 
 
 class JoinedMatches:
-    """What decides whether another MATCH can be planned together with the preceding ones."""
+    """Summarizes consecutive MATCH clauses, to decide whether the next can be planned with them."""
 
     def __init__(self) -> None:
         self._names: set[str] = set()
