@@ -143,7 +143,7 @@ def test_the_standbys_own_users_need_a_choice(sites):
     with pytest.raises(NotFollowing, match=r"--no_users.*--users.*watcher"):
         next(rounds_of(source, target))
     assert not target.run("SHOW DATABASE sales")
-    assert "without CREATE ROLE blind" in problems(rounds_of(source, target, users=False))
+    assert "you run CREATE ROLE blind" in problems(rounds_of(source, target, users=False))
     assert "watcher" in problems(rounds_of(source, target)) and access(target) == own
     assert not problems(rounds_of(source, target, users=True))
     assert access(target) == access(source)

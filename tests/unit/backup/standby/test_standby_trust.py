@@ -168,16 +168,16 @@ def test_later_denials_hold_on_a_standby_with_its_own_users(pair: Pair, capsys: 
     on(pair.source, "CREATE ROLE blind", "GRANT ROLE blind TO bob")
     on(pair.source, "DENY TRAVERSE ON GRAPH sales TO blind")
     pair.until(lambda one: one.lags)
-    assert "without CREATE ROLE blind, GRANT ROLE blind TO bob" in pair.problems()
+    assert "you run CREATE ROLE blind, GRANT ROLE blind TO bob" in pair.problems()
     on(pair.target, "CREATE ROLE blind")
-    pair.until(lambda _: "without GRANT ROLE blind TO bob" in pair.problems())
+    pair.until(lambda _: "you run GRANT ROLE blind TO bob" in pair.problems())
     on(pair.target, "GRANT ROLE blind TO bob")
     pair.until()
     assert (seen("sales"), seen("neo4j"), pair.problems()) == (0, 1, "")
     on(pair.source, "DENY TRAVERSE ON GRAPH * TO blind", "CREATE ROLE late")
     on(pair.source, "DENY WRITE ON GRAPH neo4j TO late")
     assert follow(["--take-over", "-a", pair.target.address()]) == 0
-    assert seen("neo4j") == 0 and "without CREATE ROLE late" in capsys.readouterr().err
+    assert seen("neo4j") == 0 and "you run CREATE ROLE late" in capsys.readouterr().err
 
 
 def test_a_command_that_has_ended_is_noticed(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
