@@ -16,6 +16,7 @@ from rayft.graph.errors import CypherArgumentError, ErrorText
 from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.schema import KEY, NODE, UNIQUE
 from rayft.graph.storage.write_set import WriteSet
 
 # A key of another type is encoded, and is the only member of a list.
@@ -67,6 +68,28 @@ def provenance_of(
 def provenance_at(root: GraphReads, node: int) -> list[Provenance]:
     values = root.node_properties(node)
     return provenance_of(values.get(PART), values.get(ROWS), root.labels_of(node), values)
+
+
+def keyed_provenance(root: GraphReads, node: int, keys: Iterable[str] = ()) -> list[Provenance]:
+    """A node's provenance, in which each row keeps its unique keys and the properties ``keys``."""
+    values = root.node_properties(node)
+    names = {*keys}.union(*(key for _, key in unique_keys(root, root.labels_of(node))))
+    records = provenance_at(root, node)
+    for record in records:
+        record.keep_keys(values, () if record.keys else names)
+    return records
+
+
+def unique_keys(root: GraphReads, labels: Iterable[str]) -> list[tuple[str, tuple[str, ...]]]:
+    """The label and the properties of each uniqueness constraint on some labels."""
+    rules = (rule for label in labels for rule in root.constraints_on(NODE, label))
+    return [(rule.label, rule.properties) for rule in rules if rule.kind in (UNIQUE, KEY)]
+
+
+def have_several_sources(entities: Sequence[Mapping[str, Any]]) -> bool:
+    """Whether one value of ``PART`` cannot say whose rows entities with these properties are."""
+    first = entities[0].get(PART)
+    return any(ROWS in values or values.get(PART) != first for values in entities)
 
 
 def _members(value: Any) -> list[Any]:

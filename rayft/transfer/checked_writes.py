@@ -94,17 +94,27 @@ class CheckedWrites:
         self.are_checked = True
 
     def run(
-        self, procedure: str, rest: str, parameters: dict[str, Any], name: str, check: KeyCheck
+        self,
+        procedure: str,
+        rest: str,
+        parameters: dict[str, Any],
+        name: str,
+        check: KeyCheck,
+        before: str = "",
     ) -> list[list[Any]]:
-        """Write ``$rows``, and run the clauses ``rest``. ``procedure`` serves without checks."""
+        """Run the clauses ``before``, write ``$rows``, and run the clauses ``rest``.
+
+        ``procedure`` writes the rows if the user may not have them checked.
+        """
         if self.are_checked:
-            text = f"CALL {MERGE_ROWS}($rows, $check) YIELD first {rest}"
+            text = f"{before}CALL {MERGE_ROWS}($rows, $check) YIELD first {rest}"
             try:
                 checked = {**parameters, "check": msgspec.to_builtins(check)}
                 return self._database.run(text, checked, name)
             except QueryError as error:
                 if error.code != FORBIDDEN:  # a user may only be allowed ``rayft.import.create``
                     raise
-        rows = self._database.run(f"CALL {procedure}($rows) YIELD first {rest}", parameters, name)
+        text = f"{before}CALL {procedure}($rows) YIELD first {rest}"
+        rows = self._database.run(text, parameters, name)
         self.are_checked = False
         return rows

@@ -88,7 +88,7 @@ class Constraint:
 
 
 def key_constraint_name(label: str, table: str = "") -> str:
-    """Name the constraint on a label's key, so that it records the table behind the label."""
+    """Name the constraint on the key of a SQL table's label. 0.13.0 named all keys in this way."""
     return f"{label} from {table}"
 
 

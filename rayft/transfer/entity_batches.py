@@ -105,6 +105,10 @@ class Batch:
     # values. Other keys stay as they are stored, such as the integer 7 that the text "7" has found.
     retyped: tuple[str, ...] = ()
     guessed: tuple[str, ...] = ()  # the table's name and its key's columns, if that key is a guess
+    # For nodes without ``match_by``: the properties by which a refresh pairs a changed row with a
+    # node that would otherwise be deleted. None means that a new node replaces the old one.
+    paired_by: tuple[str, ...] | None = None
+    row_numbers: tuple[str, ...] = ()  # the properties that say nothing about identity
     matching: Matching = Matching.NEVER
     # Set for a foreign key, which allows each node only one such relationship. It holds that node's
     # end (0: start, 1: end), and the label at the other end.

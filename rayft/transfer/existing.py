@@ -18,7 +18,7 @@ A merged node is also found by the keys that it has kept. For many rows, those a
 
 import re
 from collections import defaultdict
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Container, Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -117,8 +117,9 @@ class Existing:
         self._last_ids: dict[str, int] = {}
         # Keys that are looked up by a Cypher query, because the bulk lookup failed for them.
         self._asked_in_cypher: set[NodeIdentity] = set()
-        # Existing nodes that no keyless row has matched yet: label -> property hash -> node ids.
-        self._keyless: dict[str, dict[int, list[int]]] = {}
+        # Existing nodes that no keyless row has matched yet: (label, columns) -> hash -> node ids.
+        self._keyless: dict[tuple[str, frozenset[str]], dict[int, list[int]]] = {}
+        self._taken_nodes: set[int] = set()
         self._taken: set[int] = set()  # relationships already matched to a keyless row
         self._created_nodes = CreatedIds(of_nodes=True)
         self._created_relationships = CreatedIds(of_nodes=False)
@@ -219,7 +220,7 @@ class Existing:
         if replacing := [row for row, ids in matches.stale.items() if ids]:
             return replacing[0], f"the relationship :{batch.names[0][0]}"
         rows = np.flatnonzero(matches.ids >= 0)
-        names = batch.properties.keys() - {*(batch.match_by or ())}
+        names = batch.properties.keys() - {*(batch.match_by or ()), *batch.row_numbers}
         if not (len(rows) and names):
             return None
         found = rows_of(self._database, matches.ids[rows], _PROPERTIES, of_nodes=not batch.ends)
@@ -307,15 +308,24 @@ class Existing:
         return np.array([found.get(text, NOWHERE) for text in wanted], np.int64)
 
     def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
-        if label not in self._keyless:
-            nodes = self._keyless[label] = {}
+        """Match rows without a key to equal nodes. Properties without a column do not count."""
+        columns = frozenset(batch.properties)
+        names = columns.difference(batch.row_numbers) or columns
+        if (label, names) not in self._keyless:
+            nodes = self._keyless[label, names] = {}
             query = f"MATCH {pattern_of(label)} WHERE id(x) <= $last RETURN id(x)"
             ids = np.sort([node for (node,) in self._database.run(query, {"last": last})])
             for node, properties in rows_of(self._database, ids[::-1], _PROPERTIES):
                 if self._may_repeat(properties):
-                    nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
-        likes = (self._keyless[label].get(hash(_fingerprint(row))) for row in batch.rows())
-        return [ids.pop() if ids else NOWHERE for ids in likes]
+                    nodes.setdefault(hash(_fingerprint(properties, names)), []).append(node)
+        found = []
+        for row in batch.rows():
+            equal = self._keyless[label, names].get(hash(_fingerprint(row, names)), [])
+            while equal and equal[-1] in self._taken_nodes:
+                equal.pop()
+            found.append(equal.pop() if equal else NOWHERE)
+            self._taken_nodes.add(found[-1])
+        return found
 
     def _may_repeat(self, properties: Mapping[str, Any]) -> bool:
         """Whether a row without a key may stand for an entity. Two named parts share none."""
@@ -326,6 +336,9 @@ class Existing:
         self, batch: Batch, kind: str, last: int, rows: IntArray, found: ExistingMatches
     ) -> None:
         match_by = batch.match_by
+        compared = match_by
+        if match_by is None and batch.row_numbers:
+            compared = tuple(batch.properties.keys() - {*batch.row_numbers})
         node_counts = (len(distinct(ids)) for ids in batch.ends)
         own, other_label = batch.single or (int(np.argmax([*node_counts])), "")
         query = _BETWEEN.format(
@@ -354,13 +367,13 @@ class Existing:
         for relationship, *ends, properties in compress(stored, may_match.tolist()):
             is_free = relationship not in self._taken and self._may_repeat(properties)
             if match_by is not None or is_free:
-                known[*ends, _fingerprint(properties, match_by)].append(relationship)
+                known[*ends, _fingerprint(properties, compared)].append(relationship)
                 at_node[ends[own]].append(relationship)
         starts, ends = (ids.tolist() for ids in batch.ends)
         for row, *pair, properties in zip(
             candidates.tolist(), starts, ends, batch.rows(), strict=True
         ):
-            likes = known.get((*pair, _fingerprint(properties, match_by)))
+            likes = known.get((*pair, _fingerprint(properties, compared)))
             if batch.matching is Matching.REMOVE:
                 found.stale[row] = at_node.pop(pair[own], [])
             elif likes and match_by is None:
@@ -486,7 +499,7 @@ def _comparable_key(text: str, types: Sequence[str]) -> str:
     )
 
 
-def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = None) -> Hashable:
+def _fingerprint(properties: Mapping[str, Any], names: Container[str] | None = None) -> Hashable:
     """A hashable form of properties that is the same for a file's and the driver's values."""
     return frozenset(
         (name, _comparable(value))

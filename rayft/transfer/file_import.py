@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -16,10 +17,13 @@ from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.loads import import_with, name_part
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
+from rayft.transfer.mapping.options import MappingOptions
 from rayft.transfer.mapping.proposal import Proposal
+from rayft.transfer.mapping.remembered import with_answers
 from rayft.transfer.mapping.rounding import refuse_rounding
 from rayft.transfer.plan import ImportPlan, carried_out, propose_for, saved_proposal
 from rayft.transfer.questions import Choice, OpenQuestions, Question
+from rayft.transfer.recalling import open_with_records
 from rayft.transfer.refresh.run import refresh_plan
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.script_runner import check_script
@@ -108,10 +112,10 @@ class FileImport(ExitStack):
                 check_script(path, plan.options.encoding_of(path))
             report = check(KeyedRows(plan.fitted_to(target).sources), target)
             show_report(report, self._output)
-            has_bad_rows = report.exceeds(options.bad_tolerance or 0)
-            asks = target and not (options.skip_existing or has_bad_rows)
-            if target and asks and (questions := report.overlaps.questions(target)):
-                raise OpenQuestions(questions)
+            if target and not report.exceeds(options.bad_tolerance or 0):
+                questions = report.overlaps.questions(target, skips_existing=options.skip_existing)
+                if questions:
+                    raise OpenQuestions(questions)
             return report
         if target is None or options.only_reads:
             return ImportReport()
@@ -154,7 +158,19 @@ class FileImport(ExitStack):
         earlier = earlier_mapping(options.save_mapping) if options.save_mapping else None
         named = options.nodes, options.relationships
         ignored = earlier.ignores if earlier else None
-        files = find_files(locations, *named, options.tables, nested, external, ignored)
+
+        def open_files(tables: MappingOptions) -> Files:
+            return find_files(locations, *named, tables, nested, external, ignored)
+
+        if self._target is None:
+            files = open_files(options.tables)
+        else:
+            files, recalled = open_with_records(self._target, options.tables, open_files)
+            self._options = replace(options, tables=with_answers(options.tables, recalled))
+            if recalled:
+                self._output.note(
+                    f"note: as in the last import of this source: {spelled(recalled)}"
+                )
         files.saved_options = earlier.options if earlier else None
         files.saved_tables = earlier.tables if earlier else ()
         return files

@@ -28,6 +28,7 @@ from rayft.transfer.mapping.options import (
     column_among,
     for_one_table,
 )
+from rayft.transfer.mapping.recorded_table import RecordedTable
 from rayft.transfer.mapping.reshaping import reshaped
 from rayft.transfer.mapping.sheet_series import is_series, with_joined_sheets
 from rayft.transfer.questions import Choice, OpenQuestions, Question
@@ -101,7 +102,8 @@ class Files:
     was_ignored: IgnoresColumn | None = None
     saved_options: MappingOptions | None = None  # those of the mapping that is being saved again
     saved_tables: Collection[str] = ()  # the tables that a mapping file names or has seen
-    _unclear: list[UnclearText] = field(default_factory=list)  # opened with an assumed answer
+    records: Sequence[RecordedTable] = ()  # what the database remembers about the files' source
+    unclear: list[UnclearText] = field(default_factory=list)  # opened with an assumed answer
     _opened: list[NamedTable] | None = None  # the tables before ``reshape``
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
@@ -117,9 +119,9 @@ class Files:
     def questions(self) -> list[Question]:
         """The open questions about reading the files. The tables assume their first choices."""
         if len(self.paths) == 1:
-            questions = [error.question for error in self._unclear]
+            questions = [error.question for error in self.unclear]
         else:
-            questions = [for_one_table(error.question, error.path) for error in self._unclear]
+            questions = [for_one_table(error.question, error.path) for error in self.unclear]
         return [replace(question, text=self.shown(question.text)) for question in questions]
 
     def shown(self, text: str) -> str:
@@ -244,9 +246,9 @@ class Files:
                 return
             except UnclearText as error:
                 # Go on with an assumed answer, to find the other questions of the import.
-                if any(earlier.question == error.question for earlier in self._unclear):
+                if any(earlier.question == error.question for earlier in self.unclear):
                     raise
-                self._unclear.append(error)
+                self.unclear.append(error)
                 for opened, size in zip(
                     (self.tables, self.graphs, self.scripts), sizes, strict=True
                 ):

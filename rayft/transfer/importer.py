@@ -55,7 +55,7 @@ from rayft.transfer.loads import ImportStopped
 from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.refresh.shared_entities import SharedEntities, updates
 from rayft.transfer.refresh.stored import ids_where
-from rayft.transfer.repetition import Overlaps, guess_would_overwrite
+from rayft.transfer.repetition import Overlaps
 from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.unfinished import forget
 
@@ -131,8 +131,8 @@ class ImportReport:
     ) -> list[Question]:
         """After a dry run, return all questions about its rows."""
         questions = self.bad_row_questions(tolerance)
-        if database and not skips_existing:
-            questions += self.overlaps.questions(database)
+        if database:
+            questions += self.overlaps.questions(database, skips_existing=skips_existing)
         return questions
 
     def bad_row_questions(self, tolerance: int | None) -> list[Question]:
@@ -385,7 +385,9 @@ class Importer:
         merged = bool(len(old) or len(keeping) or stale or undone_by_id)
         record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
         record.update(found=len(old), replaced=len(stale), merged=merged)
-        shared = SharedEntities(self._cluster, of_nodes=not batch.ends)
+        shared = SharedEntities(
+            self._cluster, of_nodes=not batch.ends, yields=not self._cluster.part
+        )
         data = encode(_write_set(shared, work, new, old, stale, keeping), matrices=True)
         if len(data) > BATCH_BYTES and stop - start > 1:
             return False
@@ -450,9 +452,8 @@ def check(
     def counted(batch: Batch) -> tuple[IntArray, int]:
         progress(len(batch) + len(batch.skipped))
         work = _looked_up(batch, existing, report, rows)
-        change = existing.first_change(batch, work.matches) if existing and batch.guessed else None
-        if database and change:
-            raise guess_would_overwrite(database, batch, *change)
+        if existing and batch.is_keyed and report.overlaps.has_unchallenged_guess(batch):
+            report.overlaps.note_change(batch, existing.first_change(batch, work.matches))
         work.lost = dict(unwritable(batch)) | work.lost
         if constraints:
             constraints.refuse(batch, work.matches.ids, work.lost)

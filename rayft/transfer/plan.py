@@ -34,11 +34,13 @@ from rayft.transfer.mapping.mapping_file import (
 )
 from rayft.transfer.mapping.options import MappingOptions, header_choice
 from rayft.transfer.mapping.proposal import Proposal, propose
+from rayft.transfer.mapping.remembered import answers_about, record_for
 from rayft.transfer.mapping.source_graph_type import source_graph_type
 from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.renamed_columns import refuse_renamed
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
+from rayft.transfer.source_records import forgotten_source_questions, remember
 from rayft.transfer.table_import import check_kept_keys, constrain_keys, sources_of
 from rayft.transfer.tables.arrow_tables import ParquetTable
 from rayft.transfer.tables.csv_tables import CsvTable
@@ -59,6 +61,8 @@ def propose_for(
     """Propose the mappings of all tables, and collect all questions about the files."""
     try:
         files.reshape(options, database)
+        for named in files.tables:
+            named.table.record = record_for(named.table, files.records)
         proposal = propose(
             files.tables, options, database, has_graph_files=bool(files.graphs), refreshes=refreshes
         )
@@ -151,6 +155,9 @@ class ImportPlan:
             raise OpenQuestions(questions, proposal.doubts)
         if options.part and files.scripts:
             raise FileProblem(f"nothing was imported: {option('part')} does not apply to scripts")
+        loaded = [table for table, _ in proposal.tables]
+        for table in loaded:
+            table.answers = answers_about(table, options, loaded)
         mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
         notes = [files.shown(note) for note in (*files.notes, *proposal.notes)]
         return cls(files, mapped, options, append, notes, proposal)
@@ -286,7 +293,10 @@ class ImportPlan:
             return
         with show_progress(self.row_count) as progress:
             report = check(rows, database, progress)
-        if questions := report.questions(database, skipped_max, skips_existing=skips_existing):
+        questions = report.questions(database, skipped_max, skips_existing=skips_existing)
+        if report.existing:  # the answer to this question changes the others
+            questions = forgotten_source_questions(database, self.tables) or questions
+        if questions:
             raise OpenQuestions(questions)
 
 
@@ -363,6 +373,8 @@ def carried_out(
         with show_progress(plan.row_count) as progress:
             importer = Importer(cluster, name, shown, skipped_max=skipped_max, progress=progress)
             report = import_rows(importer, rows)
+        # Recorded any earlier, the tables could get another mapping when the import is resumed.
+        remember(cluster, plan.tables)
         runs.insert(0, importer)
     for script in scripts:
         with show_progress(0) as progress:

@@ -22,14 +22,20 @@ from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.loads import ImportStopped, begin_load
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import TableMapping
+from rayft.transfer.mapping.recorded_table import Key, RecordedTable
 from rayft.transfer.questions import OpenQuestions
 from rayft.transfer.refresh.shared_entities import SharedEntities
+from rayft.transfer.source_records import (
+    FILE_TABLE,
+    can_remember,
+    forgotten_source_questions,
+    recorded_tables,
+    remember,
+)
 from rayft.transfer.tables.table import Table
 from rayft.transfer.target_graph import has_any, keeps_past, rows_if_allowed
 
 _INDEXES: Final = "SHOW RANGE INDEXES YIELD labelsOrTypes, properties"
-
-Key = tuple[str, tuple[str, ...]]  # a label and properties
 
 
 class ImpliedNodes:
@@ -76,7 +82,10 @@ def import_tables(
     mapped = fitted_to_graph_type(database, mapped)
     check_kept_keys(database, mapped)
     may_overlap = not (append or skip_existing) and any(_may_overlap(database, t) for t in mapped)
-    report = _rehearsed(database, mapped, asks_graph=may_overlap)
+    source_questions = forgotten_source_questions(database, mapped)
+    report = _rehearsed(database, mapped, asks_graph=may_overlap or bool(source_questions))
+    if source_questions and report.existing:
+        raise OpenQuestions(source_questions)
     if report.skipped:
         raise FileProblem(_stopped(ImportReport(), _reason(report.skipped[0])))
     if may_overlap:
@@ -87,6 +96,7 @@ def import_tables(
             mapped = fitted_to_graph_type(database, mapped)
     names = ", ".join(table.origin for table, _ in tables)[:200]
     begin_load(database, names, [one.mapping for one in mapped])
+    remember(database, mapped)
     constrain_keys(database, mapped)
     importer = Importer(database, uuid4().hex, names, skipped_max=0, progress=progress)
     try:
@@ -153,10 +163,10 @@ def sources_of(
     return [*tables, *others, ImpliedNodes(tables)] if tables else [*others]
 
 
-def unique_keys(database: JobHandle) -> dict[Key, bool]:
-    """The keys of nodes that have a uniqueness constraint, and whether a load has brought each."""
+def unique_keys(database: JobHandle) -> set[Key]:
+    """The keys of nodes that have a uniqueness constraint."""
     rules = (one for one in read_constraints(database) if one.of_nodes and one.is_unique)
-    return {(c.owner, c.properties): c.name.startswith(key_constraint_name(c.owner)) for c in rules}
+    return {(rule.owner, rule.properties) for rule in rules}
 
 
 def has_range_index(database: JobHandle, label: str, key: Sequence[str]) -> bool:
@@ -188,8 +198,13 @@ def check_kept_keys(
         found = database.run(f"{match} RETURN collect(id(x))", {"all": is_whole})
         merged = SharedEntities(database, of_nodes=True)
         merged.read(np.array(found[0][0], np.int64))
-        for one in chain(*merged.listings.values()):
-            if one.part == database.part and label in one.labels:
+        # Those rows are not the input's if another table has their key.
+        records = recorded_tables(database) if merged.listings else []
+        rows = [one for one in chain(*merged.listings.values()) if label in one.labels]
+        other_keys = _keys_in_use(database, label, records)
+        for one in rows:
+            is_of_other = any(one.keys.keys() >= {*key} for key in other_keys)
+            if one.part == database.part and not is_of_other:
                 raise FileProblem(
                     f"a merged node has kept the key {', '.join(one.keys)}, which the input lacks. "
                     f"If that property was renamed, replace its name in {ROWS}, too. If the input "
@@ -197,13 +212,26 @@ def check_kept_keys(
                 )
 
 
+def _keys_in_use(
+    database: JobHandle, label: str, records: Sequence[RecordedTable]
+) -> list[tuple[str, ...]]:
+    """The recorded keys of a label that some node still has. A renamed one is not among them."""
+    keys = {table.key_properties for table in records if label in table.labels} - {()}
+    return [key for key in keys if has_any(database, label, key=key[0])]
+
+
 def _keys_to_constrain(tables: Sequence[MappedTable]) -> list[Key]:
-    return [key for key, table in _keys_of(tables).items() if not table or table.mapping.unique]
+    """The keys that are to be unique. A guessed key is not, since tomorrow's rows may repeat it."""
+    return [
+        key
+        for key, table in _keys_of(tables).items()
+        if not table or (table.mapping.unique and not table.table.has_guessed_key)
+    ]
 
 
 def _unconstrained_keys(database: JobHandle, tables: Sequence[MappedTable]) -> list[Key]:
     keys = _keys_to_constrain(tables)
-    known = unique_keys(database) if keys else {}
+    known = unique_keys(database) if keys else set()
     return [key for key in keys if key not in known]
 
 
@@ -223,22 +251,23 @@ def repeated_keys(database: JobHandle, tables: Sequence[MappedTable]) -> Iterato
 
 
 def constrain_keys(database: JobHandle, tables: Sequence[MappedTable]) -> None:
-    """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one.
+    """Give each key a uniqueness constraint, or only an index if the key is a guess.
 
-    Its name records that a load has brought the key, unless other nodes or rows had it before.
+    Raises ``FileProblem`` if the graph breaks such a constraint.
     """
+    _index_guessed_keys(database, tables)
     keys = _unconstrained_keys(database, tables)
     rules = read_constraints(database) if keys else []
+    has_records = bool(keys) and can_remember(database)
     existing = [key for key in _keys_to_constrain(tables) if key not in keys]
     for label, key in keys:
         table = _keys_of(tables)[label, key]
         source = table.table.source_table if table else ""
-        labels = table.mapping.labels if table else ()
-        is_old = any(one.owner in labels and one.properties == key for one in rules)
-        if not (source or is_old or has_any(database, label, key=key[0])):
-            source = f"rows by {', '.join(key)}"
+        if not (source or has_records):  # a later load adopts a constraint with this name
+            source = f"{FILE_TABLE}{', '.join(key)}"
+        # A subscriber drops the constraint by this name when its SQL table gets another key. The
+        # name is taken if the table had another key before.
         name = key_constraint_name(label, source)
-        # A name is taken if its table had another key before.
         name = f"{quoted_name(name)} " if source and all(one.name != name for one in rules) else ""
         properties = ", ".join(f"n.{quoted_name(name)}" for name in key)
         pattern = f"(n:{quoted_name(label)})"
@@ -257,3 +286,11 @@ def constrain_keys(database: JobHandle, tables: Sequence[MappedTable]) -> None:
             existing.append((label, key))
     if existing and keeps_past(database, with_parent=True):
         confirm_keys(database, existing)
+
+
+def _index_guessed_keys(database: JobHandle, tables: Sequence[MappedTable]) -> None:
+    for (label, key), table in _keys_of(tables).items():
+        if table and table.table.has_guessed_key and not has_range_index(database, label, key):
+            properties = ", ".join(f"n.{quoted_name(name)}" for name in key)
+            target = f"FOR (n:{quoted_name(label)}) ON ({properties})"
+            rows_if_allowed(database, f"CREATE INDEX IF NOT EXISTS {target}")

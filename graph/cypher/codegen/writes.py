@@ -18,6 +18,7 @@ from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.writes.create import one_type
 from rayft.graph.cypher.operators.writes.statement_writer import map_of
 from rayft.graph.cypher.syntax import Expression, MapLiteral
+from rayft.graph.storage.base.names import PROVENANCE_KEYS
 from rayft.graph.storage.base.nested_values import has_null_inside
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.read_dependencies import Identity, Match, replaced_properties
@@ -257,7 +258,8 @@ def _replacing(
 ) -> dict[str, Any]:
     """The changes for ``SET n = map``: the map, with null for each property that it lacks."""
     present = graph.node_properties(owner) if of_node else graph.relationship_properties(owner)
-    return {**{key: None for key in present if key not in values}, **values}
+    removed = [key for key in present if key not in values and key not in PROVENANCE_KEYS]
+    return {**dict.fromkeys(removed), **values}
 
 
 # DELETE

@@ -1,16 +1,21 @@
 """A merge of nodes that keeps their keys (``graph/library/provenance.py``)."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.refactoring import MergeOptions, merge_into
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.hidden_values import check_nothing_hidden
-from rayft.graph.library.provenance import Provenance, is_merged, provenance_at, recorded
+from rayft.graph.library.provenance import (
+    Provenance,
+    is_merged,
+    keyed_provenance,
+    recorded,
+    unique_keys,
+)
 from rayft.graph.storage.base.names import MERGED
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.storage.schema import KEY, NODE, UNIQUE
 from rayft.graph.values.references import NodeRef
 from rayft.graph.values.vector import Vector
 
@@ -94,15 +99,10 @@ class _PlannedMerges:
         call.changes.add_labels(NodeRef(first), [MERGED] * is_merged(records))
 
 
-def _unique_keys(root: GraphReads, labels: Iterable[str]) -> list[tuple[str, tuple[str, ...]]]:
-    rules = (rule for label in labels for rule in root.constraints_on(NODE, label))
-    return [(rule.label, rule.properties) for rule in rules if rule.kind in (UNIQUE, KEY)]
-
-
 def _taken_keys(call: Call, rows: Sequence[Provenance], values: Mapping[str, Any]) -> Iterator[str]:
     """Yield the kept keys whose winning value another node has, under another row's label."""
     labels = [{*one.labels} for one in rows]
-    for label, key in _unique_keys(call.graph, set.union(*labels) - set.intersection(*labels)):
+    for label, key in unique_keys(call.graph, set.union(*labels) - set.intersection(*labels)):
         wanted = [*map(values.get, key)]
         givers = [one for one in rows if [*map(one.key, key)] == wanted and None not in wanted]
         if givers and all(label not in one.labels for one in givers):
@@ -113,11 +113,8 @@ def _taken_keys(call: Call, rows: Sequence[Provenance], values: Mapping[str, Any
 
 
 def _keyed_provenance(root: GraphReads, id: int, keys: Sequence[str]) -> list[Provenance]:
-    values = root.node_properties(id)
-    names = {*keys}.union(*(key for _, key in _unique_keys(root, root.labels_of(id))))
-    records = provenance_at(root, id)
+    records = keyed_provenance(root, id, keys)
     for record in records:
-        record.keep_keys(values, () if record.keys else names)
         if not record.keys:
             raise ValueError(
                 f"node {id} has no key. Create a uniqueness constraint, or name the key's "

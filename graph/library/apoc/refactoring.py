@@ -20,6 +20,14 @@ from rayft.graph.library.apoc.support.selection import (
     relationships_of,
 )
 from rayft.graph.library.apoc.support.values import is_true, properties_in, text_of
+from rayft.graph.library.provenance import (
+    have_several_sources,
+    is_merged,
+    keyed_provenance,
+    provenance_of,
+    recorded,
+)
+from rayft.graph.storage.base.names import MERGED, PART, ROWS
 from rayft.graph.storage.reading.interface import GraphReads, scan_pages
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
@@ -83,6 +91,10 @@ class MergeOptions:
             elif mode == "combine":
                 found[key] = self._combined(held[key], value)
         return found
+
+    def winners_first[T](self, entities: Sequence[T]) -> Sequence[T]:
+        """Order the entities of a merge so that the one whose values stay comes first."""
+        return entities if self.mode("", False) == "discard" else entities[::-1]
 
     def _combined(self, first: Any, second: Any) -> Any:
         values: dict[Any, Any] = {}
@@ -160,7 +172,14 @@ def merge_nodes(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> 
             merged = options.merged(held, root.node_properties(other), False)
             held |= merged
             changed |= merged
+        records = []
+        if have_several_sources([root.node_properties(id) for id in (first.id, *others)]):
+            winners = options.winners_first([first.id, *others])
+            records = [record for id in winners for record in keyed_provenance(root, id)]
+            changed |= recorded(records)
         merge_into(call, first, others, changed, options)
+        if is_merged(records):
+            call.changes.add_labels(first, [MERGED])
         call.changes.survivors.add(first.id, others)
     yield (first,)
 
@@ -243,6 +262,14 @@ def _merge_links(call: Call, links: Sequence[_RelationshipCopy], options: MergeO
     held = dict(first.properties)
     for link in others:
         held.update(options.merged(held, link.properties, True))
+    maps = options.winners_first([link.properties for link in links])
+    if have_several_sources(maps):
+        records = [
+            record
+            for values in maps
+            for record in provenance_of(values.get(PART), values.get(ROWS), (), values)
+        ]
+        held |= recorded(records)
     call.changes.delete(relationships=[link.id for link in others if link.id >= 0])
     if first.id < 0:
         return _put(call, replace(first, properties=held), first.source, first.target)

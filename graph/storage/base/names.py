@@ -18,6 +18,8 @@ from rayft.graph.storage.base.forked_dict import COPIED_MAX, Layered, forked
 MERGED = "RayftMerged"
 PART = "rayftPart"
 ROWS = "rayftRows"
+# ``SET n = map`` keeps these properties, so that the entity stays its source's.
+PROVENANCE_KEYS = frozenset({PART, ROWS})
 # A name is similar if it needs at most one edit per three characters. Swapping two adjacent
 # characters counts as one edit.
 _DISTANCE_MAX = 0.34

@@ -49,7 +49,8 @@ from rayft.transfer.refresh.run import before_writing, refresh_tables
 from rayft.transfer.refresh.stored import check_readable
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.server_zones import ServerZones
-from rayft.transfer.table_import import import_tables, unique_keys
+from rayft.transfer.source_records import known_keys
+from rayft.transfer.table_import import import_tables
 from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.frame_tables import Adjust, FrameTable, plain_cells
 from rayft.transfer.tables.native_values import PLAIN_TYPES, native_value
@@ -404,7 +405,7 @@ def _reference(database: JobHandle, frame: _KeyedFrame, end: Any, create: bool) 
     if isinstance(columns, Mapping):
         return Reference(frame.keys([*columns.values()]), label, tuple(columns), create=create)
     names = frame.keys(columns)
-    keys = [key for owner, key in unique_keys(database) if owner == label]
+    keys = [key for owner, key in known_keys(database) if owner == label]
     fitting = [names] if names in keys else [key for key in keys if len(key) == len(names)]
     any_node = f"MATCH (n:{quoted_name(label)}) RETURN 1 LIMIT 1"
     if not keys and len(names) == 1 and not database.run(any_node, {}):

@@ -16,6 +16,7 @@ from rayft.transfer.tables.json_tables import JsonTable
 
 _KEY_TYPES: Final = ("string", "long", "uuid", NATIVE)
 _OWN_IDS: Final = (("id",), ("pk",))
+_COUNTERS: Final = (("no",), ("nr",), ("num",), ("number",), ("nummer",), ("#",))
 KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), ("slug",))
 
 
@@ -30,6 +31,7 @@ class MappingDraft:
     kind: str = ""
     key: tuple[str, ...] = ()
     key_is_given: bool = False  # whether a flag, a header or the database specified the key
+    key_is_recalled: bool = False  # whether it is the key that the graph has for the table
     key_is_nested: bool = False  # whether ``--unnest`` has guessed it for the rows within
     space: str | None = None
     joined: bool = False
@@ -122,6 +124,12 @@ class MappingDraft:
                 ranked.append((rank, place, name))
         return [name for _, _, name in sorted(ranked)]
 
+    def is_own_id(self, name: str) -> bool:
+        """Whether a column's name says that it identifies this table's rows, and nothing else."""
+        if names.stem(name):
+            return names.is_id_like(name) and names.likeness(name, self.subject) in (1, 3)
+        return names.is_id_like(name) and names.words(name) not in _COUNTERS
+
     def natural_key(self, others: list[MappingDraft]) -> str:
         """Return the first column if it can serve as the key of a keyless table, or else "".
 
@@ -203,7 +211,8 @@ class MappingDraft:
                     column = replace(column, type="long")
                 # A node without a key is matched by its properties, so it keeps its foreign key
                 # columns as properties.
-                stays = not is_relationship and (name in self.key or not self.key or reference.many)
+                has_key = self.key and profile.table.is_matched_by_key
+                stays = not is_relationship and (name in self.key or not has_key or reference.many)
                 columns[name] = column if stays or name in self.kept else replace(column, name="")
         for name, column in columns.items():
             if column.role not in ("", "ID") or name == self.type_column:

@@ -4,7 +4,7 @@ The name that a table gets depends on the other tables of its import: three tabl
 their prefix, and ``auth.users`` keeps its schema only beside another ``users``. So a later import
 of other tables must take the names from the graph.
 
-An import records a label's table in the name of the key's constraint. For all else, namely tables
+The record of a table (``source_records.py``) has the label of its key. For all else, namely tables
 without a key, relationships, and graphs of releases up to 0.7.0, the graph is searched for each
 name that an import could have given the table.
 """
@@ -14,9 +14,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from rayft.client.job_handle import JobHandle
-from rayft.transfer.constraints import key_constraint_name
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.graph_types import GraphTypes
+from rayft.transfer.source_records import recorded_tables
 from rayft.transfer.sources.catalog import Relation
 
 # An import drops only a prefix or suffix that at least this many of its tables share.
@@ -52,7 +52,7 @@ def recognize_tables(
     in_empty_graph = names.distinct_subjects([one.name for one in chosen], chosen)
     usual = dict(zip(chosen, in_empty_graph, strict=True))
     relations = [one for one in catalog if one in usual or not one.is_partition]
-    recorded = _recorded_labels(graph, relations)
+    recorded = _recorded_labels(database, graph, relations)
     for relation, labels in recorded.items():
         wanted = names.label_for(_full_name(relation), usual.get(relation, ()), labels)
         relation.label = wanted if wanted in labels else labels[0]
@@ -93,13 +93,15 @@ def _full_name(relation: Relation) -> str:
     return f"{relation.qualified_name} {relation.name}"
 
 
-def _recorded_labels(graph: GraphTypes, relations: Sequence[Relation]) -> dict[Relation, list[str]]:
+def _recorded_labels(
+    database: JobHandle, graph: GraphTypes, relations: Sequence[Relation]
+) -> dict[Relation, list[str]]:
     tables = {one.qualified_name: one for one in relations}
+    keys = {(one.owner, one.properties) for one in graph.constraints}
     found: dict[Relation, list[str]] = {}
-    for constraint in graph.constraints:
-        start = key_constraint_name(constraint.owner, "")
-        if constraint.name.startswith(start) and (one := tables.get(constraint.name[len(start) :])):
-            found.setdefault(one, []).append(constraint.owner)
+    for record in recorded_tables(database):
+        if record.sql_table in tables and record.node_key in keys:
+            found.setdefault(tables[record.sql_table], []).append(record.labels[0])
     return found
 
 

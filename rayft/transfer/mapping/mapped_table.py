@@ -26,7 +26,7 @@ from rayft.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.transfer.tables.footers import without_footers
 from rayft.transfer.tables.joined_blocks import joined_blocks
 from rayft.transfer.tables.json_tables import JsonTable
-from rayft.transfer.tables.table import Table
+from rayft.transfer.tables.table import Table, is_unnamed
 from rayft.transfer.typed_text import split_list
 
 _SHOWN_CHARS: Final = 240
@@ -78,7 +78,8 @@ class MappedTable:
             if name in mapping.key and column.declared
             if column.type != table.column_types.get(name)
         )
-        are_new = (append and not mapping.key) or self.is_export
+        has_key = mapping.key and table.is_matched_by_key
+        are_new = (append and not has_key) or self.is_export
         self._matching = Matching.NEVER if are_new else Matching.UPDATE
 
     def with_mapping(
@@ -127,7 +128,31 @@ class MappedTable:
             keys = [self._own_keys(rows)] if has_ids else []
             names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
             batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
-            yield self._matched(batch, mapping.key_properties or None)
+            yield self._matched_nodes(batch)
+
+    def _matched_nodes(self, batch: Batch) -> Batch:
+        """Say by which properties the rows of a batch find their nodes."""
+        table = self.table
+        key = self.mapping.key_properties
+        numbers = self._row_numbers()
+        if key and table.is_matched_by_key and not (table.has_guessed_key and {*key} <= numbers):
+            return self._matched(batch, key)
+        paired_by = None
+        if table.is_aside:  # it describes its file, so its row of today replaces that of yesterday
+            paired_by = ()
+        elif key and not {*key} <= numbers:
+            paired_by = key
+        elif numbers:
+            paired_by = tuple(name for name in batch.properties if name not in numbers) or None
+        return replace(self._matched(batch, None), paired_by=paired_by)
+
+    def _row_numbers(self) -> set[str]:
+        """The properties that only count the rows. They change whenever a row above is removed."""
+        header = self.table.header
+        columns = [*self.table.row_numbers]
+        if header and is_unnamed(header[0]) and self.mapping.column(header[0]).type == "long":
+            columns.append(header[0])  # with a mapping file, no proposal has looked at the table
+        return {self.mapping.column(name).name for name in columns} - {""}
 
     def implied_nodes(
         self, seen: dict[tuple[str, str], int], with_properties: bool
@@ -183,7 +208,8 @@ class MappedTable:
     def _matched(self, batch: Batch, match_by: tuple[str, ...] | None) -> Batch:
         guessed = (self.table.name, *self.mapping.key) if self.table.has_guessed_key else ()
         batch = replace(batch, matching=self._matching, match_by=match_by)
-        return replace(batch, retyped=self._retyped, guessed=guessed)
+        numbers = tuple(sorted(self._row_numbers()))
+        return replace(batch, retyped=self._retyped, guessed=guessed, row_numbers=numbers)
 
     def _foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
         own = self._own_keys(rows)

@@ -79,7 +79,7 @@ class MappingOptions:
         names = table.name.lower(), table.family.lower()
         pairs = (text.rpartition("=") for text in self.convention)
         own: dict[str, Any] = {
-            _option_of(value): value for name, _, value in pairs if name.lower() in names
+            option_of(value): value for name, _, value in pairs if name.lower() in names
         }
         own.pop("header", None)
         own.pop("delimiter", None)
@@ -90,7 +90,7 @@ class MappingOptions:
         names = {table.lower() for table in tables}
         pairs = (text.rpartition("=") for text in reversed(self.convention))
         own = (value for name, _, value in pairs if name.lower() in names)
-        return next((value for value in own if _option_of(value) == wanted), "")
+        return next((value for value in own if option_of(value) == wanted), "")
 
     def encoding_of(self, path: Path) -> str:
         return self._convention("encoding", table_name(path)) or self.encoding
@@ -116,7 +116,7 @@ class MappingOptions:
             unnest=tuple(dict.fromkeys((*other.unnest, *self.unnest))),
             split=tuple(dict.fromkeys((*other.split, *self.split))),
             convention=tuple(
-                c for c in conventions if _option_of(c.rpartition("=")[2]) in _OF_FILES
+                c for c in conventions if option_of(c.rpartition("=")[2]) in _OF_FILES
             ),
             leave_out=tuple(dict.fromkeys((*other.leave_out, *self.leave_out))),
             part=self.part or other.part,
@@ -133,13 +133,13 @@ class MappingOptions:
             if getattr(self, name) not in ("", *allowed):
                 raise ValueError(f"{option(name)} takes {' or '.join(allowed)}")
         for name, _, value in (text.rpartition("=") for text in self.convention):
-            if not (name and _option_of(value)):
+            if not (name and option_of(value)):
                 raise ValueError(
                     f"{option('convention')} takes TABLE=VALUE. The value is a decimal separator, "
                     "dmy, mdy, a century, an encoding, a delimiter as in delimiter:;, or the lines "
                     "of a header, as in header:3 or header:1-2"
                 )
-        if self.century and _option_of(self.century) != "century":
+        if self.century and option_of(self.century) != "century":
             raise ValueError(f"{option('century')} takes a year, such as 2000")
         if self.id_type.lower() not in ("", *ID_TYPES):
             raise ValueError(f"{option('id-type')} takes {' or '.join(ID_TYPES)}")
@@ -156,6 +156,16 @@ class MappingOptions:
         """The kind that ``--kind`` gives a table; empty if the flag does not name it."""
         pairs = (text.rpartition("=") for text in reversed(self.kind))
         return next((kind for name, _, kind in pairs if name.lower() == table.name.lower()), "")
+
+    def key_of(self, table: Table) -> tuple[str, ...] | None:
+        """The columns that ``--id`` names as a table's key; None if the flag does not name it."""
+        found = None
+        for text in sorted(self.id, key=lambda text: text.startswith(f"{table.name}.")):
+            names = [text] if column_in(table, text) else text.split(",")
+            key = tuple(column_in(table, name) for name in names)
+            if all(key) or text.lower() == f"{table.name}.none".lower():
+                found = tuple(filter(None, key))
+        return found
 
     def typed_columns(self, table: Table) -> set[str]:
         """The columns of a table whose type ``--column`` names."""
@@ -175,7 +185,7 @@ class MappingOptions:
         return options
 
 
-def _option_of(convention: str) -> str:
+def option_of(convention: str) -> str:
     """The option that a value of ``--convention`` sets; empty if there is none."""
     if lines := _HEADER.fullmatch(convention):
         return "header" if int(lines[1]) <= int(lines[2] or lines[1]) else ""

@@ -46,6 +46,7 @@ from rayft.transfer.tables.gremlin_headers import (
     parse_gremlin_header,
 )
 from rayft.transfer.tables.json_tables import JsonTable
+from rayft.transfer.tables.table import is_unnamed
 from rayft.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
 from rayft.transfer.typed_text import TYPES
 
@@ -56,7 +57,6 @@ _MEMBERS_MAX: Final = 200_000  # the most members of one column's lists that are
 SAMPLE_VALUES: Final = 200
 _SAMPLE_ROWS: Final = 1_000
 _INDEX_NAMES: Final = ("index", "level_0")
-_PANDAS_NAMES: Final = ("Unnamed: ", "__index_level_")
 _ROLE: Final = re.compile(
     r":(ID|LABEL|TYPE|IGNORE)\b|(?i:^:(id|label|type|ignore)\b|:(start|end)_id\b|:id\()"
 )
@@ -141,10 +141,10 @@ class TableProfile:
         found = []
         for name in () if self.is_neo4j or self.table.is_declared else self.table.header[:3]:
             column, samples = self.columns[name], self.samples[name]
-            is_unnamed = name == column.name == "column 1" or column.name.startswith(_PANDAS_NAMES)
+            lacks_name = name == column.name and is_unnamed(name)
             is_count = bool(samples) and samples == list(map(str, range(len(samples))))
             is_index = column.name in _INDEX_NAMES and is_count and self.distinct_share(name) == 1
-            if is_index or (is_unnamed and samples and all(map(str.isdigit, samples))):
+            if is_index or (lacks_name and samples and all(map(str.isdigit, samples))):
                 found.append(name)
         return found
 

@@ -43,10 +43,12 @@ from rayft.transfer.mapping.options import (
 )
 from rayft.transfer.mapping.padded_ids import padded_numbers
 from rayft.transfer.mapping.profiles import TableProfile
+from rayft.transfer.mapping.recorded_table import Key, RecordedTable
 from rayft.transfer.mapping.reshaping import flag_value
 from rayft.transfer.mapping.second_ids import with_second_ids
 from rayft.transfer.mapping.targets import ANY_LABEL, GraphKeys, Target
 from rayft.transfer.questions import Choice, OpenQuestions, Question
+from rayft.transfer.source_records import recorded_tables
 from rayft.transfer.tables.json_tables import JsonTable
 from rayft.transfer.tables.table import ForeignKey, Table
 from rayft.transfer.tables.workbook_tables import JoinedSheets
@@ -141,6 +143,26 @@ def _is_derived(draft: MappingDraft) -> bool:
     return isinstance(table, JsonTable) and table.is_derived
 
 
+def _record(draft: MappingDraft) -> RecordedTable | None:
+    """The record of a table whose meaning an earlier proposal has guessed, and no flag states."""
+    table = draft.profile.table
+    is_stated = draft.named.kind or draft.profile.is_neo4j or table.source_table or draft.precedent
+    return (
+        table.record if table.record and table.record.has_guessed_name and not is_stated else None
+    )
+
+
+def _recorded_references(draft: MappingDraft) -> list[Reference]:
+    """The recorded ends and foreign keys that consist of one column, which the table still has."""
+    record = _record(draft)
+    return [
+        reference
+        for reference in ((*record.ends, *record.references) if record else ())
+        if len(reference.columns) == 1 and reference.columns[0] in draft.profile.columns
+        if reference.label and reference.space is None and not reference.properties
+    ]
+
+
 class _Proposer:
     def __init__(
         self,
@@ -153,6 +175,7 @@ class _Proposer:
         self._options = options
         self._graph = GraphKeys(database)
         self._types = GraphTypes(database) if database else None
+        self._database = database
         self._refreshes = refreshes
         self._has_graph_files = has_graphs
         self._proposal = Proposal()
@@ -178,6 +201,10 @@ class _Proposer:
             self._choose_spelling(draft)
         self._declared = Declarations(self._drafts, self._types)
         self._declared.set_names()
+        for draft in self._drafts:
+            if record := _record(draft):
+                draft.label = "".join(record.labels[:1])
+                draft.type = record.type
         self._documents = Documents(self._drafts, options, self._evidence)
 
     def run(self) -> Proposal:
@@ -229,10 +256,10 @@ class _Proposer:
             self._declared.set_types(draft, draft.flagged(self._options.column))
             self._declared.find_rounded(draft, draft.flagged(self._options.column))
             table = draft.profile.table
-            is_certain = (draft.key_is_given and not draft.key_is_nested) or table.source_table
-            table.has_guessed_key = bool(draft.key) and not is_certain
             proposal.notes += [f"{table.origin}: {note}" for note in draft.profile.notes]
         self._share_keys()
+        for draft in drafts:
+            self._judge_key(draft)
         later, proposal.questions = proposal.questions, []
         # Questions about columns come first, because their answers may settle the other questions.
         for draft in drafts:
@@ -370,10 +397,74 @@ class _Proposer:
             return draft.precedent.kind == NODES
         if draft.profile.table.source_table:
             return bool(draft.label and not draft.type)
+        if record := _record(draft):
+            return bool(record.labels)
         if not self._refreshes or self._types is None:
             return False
         kind = names.type_of_table(draft.profile.table.name, draft.subject)
         return draft.labels[0] in self._types.labels and kind not in self._types.relationship_types
+
+    def _recalled_key(self, draft: MappingDraft) -> tuple[str, ...]:
+        """The key that the graph has for a table, by a constraint or by the table's record."""
+        profile = draft.profile
+        is_of_catalog = draft.precedent or (profile.table.source_table and draft.label)
+        if is_of_catalog:
+            return self._constrained_key(draft)
+        record = _record(draft)
+        key = record.key if record and record.labels else ()
+        if key and {*key} <= {*profile.columns} and profile.distinct_share(*key) == 1:
+            return key
+        has_own_id = any(map(draft.is_own_id, draft.own_ids(self._others(draft))))
+        if not self._refreshes and (has_own_id or profile.is_neo4j):
+            return ()
+        key = self._constrained_key(draft)
+        return key if key and (self._refreshes or profile.distinct_share(*key) == 1) else ()
+
+    def _judge_key(self, draft: MappingDraft) -> None:
+        """Decide whether a table's key is certain, or only a guess that may overwrite nothing.
+
+        A table's own id, a key that the user has named, and a user's constraint are certain. So are
+        a name by which other tables refer to the rows, and the bare ends of relationships.
+        """
+        profile = draft.profile
+        table = profile.table
+        label = "".join(draft.labels[:1])
+        key = label, tuple(profile.columns[name].name for name in draft.key)
+        rules = self._types.constraints if self._types and draft.kind == NODES else ()
+        is_constrained = any(c.is_unique and (c.owner, c.properties) == key for c in rules)
+        used = (r for other in self._drafts for r in (*other.ends, *other.references.values()))
+        is_referred_to = any((reference.label, reference.key) == key for reference in used)
+        is_stated = draft.key_is_given and not (draft.key_is_nested or draft.key_is_recalled)
+        ends = {name for end in draft.ends for name in end.columns}
+        own = [name for name in draft.key if name not in ends]
+        if (
+            is_stated
+            or table.source_table
+            or not draft.key
+            or (is_constrained and key not in self._keys_guessed_by_old_loads)
+        ):
+            is_certain = True
+        elif draft.kind == RELATIONSHIPS and not own:
+            is_certain = {*draft.plain_columns} <= ends
+        elif len(draft.key) > 1:  # a counter within a parent, or the same id on several sheets
+            is_certain = True
+        else:
+            (name,) = draft.key
+            is_name = not (names.is_id_like(name) or name in profile.row_numbers)
+            is_certain = draft.is_own_id(name) or (is_name and is_referred_to)
+        table.has_guessed_key = not is_certain
+        table.has_guessed_name = not (draft.named.kind or profile.is_neo4j)
+        table.row_numbers = profile.row_numbers
+        # A key that links rows, or that a constraint keeps unique, must find them again.
+        was_matched = bool(table.record and table.record.is_matched_by_key and table.record.key)
+        is_needed = is_referred_to or is_constrained or was_matched or draft.kind == RELATIONSHIPS
+        table.is_matched_by_key = is_certain or is_needed
+
+    @cached_property
+    def _keys_guessed_by_old_loads(self) -> set[Key | None]:
+        """The keys whose constraints are not the user's, since 0.13.0 constrained guesses, too."""
+        records = recorded_tables(self._database) if self._database else []
+        return {one.node_key for one in records if one.is_adopted and one.has_guessed_key}
 
     def _constrained_key(self, draft: MappingDraft) -> tuple[str, ...]:
         """For a table that the graph has, the columns with a uniqueness constraint on its label."""
@@ -381,7 +472,7 @@ class _Proposer:
             key = draft.precedent.key
             is_key = key and {*key} <= {*draft.profile.columns}
             return key if is_key and draft.profile.distinct_share(*key) == 1 else ()
-        if not (self._refreshes or draft.label) or self._types is None:
+        if self._types is None:
             return ()
         profile = draft.profile
         columns = {column.name: name for name, column in profile.columns.items()}
@@ -410,6 +501,8 @@ class _Proposer:
         profile = draft.profile
         table = profile.table
         if not (self._types and table.has_guessed_header and draft.kind == NODES and draft.labels):
+            return
+        if table.record:
             return
         stored = self._types.properties_of(draft.labels[0])
         filled = (n for n in profile.columns if profile.samples[n] and n not in draft.references)
@@ -455,15 +548,16 @@ class _Proposer:
         draft.key = profile.with_role("ID")
         if draft.key:
             draft.space = next(filter(None, (profile.columns[n].space for n in draft.key)), "")
-        for text in sorted(self._options.id, key=lambda text: text.startswith(f"{table.name}.")):
-            parts = [text] if column_in(table, text) else text.split(",")
-            key = tuple(column_in(table, part) for part in parts)
-            if all(key) or text.lower() == f"{table.name}.none".lower():
-                draft.key, draft.key_is_given = tuple(filter(None, key)), True
+        if (named := self._options.key_of(table)) is not None:
+            draft.key = named
+            draft.key_is_given = True
         if not draft.key_is_given:
             is_json = isinstance(table, JsonTable) and not table.is_numbered
             draft.key_is_nested = is_json and bool(table.primary_key)
-            draft.key = draft.key or table.primary_key or self._constrained_key(draft)
+            draft.key = draft.key or table.primary_key
+            if not draft.key:
+                draft.key = self._recalled_key(draft)
+                draft.key_is_recalled = bool(draft.key)
             draft.key = draft.key or self._declared.key(draft)
             was_keyless = bool(draft.precedent and draft.precedent.kind and not draft.precedent.key)
             draft.key_is_given = bool(draft.key) or profile.is_neo4j or was_keyless
@@ -541,12 +635,11 @@ class _Proposer:
             keys = (
                 one.key
                 for one in nodes
-                if one.labels[0] == draft.labels[0] and one.profile.table.has_guessed_key
+                if one.labels[0] == draft.labels[0] and one.key and not one.key_is_given
                 if draft.profile.columns.keys() >= set(one.key)
             )
             if (key := min(keys, key=len, default=draft.key)) != draft.key:
                 draft.key = key
-                draft.profile.table.has_guessed_key = True
 
     def _complete_key(self, draft: MappingDraft) -> None:
         """Choose a key for a table without an id: a referenced column, or a combination."""
@@ -638,6 +731,12 @@ class _Proposer:
             return
         flagged |= dict.fromkeys(draft.flagged(self._options.extract), "")
         declared = self._declared.add_references(draft, flagged)
+        for reference in _recorded_references(draft):
+            (column,) = reference.columns
+            if column not in flagged and column not in draft.references:
+                kind = reference.type or names.reference_type(column, names.words(reference.label))
+                create = reference.create or self._options.create_nodes
+                draft.references[column] = replace(reference, type=kind, create=create)
         natural = draft.natural_key(self._others(draft))
         for column in draft.id_columns:
             is_key = draft.key == (column,) or column == natural
@@ -650,7 +749,8 @@ class _Proposer:
                 continue
             evidence = self._evidence(draft, column)
             verdict = judge_foreign_key(evidence, self._allowed_targets(draft, evidence, is_key))
-            if self._refreshes and not (verdict.target or draft.precedent or column in flagged):
+            is_open = not (verdict.target or draft.precedent or column in flagged)
+            if self._refreshes and is_open and not table.record:
                 verdict = self._as_in_graph(draft, column, verdict)
             draft.has_own_id |= any(evidence.is_own_id(one) for one in verdict.candidates)
             if column not in flagged:
@@ -670,7 +770,7 @@ class _Proposer:
     def _as_in_graph(
         self, draft: MappingDraft, column: str, verdict: TargetVerdict
     ) -> TargetVerdict:
-        """Settle a doubt as an earlier import has, so that its relationships stay up to date."""
+        """Settle a doubt as an import without a record has, so that its links stay up to date."""
         as_end = names.type_of_table(draft.profile.table.name, draft.subject)
         is_label = draft.labels[0] in self._graph.properties
         linked = [
@@ -855,7 +955,7 @@ class _Proposer:
         return next((list(some) for some in (guess.references, possible) if len(some) == 2), [])
 
     def _earlier_end(self, draft: MappingDraft, columns: tuple[str, ...]) -> Reference | None:
-        known = self._declared.references(draft) if draft.precedent else ()
+        known = self._declared.references(draft) if draft.precedent else _recorded_references(draft)
         return next((replace(one, type="") for one in known if one.columns == columns), None)
 
     def _declared_end(self, draft: MappingDraft, end: ForeignKey) -> Reference:
@@ -969,6 +1069,13 @@ class _Proposer:
         ends = tuple(name for reference in references for name in reference.columns)
         draft.kind = NODES
         if self._stands_for_label(draft):
+            return
+        record = _record(draft)
+        if record and len(references) == 2 and {*ends} == {e.columns[0] for e in record.ends}:
+            draft.kind = RELATIONSHIPS
+            draft.ends = [replace(draft.references[e.columns[0]], type="") for e in record.ends]
+            if not draft.key_is_given and {*draft.key} <= {*ends}:
+                draft.key = _relationship_key(draft, ends)
             return
         flagged = draft.flagged(self._options.reference)
         has_stated_list = any(one.many for name, one in draft.references.items() if name in flagged)

@@ -18,7 +18,7 @@ from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference
 from rayft.transfer.mapping.profiles import TableProfile
-from rayft.transfer.table_import import unique_keys
+from rayft.transfer.source_records import known_keys
 from rayft.transfer.target_graph import pattern_of
 from rayft.transfer.unfinished import first_imported_id
 
@@ -95,7 +95,7 @@ class GraphKeys:
         A label's keys are its properties in ``ids``; failing that, those with a uniqueness
         constraint; failing that, those named like an id.
         """
-        constrained = unique_keys(self._database) if self._database and self.properties else {}
+        constrained = known_keys(self._database) if self._database and self.properties else []
         found = []
         for label, properties in self.properties.items():
             (subject,) = names.subjects([label])

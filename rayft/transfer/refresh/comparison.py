@@ -3,7 +3,7 @@
 A node table is compared with all nodes that have its first label. Relationships are compared with
 those of the same type between the same labels, so refreshing the ``HAS_CUSTOMER`` of orders leaves
 that of invoices alone. Nodes that references create are only added or updated: other nodes of their
-label are not removed. Nor is anything removed that another part has loaded (``unclaimed.py``).
+label are not removed. Nor is anything removed of another table or source (``other_tables.py``).
 """
 
 from collections import defaultdict
@@ -25,6 +25,7 @@ from rayft.transfer.id_table import NOWHERE
 from rayft.transfer.importer import not_found, unwritable
 from rayft.transfer.keyed_rows import KeyedRows
 from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.recorded_table import Key
 from rayft.transfer.refresh.constraint_check import check_constraints
 from rayft.transfer.refresh.difference import (
     NEW,
@@ -35,13 +36,13 @@ from rayft.transfer.refresh.difference import (
 )
 from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import Matcher
+from rayft.transfer.refresh.other_tables import OtherTables
 from rayft.transfer.refresh.resolved_keys import ResolvedKeys
 from rayft.transfer.refresh.shared_entities import kept_keys
 from rayft.transfer.refresh.stored import StoredEntities, check_readable, joined_ids, read_each
-from rayft.transfer.refresh.unclaimed import Sparing
-from rayft.transfer.table_import import Key, check_kept_keys, sources_of
+from rayft.transfer.table_import import check_kept_keys, sources_of
 
-_OF_NAMED_PARTS = "named parts have loaded (for these, name this input's part in place of take)"
+_OF_NAMED_PARTS = "named sources have loaded (if this input is one of those, name it)"
 
 
 class TableComparison:
@@ -69,8 +70,7 @@ class TableComparison:
         self._difference = Difference(
             self._nodes.changes, self._relationships.changes, keeps_nodes=options.keep_nodes
         )
-        guesses = not (database.part or following)
-        self._sparing = Sparing(database, self._difference, tables, self._answer, guesses)
+        self._other_tables = OtherTables(database, self._difference, tables, self._answer)
         self._linked = cache(self._linked_nodes)
         self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
 
@@ -83,11 +83,10 @@ class TableComparison:
         self._compare_relationships(rows)
         if not self._difference.keeps_nodes:
             for label in self._nodes.changes:
-                columns = {*self._nodes.columns[label]}
-                self._sparing.spare_other_shapes(label, self._nodes.stored(label), columns)
-                self._sparing.spare_nodes(label)
-            self._sparing.detach_left(self._nodes.shared.left, self._relationships.settle())
-        whose = "no part has loaded" if self._database.part else _OF_NAMED_PARTS
+                self._other_tables.spare_nodes(label)
+            departures = self._nodes.shared.departures
+            self._other_tables.detach_departed(departures, self._relationships.settle())
+        whose = "no named source has loaded" if self._database.part else _OF_NAMED_PARTS
         for matcher in (self._nodes, self._relationships):
             for name, count in () if matcher.is_answered else (+matcher.doubtful).items():
                 self._difference.doubts.append(f"{count:,} rows for :{name} find what {whose}")
@@ -167,6 +166,7 @@ class TableComparison:
         lost = self._difference.lost_labels
         for label, some in nodes.shared.lost_labels.items():
             lost[label] = joined_ids([lost.get(label, ids[:0]), np.array(some)])
+            self._difference.released_labels[label] = distinct(np.array(some))
         if self._difference.keeps_nodes:
             for label, changes in nodes.changes.items():
                 lost[label] = joined_ids([lost.get(label, ids[:0]), changes.removed])
@@ -227,16 +227,11 @@ class TableComparison:
             listed = without(others.ids[is_listed if takes else is_between], kept)
             columns = self._relationships.columns[name]
             self._relationships.shared.release(changes, listed, [name], (), columns)
-            self._sparing.spare_relationships(name, stored, pairs)
-            self._sparing.spare_other_shapes(name, stored, {*columns})
-            # The part has another table of this type, or the revert of a merge has left these.
+            self._other_tables.spare_relationships(name, stored, pairs)
             if self._database.part and self._answer != "leave":
                 strays = without(stored.ids[~is_meant], self._difference.detached)
-                changes.stored_count += len(strays)
-                changes.removed = joined_ids([changes.removed, strays])
-                text = f"relationships :{name} of this part lead between other labels"
                 shared = others.ids[is_listed & ~is_between]
-                self._sparing.doubt(changes, joined_ids([strays, shared]), text)
+                self._other_tables.remove_strays(name, stored, strays, shared)
         self._relationships.shared.finish(self._relationships.changes)
 
     def _are_between(

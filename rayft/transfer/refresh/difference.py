@@ -190,6 +190,8 @@ class Difference:
     # For each label, the ids of the existing nodes that gain it.
     gained_labels: dict[str, IntArray] = field(default_factory=dict)
     lost_labels: dict[str, IntArray] = field(default_factory=dict)
+    # Those of the ``lost_labels`` that shared nodes lose together with a row.
+    released_labels: dict[str, IntArray] = field(default_factory=dict)
     # The foreign keys that nodes keep as properties.
     foreign_keys: list[RefreshRows] = field(default_factory=list)
     shared_nodes: Sequence[int] = ()  # those that were not the part's alone

@@ -50,6 +50,7 @@ class _MatchShape(NamedTuple):
     retyped: tuple[str, ...]
     former_key: FormerKey | None
     is_keyed: bool
+    is_paired: bool  # whether a changed row updates a stored entity, instead of replacing it
 
 
 class Holdings(NamedTuple):
@@ -152,8 +153,17 @@ class Matcher:
             ids[numbers] = np.where(equal < 0, rows.ids, equal)
             self.changes[names[0]].row_count += len(numbers)
             if len(others := np.flatnonzero(equal < 0)):
-                how = batch.match_by or (), batch.retyped, former_key, batch.match_by is not None
-                shape = _MatchShape(rows.names, tuple(properties), *how)
+                is_keyed = batch.match_by is not None
+                key = batch.match_by or batch.paired_by or ()
+                shape = _MatchShape(
+                    rows.names,
+                    tuple(properties),
+                    key,
+                    batch.retyped if is_keyed else key,
+                    former_key,
+                    is_keyed,
+                    is_paired=bool(key or rows.ends) or batch.paired_by is not None,
+                )
                 self._unequal[shape].append(rows.take(others))
         self._count(batch, ids)
 
@@ -269,7 +279,7 @@ class Matcher:
             rows = _joined(self._unequal.pop(shape))
             numbers = rows.ids - NEW
             stored = self.stored(shape.names[0])
-            if shape.key or rows.ends:
+            if shape.is_paired:
                 stored.claimed[self._pair(rows, shape, stored, stored.claimed)] = True
             if shape.former_key and len(rows.added):
                 key, is_exact = shape.former_key.properties, not shape.former_key.may_repeat
@@ -286,7 +296,7 @@ class Matcher:
             changes = self.changes[shape.names[0]]
             for label in shape.names[1:]:
                 adopts = self._adopts_nodes and (shape.names[0], label) not in self._implied
-                if shape.key and (label in self.changes or adopts) and len(rows.added):
+                if shape.is_keyed and (label in self.changes or adopts) and len(rows.added):
                     check_readable(self._database, label, shape.key, of_nodes=True)
                     stored = self.stored(label)
                     places = self._pair(rows, shape, stored, np.isin(stored.ids, ids))
@@ -316,6 +326,9 @@ class Matcher:
         ends = [ids[free] for ids in stored.ends]
         old_cells, old = self._read(stored.ids[free], ends, shape.columns, key)
         new = identities(rows.ends, [rows.properties[name] for name in key])
+        if not (key or rows.ends):  # any row may be paired with any entity
+            new = [()] * len(rows.ids)
+            old = [()] * len(free)
         for number in np.flatnonzero(rows.ids < NEW).tolist():
             new[number] = None  # the row is paired already
         if is_exact:

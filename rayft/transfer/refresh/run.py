@@ -27,6 +27,7 @@ from rayft.transfer.refresh.difference import NOT_DONE, Difference, RefreshOptio
 from rayft.transfer.refresh.stored import ids_where, read_pages
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
+from rayft.transfer.source_records import remember
 from rayft.transfer.table_import import constrain_keys, repeated_keys
 from rayft.transfer.typed_text import type_of
 
@@ -92,6 +93,7 @@ def refresh_tables(
         raise FileProblem("\n".join([*problems, NOT_DONE]))
     files = ", ".join(dict.fromkeys(one.table.origin for one in tables))
     begin_load(database, files, [one.mapping for one in tables])
+    remember(database, tables, takes=options.unclaimed == "take")
     constrain_keys(database, tables)
     state = "no node or relationship was deleted"
     if difference.node_handovers.deleted or difference.relationship_handovers.deleted:
@@ -161,11 +163,7 @@ def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
             yield f"  {text}" + (f", in {count:,} rows" if count > 1 else "")
         yield from ["  ..."] * (len(violations) > SHOWN_MAX)
     if difference.doubts:
-        yield "The graph does not say whose these facts are:"
-        yield from (f"  {text}" for text in sorted(difference.doubts)[:SHOWN_MAX])
-        yield f"If they are this input's own, add {option('unclaimed', 'take')}."
-        yield f"If another source gives them, add {option('unclaimed', 'leave')}."
-        yield f"Loads that name their source with {option('part')} need no answer about each other."
+        yield from _ownership_question(difference).lines()
     yield from too_many_removed(difference, options)
 
 
@@ -189,9 +187,23 @@ def _questions(difference: Difference, options: RefreshOptions) -> list[Question
         )
         rows = tuple(f"  {row}" for row in bad_rows.skipped[:SHOWN_MAX])
         return [Question(text, (choice,), rows)]
-    if difference.violations or difference.doubts:
+    if difference.violations:
         return []
+    if difference.doubts:  # the answer decides how much is removed
+        return [_ownership_question(difference)]
     return _removal_questions(difference, options)
+
+
+def _ownership_question(difference: Difference) -> Question:
+    """Ask whose facts those are that the input or another table may have given."""
+    choices = (
+        Choice("this input's own, so replace or delete them", (("unclaimed", "take"),)),
+        Choice("another table's or source's, so leave them", (("unclaimed", "leave"),)),
+    )
+    details = tuple(f"  {text}" for text in sorted(difference.doubts)[:SHOWN_MAX])
+    return Question(
+        "The graph does not say whose these facts are. Whose are they?", choices, details
+    )
 
 
 def _removal_questions(difference: Difference, options: RefreshOptions) -> list[Question]:

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -15,6 +15,14 @@ from rayft.transfer.refresh.shared_entities import ListedRows, SharedEntities
 from rayft.transfer.refresh.stored import joined_ids
 
 
+class Departure(NamedTuple):
+    """A row leaves a shared node, and takes its table's label along."""
+
+    lost_labels: set[str]
+    kept_labels: set[str]  # those of the node's other rows
+    is_last_of_source: bool  # whether no other row of the same source stays
+
+
 class SharedChanges(SharedEntities):
     """Takes all rows first, then the entities that may have lost theirs, and then ``finish``."""
 
@@ -24,9 +32,7 @@ class SharedChanges(SharedEntities):
         self.lost_labels: dict[str, list[int]] = defaultdict(list)
         self._released: list[tuple[RefreshChanges, list[int]]] = []
         self._taken_back: dict[int, dict[str, Any]] = defaultdict(dict)
-        # The nodes that lose a row's label, so that no later refresh finds its relationships, each
-        # with whether the part tells those from the other rows'.
-        self.left: dict[int, bool] = {}
+        self.departures: dict[int, Departure] = {}  # by node
 
     def add_rows(self, rows: RefreshRows, numbers: IntArray, key: Sequence[str]) -> None:
         """Add some of ``rows``, which have their entities, and have been compared with them."""
@@ -56,7 +62,9 @@ class SharedChanges(SharedEntities):
                 for label in [*lost, MERGED] if gone[0].keys and not is_merged(rest) else lost:
                     self.lost_labels[label].append(entity)
                 if labels[0] in lost:
-                    self.left[entity] = bool(part) and all(one.part != part for one in rest)
+                    kept = {label for one in rest for label in one.labels}
+                    is_last = all(one.part != part for one in rest)
+                    self.departures[entity] = Departure(lost, kept, is_last)
         removed = np.array([entity for entity in released if not self.listings[entity]], np.int64)
         changes.stored_count += len(ids)
         changes.removed = joined_ids([changes.removed, removed])

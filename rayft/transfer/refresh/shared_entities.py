@@ -32,10 +32,16 @@ class SharedEntities:
     """The listings of nodes or of relationships, as a load changes them.
 
     With the ``answer`` "take", a listing without a part becomes this part's, instead of staying.
+
+    A load that ``yields`` writes its values once, but leaves the precedence to named sources, whose
+    next refresh replaces them. An import without a source does so, as that may be a mistake.
     """
 
-    def __init__(self, database: JobHandle, *, of_nodes: bool, answer: str = "") -> None:
+    def __init__(
+        self, database: JobHandle, *, of_nodes: bool, answer: str = "", yields: bool = False
+    ) -> None:
         self.database = database
+        self._yields = yields
         self._of_nodes = of_nodes
         self._parts = {database.part, ""} if answer == "take" else {database.part}
         self._stored: dict[int, dict[str, Any]] = {}
@@ -95,7 +101,8 @@ class SharedEntities:
         if not own:
             self.unclaimed += any(bool(one.part) != bool(self.database.part) for one in same)
             own = [Provenance(keys=dict(same[0].keys))]
-            listings.insert(listings.index(same[0]), own[0])
+            place = listings.index(same[-1]) + 1 if self._yields else listings.index(same[0])
+            listings.insert(place, own[0])
         listings[:] = [one for one in listings if one not in own[1:] or one.keys != own[0].keys]
         own[0].part = self.database.part
         return own[0]
@@ -118,8 +125,11 @@ class SharedEntities:
         for row, (entity, own) in enumerate(zip(rows.ids.tolist(), rows.listings, strict=True)):
             open_names = set(masks)
             for listing in self.listings[entity]:
-                for name in () if listing is own else open_names.intersection(listing.gives):
-                    masks[name][row] = False
+                if self._yields and listing.part and listing.keys == own.keys:
+                    continue
+                if listing is not own:
+                    for name in open_names.intersection(listing.gives):
+                        masks[name][row] = False
                 open_names.difference_update(listing.gives)
         return masks
 

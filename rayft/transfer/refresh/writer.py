@@ -3,6 +3,10 @@
 The exception is an entity whose unique value moves to another one. It is deleted before the
 updates.
 
+A shared node that loses a row is an exception, too. Once its provenance lacks the row, nothing says
+that anything of that row is left. So the row's relationships go first, and its labels go in the
+same transaction as its provenance.
+
 Each batch has an idempotency key. Progress is not recorded in the graph, because triggers and the
 change stream would see it. After an interruption, the next refresh simply finds a smaller
 difference.
@@ -30,7 +34,7 @@ from rayft.transfer.checked_writes import CheckedWrites, CreatedIds, confirm
 from rayft.transfer.entity_batches import Batch
 from rayft.transfer.importer import BATCH_BYTES, check_size
 from rayft.transfer.refresh.difference import NEW, Difference, Handovers, RefreshRows
-from rayft.transfer.refresh.stored import joined_ids
+from rayft.transfer.refresh.stored import joined_ids, rows_of
 from rayft.transfer.tables.table import BLOCK_ROWS
 from rayft.transfer.target_graph import keeps_past
 from rayft.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
@@ -52,11 +56,14 @@ class DifferenceWriter:
         self._difference = difference
         row_count = sum(changes.row_count for changes in difference.labels.values())
         self._created = np.zeros(row_count, np.int64)  # the id of the node created for each row
+        # The nodes (True) and relationships whose new provenance was written ahead of the rest.
+        self._released = {True: joined_ids([]), False: joined_ids([])}
 
     def write_nodes(self) -> bool:
         """Change and add nodes. Return False if an answer with the ids of new ones was lost."""
         knows_ids = True
         groups = self._difference.rows(of_nodes=True)
+        self._release_relationships()
         self._update_all(groups, self._difference.node_handovers, DELETE_NODES)
         provisional = joined_ids([rows.ids[rows.added] for rows in groups]) - NEW
         own = CreatedIds(of_nodes=True)
@@ -69,6 +76,36 @@ class DifferenceWriter:
         for label, ids in self._difference.gained_labels.items():
             self._for_each(f"{_EACH_NODE} SET x:{quoted_name(label)}", ids)
         return knows_ids
+
+    def _release_relationships(self) -> None:
+        """Take the rows that have gone from the relationships at nodes that will lose a label."""
+        difference = self._difference
+        nodes = distinct(joined_ids([*difference.released_labels.values()]))
+        pages = rows_of(self._database, nodes, "MATCH (x)-[r]-() RETURN collect(id(r))")
+        attached = np.array([one for (some,) in pages for one in some], np.int64)
+        deleted = difference.deleted(of_nodes=False)
+        self._for_each(DELETE_RELATIONSHIPS, deleted[np.isin(deleted, attached)])
+        self._release(attached, of_nodes=False)
+
+    def _release(self, ids: IntArray, *, of_nodes: bool) -> None:
+        """Write, ahead of all other updates, that some shared entities lose a row."""
+        named = self._difference.labels if of_nodes else self._difference.types
+        for changes in named.values():
+            for rows in changes.released:
+                is_due = np.isin(rows.ids, ids) & ~np.isin(rows.ids, self._released[of_nodes])
+                self._update(rows, np.flatnonzero(is_due))
+                self._released[of_nodes] = joined_ids([self._released[of_nodes], rows.ids[is_due]])
+
+    def _label_removals(self, nodes: IntArray) -> tuple[str, dict[str, Any]]:
+        """Return the clauses that take the labels of departed rows from nodes, and parameters."""
+        clauses = ""
+        parameters = {}
+        for number, (label, ids) in enumerate(self._difference.released_labels.items()):
+            if some := ids[np.isin(ids, nodes)].tolist():
+                parameters[f"ids{number}"] = some
+                match = f"UNWIND $ids{number} AS i MATCH (x) WHERE id(x) = i"
+                clauses += f"CALL () {{ {match} REMOVE x:{quoted_name(label)} }} "
+        return clauses, parameters
 
     def confirm(self) -> None:
         """Confirm the entities that the input has, if the past is kept."""
@@ -95,13 +132,17 @@ class DifferenceWriter:
             self._remove_label(label, ids)
 
     def _remove_label(self, label: str, ids: IntArray) -> None:
+        """Remove a label, except from the nodes that lose it together with their provenance."""
+        ids = ids[~np.isin(ids, self._difference.released_labels.get(label, ids[:0]))]
         self._for_each(f"{_EACH_NODE} REMOVE x:{quoted_name(label)}", ids)
 
     def _update_all(self, groups: list[RefreshRows], handovers: Handovers, delete: str) -> None:
         """Update the stored entities, which releases the unique values that new entities need."""
         self._for_each(delete, np.array(sorted(handovers.deleted), np.int64))
         for label, nodes in handovers.unlabelled.items():
-            self._remove_label(label, np.array(sorted(nodes), np.int64))
+            unlabelled = np.array(sorted(nodes), np.int64)
+            self._release(unlabelled, of_nodes=True)
+            self._remove_label(label, unlabelled)
         ids, components = _components(handovers.exchanges)
 
         def exchanges(numbers: IntArray) -> WriteSet:
@@ -110,11 +151,15 @@ class DifferenceWriter:
                 changes.extend(_updates(rows, np.flatnonzero(np.isin(rows.ids, together))))
             return changes
 
-        for _, data in _batches(distinct(components), exchanges):
-            self._write(_MERGE, rows=data)
+        of_nodes = delete == DELETE_NODES
+        for numbers, data in _batches(distinct(components), exchanges):
+            nodes = ids[np.isin(components, numbers)] if of_nodes else ids[:0]
+            removals, parameters = self._label_removals(nodes)
+            self._write(f"{removals}{_MERGE}", rows=data, **parameters)
         for rows in groups:
             changed = rows.changed
-            self._update(rows, changed[~np.isin(rows.ids[changed], ids)])
+            done = joined_ids([ids, self._released[of_nodes]]) if ROWS in rows.differs else ids
+            self._update(rows, changed[~np.isin(rows.ids[changed], done)])
 
     def _update(self, rows: RefreshRows, changed: IntArray) -> None:
         listed = self._difference.listed.get(not rows.ends) if ROWS in rows.differs else None
@@ -122,7 +167,12 @@ class DifferenceWriter:
             if listed:
                 stored = tuple(listed[id] for id in rows.ids[some].tolist() if id in listed)
                 check = KeyCheck(not rows.ends, (), (), listed=stored)
-                self._checked.run(MERGE_ROWS, "RETURN first", {"rows": data}, uuid4().hex, check)
+                removals, parameters = self._label_removals(
+                    some[:0] if rows.ends else rows.ids[some]
+                )
+                parameters["rows"] = data
+                name = uuid4().hex
+                self._checked.run(MERGE_ROWS, "RETURN first", parameters, name, check, removals)
             else:
                 self._write(_MERGE, rows=data)
 

@@ -6,13 +6,16 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import batched
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 
 from rayft.frames.text_cells import null_mask
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.part_names import partition_of, plain_text
+
+if TYPE_CHECKING:
+    from rayft.transfer.mapping.recorded_table import RecordedTable
 
 BLOCK_ROWS: Final = 10_000
 
@@ -50,6 +53,12 @@ class Table:
     query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()
     has_guessed_key = False  # whether a proposal has chosen a key that may be unique by chance
+    # Whether rows are matched by that key. If not, it only serves for links and for an index.
+    is_matched_by_key = True
+    has_guessed_name = False  # whether a proposal has made the label or type from the table's name
+    row_numbers: Sequence[str] = ()  # the columns with which pandas or R have numbered the rows
+    record: RecordedTable | None = None  # what the database remembers about the table
+    answers: tuple[tuple[str, str], ...] = ()  # the user's flags that it is to remember
     header_lines = range(0)  # the lines of a CSV file or a sheet that name its columns
     has_named_header = False  # whether a flag has named those lines
     has_guessed_header = False  # whether the header is more than a plain reading of the first row
@@ -114,6 +123,11 @@ class Table:
     def blocks(self) -> Iterator[TableBlock]:
         """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""
         raise NotImplementedError
+
+
+def is_unnamed(column: str) -> bool:
+    """Whether a column's name is one that stands for the nameless index of a data frame."""
+    return column == "column 1" or column.startswith(("Unnamed: ", "__index_level_"))
 
 
 def blocks_of(rows: Iterable[tuple[int, Sequence[Any]]], width: int) -> Iterator[TableBlock]:

@@ -25,6 +25,7 @@ from rayft.graph.cypher.operators.writes.statement_writer import (
 from rayft.graph.cypher.operators.writes.waves import named_values_in_waves, values_in_waves
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.storage.base.names import PROVENANCE_KEYS
 from rayft.graph.storage.read_dependencies import replaced_properties
 from rayft.graph.storage.reading.accesses import Access, Action
 from rayft.graph.storage.write_set import WriteSet
@@ -213,5 +214,5 @@ def _remove_others(
     execution.budget.add_read_dependency(replaced_properties(kind is Kind.NODE, ids))
     for key, rows in writer_of(execution).root.keys_held(ids, of_nodes=kind is Kind.NODE):
         removed = [row for row in rows.tolist() if key not in maps[row]]
-        if removed:
+        if removed and key not in PROVENANCE_KEYS:
             _set(pending, kind, ids[removed], key, Vector.nulls(Kind.OBJECT, len(removed)))

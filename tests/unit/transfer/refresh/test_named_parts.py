@@ -82,7 +82,7 @@ def test_days_have_their_own_equal_rows(db: rayft.Database) -> None:
     for day in ("monday", "tuesday", "monday"):
         db.import_relationships(PAYMENT, "PAID", part=day, **PAID)
     assert db.refresh_relationships(PAYMENT, "PAID", part="friday", **PAID).added == 1
-    with pytest.raises(rayft.FrameError, match="1 rows for :PAID find what named parts"):
+    with pytest.raises(rayft.FrameError, match="1 rows for :PAID find what named sources"):
         db.refresh_relationships(PAYMENT, "PAID", **PAID)
     assert db.refresh_relationships([], "PAID", max_removed=1, **PAID).removed == 0
     db.refresh_relationships([], "PAID", part="monday", max_removed=1, **PAID)
@@ -97,7 +97,7 @@ def test_a_new_part_asks_about_earlier_loads(
 ) -> None:
     db.import_nodes(people(1, 2), "Person", key="id")
     db.import_relationships(PAYMENT, "PAID", **PAID)
-    with pytest.raises(rayft.FrameError, match="2 rows for :Person find what no part has loaded"):
+    with pytest.raises(rayft.FrameError, match="2 rows for :Person find what no named source"):
         refresh(db, people(1, 2), part="a")
     with pytest.raises(rayft.FrameError, match="unclaimed='take'"):
         db.refresh_relationships(PAYMENT, "PAID", part="a", **PAID)
@@ -113,9 +113,9 @@ def test_a_refresh_that_forgets_its_part_asks(db: rayft.Database, answer: Any) -
     db.import_nodes(people(1, 2), "Person", key="id", part="a")
     db.import_relationships(PAYMENT, "PAID", part="a", **PAID)
     db.query("CREATE (n:Person {id: 3})-[:PAID]->(n)")
-    with pytest.raises(rayft.FrameError, match=r"2 rows for :Person find what named.*name this"):
+    with pytest.raises(rayft.FrameError, match=r"2 rows for :Person find what named.*name it"):
         refresh(db, people(1, 2, 3), unclaimed=answer)
-    with pytest.raises(rayft.FrameError, match="1 rows for :PAID find what named parts"):
+    with pytest.raises(rayft.FrameError, match="1 rows for :PAID find what named sources"):
         db.refresh_relationships(PAYMENT, "PAID", max_removed=1, unclaimed=answer, **PAID)
     assert refresh(db, people(1), part="a").removed == 1
     refresh(db, people(1, 3), unclaimed="leave")
@@ -126,7 +126,7 @@ def test_a_refresh_that_forgets_its_part_asks(db: rayft.Database, answer: Any) -
 def test_a_part_asks_before_it_detaches_what_no_part_has_loaded(db: rayft.Database) -> None:
     db.import_nodes(people(1, 2), "Person", key="id", part="a")
     db.import_relationships(PAYMENT, "PAID", **PAID)
-    assert "with relationships that no" in str(refresh(db, people(1), part="a", dry_run=True))
+    assert "with relationships of no" in str(refresh(db, people(1), part="a", dry_run=True))
     assert refresh(db, people(1), part="a", unclaimed="leave").kept == 1
     assert refresh(db, people(1), part="a", unclaimed="take").detached == 1
 
@@ -169,7 +169,8 @@ def test_a_row_that_leaves_a_merged_node_takes_only_its_own_facts(db: rayft.Data
         [["State"], {"State": 1, "rayftPart": "State"}, "State"]
     ]
     db.query("MATCH (n:State) REMOVE n:State")
-    with pytest.raises(rayft.FrameError, match="of this part lead between other labels"):
+    db.query("DROP SOURCE State")
+    with pytest.raises(rayft.FrameError, match="of this source lead between other labels"):
         db.refresh_relationships([], "SERVED", part="State", **ends)
 
 
@@ -394,12 +395,6 @@ def test_a_key_that_is_taken_under_the_other_label_is_only_kept(db: rayft.Databa
     assert ids(db) == [1, 2, 3]
 
 
-def test_a_refresh_asks_about_a_register_without_constraints(db: rayft.Database) -> None:
-    db.query("CREATE (:Federal:State {id: 1})-[:SERVED]->(:Seat {id: 1})<-[:SERVED]-(:State)")
-    with pytest.raises(rayft.FrameError, match="another table's label, :State"):
-        db.refresh_relationships([], "SERVED", max_removed=1, **served("Federal", "id"))
-
-
 def test_one_source_with_scores_gaps_and_labels_raises_no_question(db: rayft.Database) -> None:
     rows = [{"id": n, "name": "x" if n < 4 else None} for n in range(1, 6)]
     db.import_nodes(rows, ["Person", "Entity"], key="id")
@@ -412,12 +407,13 @@ def test_one_source_with_scores_gaps_and_labels_raises_no_question(db: rayft.Dat
 
 
 @pytest.mark.parametrize(("answer", "left"), [("take", 0), ("leave", 1)])
-def test_a_row_without_a_part_asks_about_what_it_leaves(
+def test_a_departing_row_asks_about_a_type_that_both_tables_have(
     db: rayft.Database, answer: Any, left: int
 ) -> None:
     db.import_nodes([{"code": 1}], "Firm", key="code")
     db.import_nodes(people(1, 2), "Person", key="id")
     db.import_relationships(PAYMENT, "PAID", **PAID)
+    db.refresh_relationships([], "PAID", start=("Firm", "who"), end=("Person", "whom"))
     pair = "MATCH (a:Firm), (b:Person {id: 1})"
     db.query(f"{pair} CALL rayft.refactor.mergeNodes([a, b]) YIELD node RETURN 1")
     with pytest.raises(rayft.FrameError, match="1 relationships at nodes that lose a row"):

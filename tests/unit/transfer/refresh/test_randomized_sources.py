@@ -1,13 +1,15 @@
-"""Randomized days of three sources, with merges and reverts, give the graph of a plain model."""
+"""Randomized days of three sources, with merges, reverts and kills, give the graph of a model."""
 
 from collections import Counter
 from collections.abc import Iterator
+from functools import partial
 from random import Random
 from typing import Any, NamedTuple
 
 import pytest
 
 import rayft
+from tests.unit.transfer.refresh.killing import is_killed
 
 pytestmark = pytest.mark.extended(needs="generated cases")
 
@@ -59,6 +61,7 @@ class Days:
         self.knows: dict[Source, list[dict[str, int]]] = {one: [] for one in self.sources}
         self.terms: dict[Source, list[dict[str, int]]] = {one: [] for one in self.sources}
         self.last_merge: Any = None
+        self.kill_count = 0
 
     def change(self, source: Source) -> None:
         random = self.random
@@ -81,7 +84,7 @@ class Days:
     def node_of(self, row: Row) -> list[Row] | None:
         return next((n for n in self.nodes if any(same_key(row, one) for one in n)), None)
 
-    def refresh(self, source: Source) -> list[rayft.RefreshSummary]:
+    def refresh(self, source: Source, *, kills: bool = False) -> list[rayft.RefreshSummary]:
         rows = self.rows[source]
         for row in ((source, key) for key in rows):
             if (node := self.node_of(row)) is None:
@@ -92,19 +95,31 @@ class Days:
             node[:] = [row for row in node if row[0] != source or row[1] in rows]
         self.nodes = [node for node in self.nodes if node]
         db = self.db
-        how = {
-            "part": source.part,
-            "max_removed": 1,
-            "unclaimed": "leave" if self.has_unnamed else "take",
-        }
+        how: dict[str, Any] = {"part": source.part, "max_removed": 1}
+        # Only an unnamed source can be taken for another one with the same key.
+        if self.has_unnamed and source.label == "Person":
+            how["unclaimed"] = "leave"
         start, end = ((source.label, {source.key: name}) for name in "ab")
         links = {"start": start, **how}
         office = "Office", {"id": "b"}
-        return [
-            db.refresh_nodes([*rows.values()], source.label, key=source.key, **how),
-            db.refresh_relationships(self.knows[source], "KNOWS", end=end, **links),
-            db.refresh_relationships(self.terms[source], "IN", end=office, key=["a", "b"], **links),
+        loads = [
+            partial(db.refresh_nodes, [*rows.values()], source.label, key=source.key, **how),
+            partial(db.refresh_relationships, self.knows[source], "KNOWS", end=end, **links),
+            partial(
+                db.refresh_relationships,
+                self.terms[source],
+                "IN",
+                end=office,
+                key=["a", "b"],
+                **links,
+            ),
         ]
+        summaries = []
+        for load in loads:
+            if kills and self.random.random() < 0.6:
+                self.kill_count += is_killed(load, self.random.randint(1, 4))
+            summaries.append(load())
+        return summaries
 
     def graph_ids(self) -> list[int]:
         """The id of each node of the model. A node has the key of one of its rows."""
@@ -184,16 +199,15 @@ def db() -> Iterator[rayft.Database]:
         yield opened
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    "seed", [0, 1, *(pytest.param(n, marks=pytest.mark.slow) for n in range(2, 40))]
+    "seed", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in range(1, 40))]
 )
 def test_the_graph_equals_the_model(db: rayft.Database, seed: int) -> None:
     days = Days(db, seed)
     for _ in range(DAYS):
         for source in days.random.sample(days.sources, 3):
             days.change(source)
-            days.refresh(source)
+            days.refresh(source, kills=True)
         if days.last_merge and days.random.random() < 0.6:
             days.revert()
             for source in days.sources:
@@ -208,3 +222,4 @@ def test_the_graph_equals_the_model(db: rayft.Database, seed: int) -> None:
         for summary in days.refresh(days.random.choice(days.sources)):
             assert summary.added == summary.changed == summary.removed == 0
         assert db.query(GRAPH).single().values() == graph
+    assert days.kill_count

@@ -86,7 +86,7 @@ def test_a_revert_takes_back_the_record_of_a_load(db: rayft.Database) -> None:
     load = db.import_nodes([{"id": 1}], "Person", key="id", part="crm")
     db.import_nodes([{"id": 1}], "Later", key="id")
     assert len(listed(db)) == 3
-    db.revert(load.before, load.after)
+    db.query("REVERT DATABASE neo4j BETWEEN $a AND $b", a=load.before, b=load.after)
     assert [row[2] for row in listed(db)] == ["(:Kept {id})", "(:Later {id})"]
 
 

@@ -1,0 +1,250 @@
+"""Keeps a refresh from deleting what another table has loaded.
+
+An entity's provenance names its source, but not its table. The database's records
+(``source_records.py``) say which other tables there are, and which keys, columns and relationships
+they have. What only another table can have given stays. What either table may have given is a
+*doubt*, which the user must resolve. A graph with one table for each label and type has no doubts.
+"""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+import numpy as np
+
+from rayft.client.job_handle import JobHandle
+from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.storage.base.distinct import distinct, without
+from rayft.graph.values.vector import IntArray
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.recorded_table import Key, RecordedLink, RecordedTable
+from rayft.transfer.refresh.difference import Difference, RefreshChanges
+from rayft.transfer.refresh.shared_changes import Departure
+from rayft.transfer.refresh.stored import StoredEntities, ids_where, joined_ids, owners, rows_of
+from rayft.transfer.source_records import record_of, recorded_tables
+
+_ATTACHED: Final = "MATCH (x)-[r]-() RETURN collect(i), collect(id(r))"
+_ATTACHED_WITH_TYPES: Final = """
+MATCH (x)-[r]-() RETURN i, id(r), type(r), CASE startNode(r) WHEN x THEN 0 ELSE 1 END
+"""
+_LABELS: Final = "UNWIND labels(x) AS label RETURN DISTINCT label"
+
+
+@dataclass
+class OtherTables:
+    """Takes entities out of the removals of a difference, or adds to its ``doubts``."""
+
+    _database: JobHandle
+    _difference: Difference
+    _tables: Sequence[MappedTable]
+    _answer: str  # "take", "leave", or empty if the user has not said whose the doubtful facts are
+
+    @cached_property
+    def _records(self) -> list[RecordedTable]:
+        return recorded_tables(self._database)
+
+    @cached_property
+    def _inputs(self) -> list[RecordedTable]:
+        return [record_of(table, self._database.part) for table in self._tables]
+
+    @cached_property
+    def _others(self) -> list[RecordedTable]:
+        """The recorded tables that are not in the input."""
+        inputs = self._inputs
+        return [old for old in self._records if not any(new.replaces(old) for new in inputs)]
+
+    @cached_property
+    def _has_unrecorded_links(self) -> bool:
+        """Whether relationships may have been loaded before the database kept records."""
+        return not self._records or any(table.is_adopted for table in self._records)
+
+    def _links(self, tables: Sequence[RecordedTable], source: str) -> set[RecordedLink]:
+        return {link for table in tables if table.source == source for link in table.links}
+
+    # ----------------------------------------------------------------- nodes
+
+    def spare_nodes(self, label: str) -> None:
+        """Look at a label's removed nodes. Call this after the relationships were compared."""
+        changes = self._difference.labels[label]
+        if not len(changes.removed):
+            return
+        what = f"nodes :{label} would be deleted"
+        own_keys = [
+            f"({_has((label, table.key_properties))})"
+            for table in self._inputs
+            if label in table.labels
+        ]
+        for key, nodes in self._with_keys(changes.removed, self._other_keys(label)):
+            shared = ids_where(self._database, nodes, " OR ".join(own_keys or ["true"]))
+            changes.spare(without(nodes, shared))  # no row of the input can have given these
+            self.doubt(changes, shared, f"{what} that have {_shown(key)}")
+        self._spare_other_columns(changes, label, changes.removed, of_nodes=True)
+        nodes, attached = self._attached(changes.removed)
+        found = owners(self._database, attached, of_nodes=False)
+        needed = distinct(nodes[~found.own & ~found.unnamed])
+        changes.spare(needed)
+        nodes_in_doubt = without(distinct(nodes[found.unnamed & ~found.own]), needed)
+        self.doubt(changes, nodes_in_doubt, f"{what} with relationships of no named source")
+        self._detach(attached[np.isin(nodes, changes.removed)])
+
+    def _other_keys(self, label: str) -> set[Key]:
+        """The keys by which a node of ``label`` would also stand for a row of another table."""
+        inputs = [table for table in self._inputs if label in table.labels or not table.labels]
+        keys = set()
+        for other in self._others:
+            if other.node_key is None:
+                continue
+            # The input may give that key itself, or the other table may list some of its rows.
+            is_input = any(
+                {*other.key_properties} <= {*table.properties}
+                and (label in other.labels or other.labels[0] in table.labels or not table.labels)
+                for table in inputs
+            )
+            if not is_input:
+                keys.add(other.node_key)
+        return keys
+
+    def detach_departed(self, departures: Mapping[int, Departure], kept: IntArray) -> None:
+        """Delete the relationships of rows that leave a shared node, and take their label along.
+
+        No later refresh would find those, as they no longer lead between the labels of their table.
+        ``kept`` are the relationships that have a row in the input.
+        """
+        found = [*rows_of(self._database, np.fromiter(departures, np.int64), _ATTACHED_WITH_TYPES)]
+        ids = np.array([row[1] for row in found], np.int64)
+        owned = owners(self._database, ids, of_nodes=False)
+        is_open = ~np.isin(ids, joined_ids([kept, self._difference.removed_relationships]))
+        certain = []
+        doubtful = []
+        for place in np.flatnonzero(is_open & (owned.own | owned.unnamed)).tolist():
+            node, relationship, kind, end = found[place]
+            departure = departures[node]
+            source = self._database.part if owned.own[place] else ""
+            if source and departure.is_last_of_source:
+                certain.append(relationship)
+                continue
+            links = self._links(self._records, source)
+            labels = {link.ends[end][0] for link in links if link.type == kind}
+            is_of_lost_label = not labels.isdisjoint(departure.lost_labels)
+            is_of_kept_label = not labels.isdisjoint(departure.kept_labels)
+            if owned.own[place] and self._has_unrecorded_links and not is_of_kept_label:
+                doubtful.append(relationship)
+            elif is_of_lost_label:
+                (doubtful if is_of_kept_label else certain).append(relationship)
+        self._detach(np.array(certain + doubtful * (self._answer == "take"), np.int64))
+        if doubtful and not self._answer:
+            count = len(set(doubtful))
+            self._difference.doubts.append(f"{count:,} relationships at nodes that lose a row")
+
+    def _attached(self, nodes: IntArray) -> list[IntArray]:
+        pages = [[[], []], *rows_of(self._database, nodes, _ATTACHED)]
+        return [np.concatenate(side).astype(np.int64) for side in zip(*pages, strict=True)]
+
+    def _detach(self, ids: IntArray) -> None:
+        ids = distinct(joined_ids([self._difference.detached, ids]))
+        self._difference.detached = without(ids, self._difference.removed_relationships)
+
+    # ----------------------------------------------------------------- relationships
+
+    def spare_relationships(
+        self, name: str, stored: StoredEntities, pairs: Collection[tuple[Key, Key]]
+    ) -> None:
+        """Look at what a type would lose. ``pairs`` has the input's keys of the two ends."""
+        changes = self._difference.types[name]
+        if self._answer == "take" or not len(self._losses(changes, name)):
+            return
+        for end in (0, 1):
+            keys = self._other_ends(name, end) - {pair[end] for pair in pairs}
+            rows = np.flatnonzero(np.isin(stored.ids, self._losses(changes, name)))
+            ends = stored.ends[end][rows]
+            for key, nodes in self._with_keys(distinct(ends), keys):
+                text = f"relationships :{name} would be lost whose nodes have {_shown(key)}"
+                self.doubt(changes, stored.ids[rows[np.isin(ends, nodes)]], text)
+        self._spare_other_columns(changes, name, self._losses(changes, name), of_nodes=False)
+
+    def _other_ends(self, name: str, end: int) -> set[Key]:
+        """The keys by which other tables of the source may find one end of a type."""
+        links = self._links(self._others, self._database.part)
+        keys = {link.ends[end] for link in links if link.type == name}
+        adopted = (table.node_key for table in self._others if table.is_adopted)
+        return {key for key in (*keys, *adopted) if key and key[0]}
+
+    def remove_strays(
+        self, name: str, stored: StoredEntities, strays: IntArray, shared: IntArray
+    ) -> None:
+        """Remove a named source's relationships that lead between other labels than the input's.
+
+        Their row has left a merged node, unless they are another table's. ``shared`` are further
+        such relationships, which other sources list, too.
+        """
+        if not (len(strays) or len(shared)):
+            return
+        links = self._links(self._others, self._database.part)
+        for link in (link for link in links if link.type == name):
+            rows = np.flatnonzero(np.isin(stored.ids, strays))
+            for (label, _), ends in zip(link.ends, stored.ends, strict=True):
+                if label:
+                    nodes = ids_where(self._database, distinct(ends[rows]), _has((label, ())))
+                    rows = rows[np.isin(ends[rows], nodes)]
+            strays = without(strays, stored.ids[rows])
+        changes = self._difference.types[name]
+        changes.stored_count += len(strays)
+        changes.removed = joined_ids([changes.removed, strays])
+        is_recorded = any(new.replaces(old) for new in self._inputs for old in self._records)
+        if self._has_unrecorded_links or not is_recorded:
+            text = f"relationships :{name} of this source lead between other labels"
+            self.doubt(changes, joined_ids([strays, shared]), text)
+
+    def _losses(self, changes: RefreshChanges, name: str) -> IntArray:
+        """The relationships that are removed, or are overwritten only because they are similar."""
+        is_keyed = any(t.mapping.key and t.mapping.type == name for t in self._tables)
+        changed = (rows.ids[rows.changed] for rows in changes.rows if not is_keyed)
+        return distinct(joined_ids([changes.removed, *changed]))
+
+    # ----------------------------------------------------------------- both
+
+    def _spare_other_columns(
+        self, changes: RefreshChanges, name: str, ids: IntArray, *, of_nodes: bool
+    ) -> None:
+        """Doubt the entities that have only the columns of another table with the same key."""
+        inputs = [t for t in self._inputs if name in (t.labels if of_nodes else (t.type,))]
+        given = {column for table in inputs for column in table.properties}
+        for other in self._others:
+            is_alike = any(table.has_same_entities(other) for table in inputs)
+            theirs = sorted({*other.properties} - given)
+            ours = sorted(given - {*other.properties})
+            if is_alike and theirs and ours and other.source == self._database.part:
+                clauses = f"AND ({_has_any(theirs)}) AND NOT ({_has_any(ours)}) RETURN i"
+                rows = rows_of(self._database, ids, clauses, of_nodes=of_nodes)
+                text = f"of :{name} would be lost that have another table's column {theirs[0]}"
+                self.doubt(changes, np.array([entity for (entity,) in rows], np.int64), text)
+
+    def _with_keys(self, nodes: IntArray, keys: Collection[Key]) -> Iterator[tuple[Key, IntArray]]:
+        """Yield keys, each with those of the nodes that have its label and its properties."""
+        if keys and self._answer != "take":
+            labels = {label for (label,) in rows_of(self._database, nodes, _LABELS)}
+            for key in sorted(key for key in keys if key[0] in labels):
+                yield key, ids_where(self._database, nodes, _has(key))
+
+    def doubt(self, changes: RefreshChanges, ids: IntArray, text: str) -> None:
+        """Apply the user's answer to some entities that would be lost, or ask for it."""
+        if self._answer == "leave":
+            changes.spare(ids)
+        elif not self._answer and len(ids):
+            self._difference.doubts.append(f"{len(ids):,} {text}")
+
+
+def _has(key: Key) -> str:
+    """The condition that the node ``x`` has the label and the properties of a key."""
+    label, properties = key
+    tests = [f"x.{quoted_name(name)} IS NOT NULL" for name in properties]
+    return " AND ".join([f"x:{quoted_name(label)}", *tests])
+
+
+def _has_any(properties: Sequence[str]) -> str:
+    return " OR ".join(f"x.{quoted_name(name)} IS NOT NULL" for name in properties)
+
+
+def _shown(key: Key) -> str:
+    return f"another table's key, {', '.join(key[1])} of :{key[0]}"

@@ -1,0 +1,212 @@
+"""Reads and writes what a database remembers about the tables of its sources.
+
+Each load records its tables: what their rows have become, and the user's answers. Later loads read
+the records instead of guessing. ``graph/storage/sources.py`` stores them.
+
+A load goes on without records if its user may not read or write them, or while the cluster has
+servers of 0.13.0. That release kept no records, but named the constraint of each key after its
+table. Such constraints are *adopted*: they count as records, and the next load stores them as such.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+from msgspec import structs
+
+from rayft.bolt.status import FORBIDDEN
+from rayft.client.errors import QueryError
+from rayft.client.job_handle import JobHandle
+from rayft.graph.library.procedures.source_procedures import READ_SOURCES, REMEMBER
+from rayft.graph.storage.sources import NOT_UPGRADED, SourceChange, TableRecord
+from rayft.transfer.constraints import key_constraint_name, read_constraints
+from rayft.transfer.mapping.mapped_table import MappedTable
+from rayft.transfer.mapping.recorded_table import Key, RecordedTable
+from rayft.transfer.questions import Choice, Question
+from rayft.transfer.tables.frame_tables import FrameTable
+from rayft.transfer.target_graph import has_any
+
+_READ: Final = f"CALL {READ_SOURCES}() YIELD source, table, mapping RETURN source, table, mapping"
+_WRITE: Final = f"CALL {REMEMBER}($changes)"
+# The errors that mean that this user, or this cluster, cannot have records.
+_UNAVAILABLE: Final = (FORBIDDEN, NOT_UPGRADED, "Neo.ClientError.Procedure.ProcedureNotFound")
+FILE_TABLE: Final = "rows by "  # how 0.13.0 began the name of any table but a SQL server's
+_OFFERED_SOURCES_MAX: Final = 5
+
+
+def recorded_tables(database: JobHandle) -> list[RecordedTable]:
+    """Return the records of all sources, with those that the constraints of 0.13.0 stand for."""
+    stored = [*_stored_tables(database).values()]
+    return [*stored, *_adopted_tables(database, stored)]
+
+
+def _stored_tables(database: JobHandle) -> dict[tuple[str, str], RecordedTable]:
+    """Return the stored records, by their source and the name under which they are listed."""
+    try:
+        rows = database.run(_READ, {})
+    except QueryError as error:
+        if error.code not in _UNAVAILABLE:
+            raise
+        return {}
+    found = {}
+    for source, name, mapping in rows:
+        with suppress(msgspec.DecodeError):  # a record that no importer has written says nothing
+            found[source, name] = msgspec.json.decode(mapping, type=RecordedTable)
+    return found
+
+
+def _adopted_tables(
+    database: JobHandle, stored: Sequence[RecordedTable]
+) -> Iterator[RecordedTable]:
+    known = {table.node_key for table in stored}
+    for constraint in read_constraints(database):
+        prefix = key_constraint_name(constraint.owner)
+        is_key = constraint.of_nodes and constraint.is_unique and constraint.name.startswith(prefix)
+        if is_key and (constraint.owner, constraint.properties) not in known:
+            table = constraint.name.removeprefix(prefix)
+            is_file = table.startswith(FILE_TABLE)
+            yield RecordedTable(
+                name=constraint.name,
+                labels=(constraint.owner,),
+                key_properties=constraint.properties,
+                properties=constraint.properties,
+                has_guessed_key=is_file,
+                sql_table="" if is_file else table,
+                is_adopted=True,
+            )
+
+
+def is_in_graph(database: JobHandle, table: RecordedTable) -> bool:
+    """Whether the graph still has entities of a table. Otherwise its next load begins afresh."""
+    if table.type:
+        return has_any(database, table.type, ("", ""))
+    return not table.labels or has_any(database, table.labels[0])
+
+
+def known_keys(database: JobHandle) -> list[Key]:
+    """Return the keys of nodes: those with a uniqueness constraint, and those that loads used."""
+    rules = (one for one in read_constraints(database) if one.of_nodes and one.is_unique)
+    keys = [(rule.owner, rule.properties) for rule in rules]
+    constrained = {label for label, _ in keys}
+    guessed = (
+        table.node_key for table in _stored_tables(database).values() if table.has_guessed_key
+    )
+    keys += [key for key in guessed if key and key[0] not in constrained]
+    return [*dict.fromkeys(keys)]
+
+
+def record_of(mapped: MappedTable, source: str) -> RecordedTable:
+    """Describe a table that a source is loading."""
+    table = mapped.table
+    mapping = mapped.mapping
+    is_frame = isinstance(table, FrameTable)
+    return RecordedTable(
+        source=source,
+        name="" if is_frame else table.name,
+        labels=mapping.labels,
+        type=mapping.type,
+        key=mapping.key,
+        key_properties=mapping.key_properties,
+        properties=tuple(mapping.column(name).name for name in mapping.own_columns(table.header)),
+        header=tuple(table.header),
+        ends=mapping.ends,
+        references=mapping.references,
+        answers=table.answers,
+        has_guessed_key=table.has_guessed_key,
+        is_matched_by_key=table.is_matched_by_key,
+        has_guessed_name=table.has_guessed_name,
+        sql_table=table.source_table,
+    )
+
+
+def remember(database: JobHandle, tables: Sequence[MappedTable], *, takes: bool = False) -> None:
+    """Record the tables of a load. Nothing is written if their records are up to date.
+
+    ``takes`` says that the user has claimed for these tables all entities of their labels and
+    types, so that no other table of the source has any of them.
+    """
+    stored = _stored_tables(database)
+    earlier = [*stored.values(), *_adopted_tables(database, [*stored.values()])]
+    loaded = [record_of(mapped, database.part) for mapped in tables]
+    loaded = [table for table in loaded if table.labels or table.type]
+    wanted = _listed(_after_load(earlier, loaded, takes=takes))
+    changes = [SourceChange(*name) for name in stored if name not in wanted]
+    for name, table in wanted.items():
+        if stored.get(name) != table:
+            answers = tuple(f"--{flag} {value}" for flag, value in table.answers)
+            mapping = msgspec.json.encode(table).decode()
+            changes.append(SourceChange(*name, TableRecord(table.patterns, answers, mapping)))
+    if changes:
+        _write(database, changes)
+
+
+def can_remember(database: JobHandle) -> bool:
+    """Whether this cluster and this user can have records. If need be, a no-op finds that out."""
+    return bool(_stored_tables(database)) or _write(database, [SourceChange("", "")])
+
+
+def _write(database: JobHandle, changes: Sequence[SourceChange]) -> bool:
+    try:
+        database.run(_WRITE, {"changes": msgspec.to_builtins(changes)})
+    except QueryError as error:
+        if error.code not in _UNAVAILABLE:
+            raise
+        return False
+    return True
+
+
+def _after_load(
+    earlier: Sequence[RecordedTable], loaded: Sequence[RecordedTable], *, takes: bool
+) -> list[RecordedTable]:
+    """Return all records after a load. Each loaded table takes the place of its earlier record."""
+    records = [*earlier]
+    for table in loaded:
+        places = [
+            place
+            for place, old in enumerate(records)
+            if old == table or (old in earlier and table.replaces(old, takes=takes))
+        ]
+        is_adopted = any(records[place].is_adopted for place in places)
+        for place in reversed(places):
+            del records[place]
+        place = places[0] if places else len(records)
+        records.insert(place, structs.replace(table, is_adopted=is_adopted))
+    return records
+
+
+def _listed(tables: Sequence[RecordedTable]) -> dict[tuple[str, str], RecordedTable]:
+    """Give each table a name that is unique in its source. A data frame has its label or type."""
+    found: dict[tuple[str, str], RecordedTable] = {}
+    for table in tables:
+        name = first_choice = table.name or table.type or table.labels[0]
+        number = 1
+        while (table.source, name) in found:
+            number += 1
+            name = f"{first_choice} #{number}"
+        found[table.source, name] = table
+    return found
+
+
+def forgotten_source_questions(
+    database: JobHandle, tables: Sequence[MappedTable]
+) -> list[Question]:
+    """Return a question if a load names no source, but its tables are those of a named source.
+
+    The caller asks it only if rows of the load find entities of the graph.
+    """
+    records = [] if database.part else [*_stored_tables(database).values()]
+    sources: set[str] = set()
+    for table in (record_of(mapped, "") for mapped in tables if records):
+        owners = {record.source for record in records if table.resembles(record)}
+        if "" not in owners:
+            sources |= owners
+    if not sources:
+        return []
+    text = (
+        "This import names no source, but its rows find what a named source has loaded from the "
+        "same table. Which source are they from? If it is a new one, give it a name of its own."
+    )
+    offered = sorted(sources)[-_OFFERED_SOURCES_MAX:]
+    choices = tuple(Choice(f"from {source}", (("part", source),)) for source in offered)
+    return [Question(text, choices)]
