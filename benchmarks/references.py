@@ -260,7 +260,7 @@ def made_and_offered(database: Database) -> tuple[set[Link], set[Link]]:
                 options = options.answered(question.choices[-1])
     owners = {mapping.labels[0]: table.name for table, mapping in proposal.tables if mapping.labels}
     flags = (text for doubt in proposal.doubts for one in doubt.choices for _, text in one.flags)
-    parts = (re.split("[.=]", text) for text in flags)
+    parts = (re.split("[.=]", str(text)) for text in flags)
     offered = {(part[0], part[1], owners[part[2]]) for part in parts if part[2] in owners}
     made = {
         (table.name, one.columns[0], owners[one.label])

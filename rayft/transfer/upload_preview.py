@@ -13,6 +13,7 @@ from rayft.transfer.mapping.model import TableMapping
 from rayft.transfer.plan import ImportPlan
 from rayft.transfer.questions import Choice, Question
 from rayft.transfer.refresh.summary import RefreshSummary
+from rayft.transfer.tables.csv_columns import NATIVE
 
 _CELL_CHARS_MAX: Final = 80
 
@@ -106,7 +107,8 @@ def _use(mapping: TableMapping, column: str, is_property: bool) -> str:
     """Say what a column becomes, such as "key, long" or "links to Customer"."""
     uses = ["key"] if column in mapping.key and not mapping.ends else []
     if is_property:
-        uses.append(mapping.column(column).type)
+        kind = mapping.column(column).type
+        uses.append("type as in the file" if kind == NATIVE else kind)
     for side, end in zip(("starts at", "ends at"), mapping.ends, strict=False):
         if column in end.columns:
             uses.append(f"{side} {end.label or 'any node'}")

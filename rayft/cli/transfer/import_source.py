@@ -57,7 +57,10 @@ class FileOrAddress(click.Path):
 
 
 def source_password(files: Sequence[object], options: ImportOptions, file: str | None) -> str:
-    """Read the source's password. A SQL database may need none, so nobody is asked for that."""
+    """Read the source's password from its file, or prompt for that of a graph database.
+
+    There is no prompt for a SQL database, because it may need no password.
+    """
     name = options.source_username
     copies = any(isinstance(one, ClusterAddress) for one in files)
     has_address = copies or any(isinstance(one, SourceAddress) for one in files)

@@ -75,8 +75,10 @@ def translated(arguments: Sequence[str]) -> list[str]:
                 value = words.pop()
             if _SWITCHES[flag] and value.lower() not in ("", "true", "false"):
                 raise click.UsageError(f"{flag} takes true or false, not {value!r}.")
-            found += _SWITCHES[flag] if value.lower() != "false" else ()
-            if flag in _TOLERANT and value.lower() != "false":
+            if value.lower() == "false":
+                continue
+            found += _SWITCHES[flag]
+            if flag in _TOLERANT:
                 found[:0] = _TOLERANCE  # in front, so that a stated number overrides it
         elif group or flag in _VALUED:
             if not (has_value or words):
@@ -89,6 +91,7 @@ def translated(arguments: Sequence[str]) -> list[str]:
 
 
 def _with_value(flag: str, value: str) -> list[str]:
+    """Translate one flag that takes a value to the arguments of ``rayft import``."""
     name = _VALUED[flag]
     if flag == "--quote":
         if value not in _QUOTES:
@@ -96,7 +99,9 @@ def _with_value(flag: str, value: str) -> list[str]:
         return ["--dialect", _QUOTES[value]] if _QUOTES[value] != "csv" else []
     if flag == "--bad-tolerance" and value in ("-1", "true"):  # for no limit
         value = str(2**62)
-    return [] if name is None else [name, value] if name else [value]
+    if name is None:
+        return []
+    return [name, value] if name else [value]
 
 
 def _expanded(arguments: Sequence[str]) -> Iterator[str]:

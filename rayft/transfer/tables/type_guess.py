@@ -2,7 +2,10 @@
 
 A column gets a type if all its cells, apart from null markers, match that type's pattern. An
 ambiguous value, such as 01/02/2024 or 52.000, follows the convention of the table's other columns.
-If they give no hint, the guess is *open*: the user must decide.
+If they give no hint, the user must decide.
+
+A *convention* is a decimal separator, or an order of day and month. A *form* is a type with a
+convention. A *native* cell is one whose type the file format has given.
 
 If the graph has the column's property already, its type there takes precedence (``result_as``).
 """
@@ -43,9 +46,9 @@ ZERO_DATES: Final = frozenset({"0000-00-00", "0000-00-00 00:00:00"})  # MySQL's 
 DATABASE_NULLS: Final = ZERO_DATES | NULL_WORDS
 # What a spreadsheet shows for a formula that has failed. Unless the user names it as a missing
 # value, it is stored as text, and the other cells of its column keep their type.
-_ERRORS: Final = frozenset({"#DIV/0!", "#VALUE!", "#REF!", "#NUM!", "#NAME?", "#NULL!"})
+_FORMULA_ERRORS: Final = frozenset({"#DIV/0!", "#VALUE!", "#REF!", "#NUM!", "#NAME?", "#NULL!"})
 NULL_MARKS: Final = DATABASE_NULLS | {
-    *_ERRORS,
+    *_FORMULA_ERRORS,
     "",
     "null",
     "Null",
@@ -71,13 +74,11 @@ _GROUPING: Final = re.compile(r"[^\w.+-]")
 _ANY_FORM: Final = re.compile("|".join(one.pattern for one in PATTERNS.values()), re.ASCII)
 _YEAR_FIRST: Final = re.compile(r"\d{4}[-/.]\d\d[-/.]")
 _INTEGER_DIGITS: Final = 18  # every number with so many digits fits into 64 bits
-_SAMPLE: Final = 1_000
+_SAMPLE_CELLS: Final = 1_000
 _SAMPLE_CHARS: Final = 100
 _DECIMALS: Final = frozenset(".,")
-_FAMILIES: Final = (
-    ("long", "double"),
-    ("date", "localdatetime"),
-)  # the types in each family share a decimal separator or a date order
+# The types in each family share a decimal separator or a date order.
+_FAMILIES: Final = (("long", "double"), ("date", "localdatetime"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +93,7 @@ class Guessed:
 
 
 def nulls_among_text(table: Table) -> frozenset[str]:
-    """The marks of missing values that count in a column of text, too."""
+    """Return the texts that mean a missing value even in a column of text."""
     if not table.is_typed_in:
         return frozenset()
     return DATABASE_NULLS if table.is_text else ZERO_DATES
@@ -112,17 +113,19 @@ class TypeGuess:
         self._table = table
         self._given_nulls = nulls
         # In JSON and databases, numbers are already typed, so text is only tested for dates.
-        self._tested = [form for form in PATTERNS if table.is_typed_in or "date" in form[0]]
-        self._forms = list(self._tested)  # those that all cells so far have
-        self._marks: set[str] = set()
-        self._natives: set[type] = set()
-        self._seen = 0  # the text cells, counting repeats once per block; it stops past _SAMPLE
+        self._tested_forms = [form for form in PATTERNS if table.is_typed_in or "date" in form[0]]
+        self._forms = list(self._tested_forms)  # those that all cells so far have
+        self._null_marks: set[str] = set()
+        self._native_types: set[type] = set()
+        # Repeated texts count once for each block, and counting stops above _SAMPLE_CELLS.
+        self._text_count = 0
         self._sample: list[str] = []  # the first text cells, truncated
-        self._separated = ""  # the first cell with a separator between digits
+        self._first_with_separator = ""  # the first cell with a separator between digits
         self._has_fraction = False  # whether a text cell is a number that is not whole
         self._has_repeats = False  # whether a text occurs twice in one of the sampled blocks
         self._first: Any = None  # the first cell that has a value
-        self._misfits: dict[Form, tuple[int, str]] = {}  # the first line and cell without a form
+        # For each rejected form, the line and the text of the first cell that lacks it.
+        self._first_mismatches: dict[Form, tuple[int, str]] = {}
         # For each decimal separator, a number that a float would round; for "", a typed one.
         self._rounded: dict[str, str] = {}
         self._rounded_member = ""  # an integer beside floats in a list, which a float would round
@@ -136,9 +139,9 @@ class TypeGuess:
         if self._first is None:
             self._first = cells[filled.item(0)]
         if type(cells) is TypedCells and cells.vector.kind is not Kind.STRING:
-            self._natives.add(type(cells[filled.item(0)]))
+            self._native_types.add(type(cells[filled.item(0)]))
             if cells.vector.kind is Kind.INT:
-                large = filled[np.abs(cells.vector.data[filled]) > 2**53][:_SAMPLE]
+                large = filled[np.abs(cells.vector.data[filled]) > 2**53][:_SAMPLE_CELLS]
                 self._see_natives(lines[large], list(cells.take(large)))
             return
         if (texts := TextCells.of(cells)) is None:
@@ -148,18 +151,21 @@ class TypeGuess:
             self._see_texts(lines, texts)
 
     def _see_texts(self, lines: IntArray, cells: TextCells) -> None:
+        """Sample a block's text cells, and reject each form that one of them does not have."""
         is_mark = cells.among(NULL_MARKS if self._given_nulls is None else self._given_nulls)
-        self._marks.update(map(str, cells.take(is_mark).distinct()[0]) if is_mark.any() else ())
+        self._null_marks.update(
+            map(str, cells.take(is_mark).distinct()[0]) if is_mark.any() else ()
+        )
         has_value = ~(is_mark | cells.nulls)
-        if not has_value.any() or (not self._forms and self._seen > _SAMPLE):
+        if not has_value.any() or (not self._forms and self._text_count > _SAMPLE_CELLS):
             return
         texts = cells.take(has_value)
         sample = texts[:0]
-        if self._seen <= _SAMPLE:
+        if self._text_count <= _SAMPLE_CELLS:
             distinct, _ = texts.distinct()
-            sample = distinct[: _SAMPLE - self._seen]
+            sample = distinct[: _SAMPLE_CELLS - self._text_count]
             self._sample += [cell[:_SAMPLE_CHARS] for cell in sample]
-            self._seen += len(distinct)
+            self._text_count += len(distinct)
             self._has_repeats |= len(distinct) < len(texts)
         first = texts[0]
         are_digits = texts.are_numerals(_INTEGER_DIGITS)  # plain integers have no separator
@@ -176,19 +182,25 @@ class TypeGuess:
                     continue
                 row = int(fits.argmin())
             self._forms.remove(form)
-            self._misfits[form] = (lines[has_value].item(row), texts[row] if row else first)
-        if not (self._separated or are_digits):
+            self._first_mismatches[form] = (
+                lines[has_value].item(row),
+                texts[row] if row else first,
+            )
+        if not (self._first_with_separator or are_digits):
             searched = texts if self._forms else sample
-            self._separated = next(iter(searched.take(searched.matching(_SEPARATED))[:1]), "")
-        for way in (way for kind, way in self._forms if kind == "double"):
+            self._first_with_separator = next(
+                iter(searched.take(searched.matching(_SEPARATED))[:1]), ""
+            )
+        for convention in (convention for kind, convention in self._forms if kind == "double"):
             if not (self._has_fraction or are_digits):
                 self._has_fraction = not texts.matching(WHOLE_NUMBER).all()
-            if way not in self._rounded and (found := _first_rounded(texts, way)):
-                self._rounded[way] = found
+            if convention not in self._rounded and (found := _first_rounded(texts, convention)):
+                self._rounded[convention] = found
 
     def _see_natives(self, lines: IntArray, cells: Sequence[Any]) -> None:
+        """Record the types of a block's native cells, and any that cannot be stored exactly."""
         kinds = set(map(type, cells))
-        self._natives |= kinds - {str, type(None)}
+        self._native_types |= kinds - {str, type(None)}
         if kinds & {int, Decimal} and "" not in self._rounded:
             numbers = (cell for cell in cells if type(cell) in (int, Decimal))
             if found := next((str(one) for one in numbers if _is_rounded_number(one)), ""):
@@ -205,22 +217,25 @@ class TypeGuess:
                 return
 
     @cached_property
-    def _fitting(self) -> dict[Form, int]:
-        """How many of the first cells have each form."""
+    def _match_counts(self) -> dict[Form, int]:
+        """The number of sampled cells that have each form."""
         texts = list(filter(_ANY_FORM.fullmatch, self._sample))
-        return {form: sum(map(bool, map(PATTERNS[form].fullmatch, texts))) for form in self._tested}
+        return {
+            form: sum(map(bool, map(PATTERNS[form].fullmatch, texts)))
+            for form in self._tested_forms
+        }
 
     @property
     def has_dates(self) -> bool:
         """Whether the file format has supplied typed dates or date-times for this column."""
-        others = self._natives - {bool, int, float, list}
+        others = self._native_types - {bool, int, float, list}
         return any(issubclass(one, datetime.date | driver.Date | driver.DateTime) for one in others)
 
     @property
     def conventions(self) -> set[str]:
         """The decimal separators or date orders that fit all cells; empty if none is needed."""
-        ways = {how for _, how in self._forms}
-        return set() if "" in ways or not self._seen else ways
+        conventions = {own for _, own in self._forms}
+        return set() if "" in conventions or not self._text_count else conventions
 
     def result(self, column: ImportColumn, settled: set[str]) -> Guessed:
         """Decide the column's type.
@@ -234,18 +249,18 @@ class TypeGuess:
             return Guessed(self._typed(column, "", ""))
         if short := self._with_short_years(column):
             return short
-        way = self._way(self.conventions, column, settled)
-        if way is None:
-            return self._open(column, self.conventions)
-        kind = self._type(next((kind for kind, how in self._forms if how == way), ""))
+        convention = self._choose_convention(self.conventions, column, settled)
+        if convention is None:
+            return self._undecided(column, self.conventions)
+        kind = self._type(next((kind for kind, own in self._forms if own == convention), ""))
         if kind == "double" and self._has_fraction:
             column = replace(column, is_id=column.is_id or self._are_unique_only_as_text())
             kind = "" if column.is_id or is_named_as_text(column.name, kind) else kind
         elif kind == "boolean" and is_named_as_text(column.name, kind):
             kind = ""
-        found = self._typed(column, kind, way)
-        rounded = self._rounded.get(way) or self._rounded.get("", "")
-        if kind != "double" and Decimal not in self._natives:
+        found = self._typed(column, kind, convention)
+        rounded = self._rounded.get(convention) or self._rounded.get("", "")
+        if kind != "double" and Decimal not in self._native_types:
             rounded = ""
         return Guessed(found, self._note(found, bool(kind)), rounded=rounded)
 
@@ -259,7 +274,7 @@ class TypeGuess:
     def _with_short_years(self, column: ImportColumn) -> Guessed | None:
         """Read dates such as 11/8/16, if the user has given their order. They might be versions."""
         order = column.reading.dates
-        is_text = self._sample and not self._natives
+        is_text = self._sample and not self._native_types
         if not (order and is_text) or TEXT_NAMES["double"].search(column.name):
             return None
         dates = list(map(WRITTEN_DATE.fullmatch, self._sample))
@@ -281,28 +296,28 @@ class TypeGuess:
             return Guessed(replace(self._typed(column, kind, ""), keeps_misfits=True), note)
         guessed = self.result(column, settled)
         column = replace(column, is_id=guessed.column.is_id)
-        is_due = guessed.open_flag == "century" and "date" in kind
-        if is_due or (guessed.column.type == kind and not guessed.open_flag):
+        needs_century = guessed.open_flag == "century" and "date" in kind
+        if needs_century or (guessed.column.type == kind and not guessed.open_flag):
             return guessed
-        is_declared = self._natives and not self._seen and guessed.column.type == NATIVE
-        if is_declared and (kind, self._natives) != ("localdatetime", {datetime.date}):
+        is_declared = self._native_types and not self._text_count and guessed.column.type == NATIVE
+        if is_declared and (kind, self._native_types) != ("localdatetime", {datetime.date}):
             return guessed
         if kind == "string":
-            if self._natives and self._seen:
+            if self._native_types and self._text_count:
                 return guessed  # the file format already distinguishes text from other types
             return Guessed(replace(self._typed(column, "", ""), type=kind))
-        ways = self._likely_ways(kind)
-        way = self._way(ways, column, settled)
-        if way is None:
-            return self._open(column, ways)
-        adopted = replace(self._typed(column, kind, way), keeps_misfits=True)
-        is_mixed = self._natives and self._seen and guessed.column.type == NATIVE
+        conventions = self._likely_conventions(kind)
+        convention = self._choose_convention(conventions, column, settled)
+        if convention is None:
+            return self._undecided(column, conventions)
+        adopted = replace(self._typed(column, kind, convention), keeps_misfits=True)
+        is_mixed = self._native_types and self._text_count and guessed.column.type == NATIVE
         # If a typed file mixes "7" and 7, the first import kept both types. Do the same now.
         if is_mixed and self._may_change_text(adopted):
             return guessed
-        if (kind, way) not in self._misfits:
+        if (kind, convention) not in self._first_mismatches:
             return Guessed(adopted, guessed.note if is_mixed else "")
-        line, cell = self._misfits[kind, way]
+        line, cell = self._first_mismatches[kind, convention]
         return Guessed(
             adopted,
             f"{column.name!r} has the type {kind} in the graph, unlike {cell[:40]!r} in line "
@@ -312,79 +327,90 @@ class TypeGuess:
 
     def _may_change_text(self, column: ImportColumn) -> bool:
         """Whether reading the cells as ``column`` may turn a text into another value or null."""
-        if self._seen > _SAMPLE or (self._marks and self._given_nulls is None):
+        if self._text_count > _SAMPLE_CELLS or (self._null_marks and self._given_nulls is None):
             return True
         return any(type(column.value(text)) is not str for text in self._sample)
 
-    def _likely_ways(self, kind: str) -> set[str]:
+    def _likely_conventions(self, kind: str) -> set[str]:
         """The decimal separators or date orders that fit most cells; empty if none is needed."""
         family = next((one for one in _FAMILIES if kind in one), ())
-        counts = {form: count for form, count in self._fitting.items() if form[0] in family}
+        counts = {form: count for form, count in self._match_counts.items() if form[0] in family}
         most = max(counts.values(), default=0)
         best = [form for form in counts if form in self._forms]
         best = best or [form for form, count in counts.items() if count == most]
-        ways = {how for _, how in best}
-        return set() if "" in ways else ways
+        conventions = {own for _, own in best}
+        return set() if "" in conventions else conventions
 
-    def _way(self, ways: set[str], column: ImportColumn, settled: set[str]) -> str | None:
-        """Choose a decimal separator or date order from ``ways``; None if the user must decide."""
-        if len(ways) <= 1:
-            return "".join(ways)
-        if given := column.reading.decimal if ways & _DECIMALS else column.reading.dates:
+    def _choose_convention(
+        self, conventions: set[str], column: ImportColumn, settled: set[str]
+    ) -> str | None:
+        """Choose one of the possible conventions. Returns None if the user must decide."""
+        if len(conventions) <= 1:
+            return "".join(conventions)
+        if given := column.reading.decimal if conventions & _DECIMALS else column.reading.dates:
             return given
-        if len(settled & ways) == 1:
-            return min(settled & ways)
-        has_point = "." in self._separated and not self._table.decimal_is_unknown
-        return "." if has_point or not self._separated else None
+        if len(settled & conventions) == 1:
+            return min(settled & conventions)
+        has_point = "." in self._first_with_separator and not self._table.decimal_is_unknown
+        return "." if has_point or not self._first_with_separator else None
 
-    def _open(self, column: ImportColumn, ways: set[str]) -> Guessed:
-        flag = "decimal" if ways & _DECIMALS else "dates"
+    def _undecided(self, column: ImportColumn, conventions: set[str]) -> Guessed:
+        """Return the column as text, with the option that would choose among the conventions."""
+        flag = "decimal" if conventions & _DECIMALS else "dates"
         text = replace(column, type=self._text_type)
-        return Guessed(text, open_flag=flag, example=self._separated)
+        return Guessed(text, open_flag=flag, example=self._first_with_separator)
 
-    def _typed(self, column: ImportColumn, kind: str, way: str) -> ImportColumn:
+    def _typed(self, column: ImportColumn, kind: str, convention: str) -> ImportColumn:
         """Copy ``column`` with the type ``kind`` (text if empty), convention and null markers."""
-        errors = self._marks & _ERRORS if self._given_nulls is None else set()
-        nulls = self._marks - errors
-        if self._given_nulls is None and not (kind or (self._natives and not self._seen)):
+        errors = self._null_marks & _FORMULA_ERRORS if self._given_nulls is None else set()
+        nulls = self._null_marks - errors
+        if self._given_nulls is None and not (
+            kind or (self._native_types and not self._text_count)
+        ):
             nulls = nulls & nulls_among_text(self._table)
         reading = replace(column.reading, nulls=frozenset(nulls))
-        if way in _DECIMALS:
-            reading = replace(reading, decimal=way)
-        elif way:
-            reading = replace(reading, dates=way)
+        if convention in _DECIMALS:
+            reading = replace(reading, decimal=convention)
+        elif convention:
+            reading = replace(reading, dates=convention)
         typed = replace(column, type=kind or self._text_type, reading=reading)
         return replace(typed, keeps_misfits=bool(kind and errors))
 
     @property
     def _text_type(self) -> str:
-        return "string" if self._table.is_text or (self._seen and not self._natives) else NATIVE
+        return (
+            "string"
+            if self._table.is_text or (self._text_count and not self._native_types)
+            else NATIVE
+        )
 
     def _type(self, of_texts: str) -> str:
-        """The type that fits both the text cells and the typed ones; empty to
-        keep each as it is.
-        """
-        natives = self._natives
-        of_texts = of_texts if self._seen else ""
-        if not natives or (self._seen and not of_texts):
+        """Return the type that fits both text and native cells, or "" if each keeps its own."""
+        native_types = self._native_types
+        of_texts = of_texts if self._text_count else ""
+        if not native_types or (self._text_count and not of_texts):
             return of_texts
-        if natives <= _NUMBERS and of_texts in ("", "long", "double"):
-            if natives == {int} and of_texts != "double":
+        if native_types <= _NUMBERS and of_texts in ("", "long", "double"):
+            if native_types == {int} and of_texts != "double":
                 return "long"
-            return "double" if float in natives or of_texts else ""
-        if natives == {datetime.date, datetime.datetime} and not of_texts:
+            return "double" if float in native_types or of_texts else ""
+        if native_types == {datetime.date, datetime.datetime} and not of_texts:
             return "localdatetime"  # a workbook gives midnight as a date
-        return of_texts if (natives, of_texts) == ({datetime.date}, "date") else ""
+        return of_texts if (native_types, of_texts) == ({datetime.date}, "date") else ""
 
     def _note(self, column: ImportColumn, is_typed: bool) -> str:
+        """Return what may surprise the user about the column's type or nulls, or ""."""
         name = column.name
         nulls = column.reading.nulls
-        if not is_typed and self._seen:
-            if self._natives:
+        if not is_typed and self._text_count:
+            if self._native_types:
                 return f"{name!r} mixes text with other values; each keeps its type"
-            form = max(self._fitting, key=lambda one: self._fitting[one])
-            if 2 * self._fitting[form] >= min(self._seen, _SAMPLE) and form in self._misfits:
-                line, cell = self._misfits[form]
+            form = max(self._match_counts, key=lambda one: self._match_counts[one])
+            if (
+                2 * self._match_counts[form] >= min(self._text_count, _SAMPLE_CELLS)
+                and form in self._first_mismatches
+            ):
+                line, cell = self._first_mismatches[form]
                 return f"{name!r} stays text, because line {line} has {cell[:40]!r} there"
             if re.fullmatch("[\uff0c-\uff19]+", str(self._first)):
                 return f"{name!r} stays text, because it has full-width digits: {self._first}"
@@ -394,7 +420,8 @@ class TypeGuess:
             return f"{name!r} stays a number; if {self._first} is a day, format it as a date"
         if self._given_nulls is not None:
             return ""
-        if kept := self._marks - nulls - {""} if self._table.is_typed_in else None:
+        kept = self._null_marks - nulls - {""}
+        if kept and self._table.is_typed_in:
             return (
                 f"{name!r} has {_listed(kept)}, which stays text; {option('null')} makes it a "
                 "missing value"
@@ -409,7 +436,7 @@ class TypeGuess:
 
 
 def _first_rounded(texts: TextCells, separator: str) -> str:
-    """The first of some numbers that a float would round; empty if there is none."""
+    """Return the first number that a float would round, or "" if there is none."""
     is_long = texts.lengths > _FLOAT_DIGITS
     if (texts.buffers[1] | 32 == ord("e")).any():  # 1e999 is short, but out of range
         is_long |= texts.matching(re.compile(r".*[eE][+-]?\d{3,}"))

@@ -20,6 +20,7 @@ __all__ = [
     "held",
     "intercepted",
     "layout_faults",
+    "lost_majority",
     "memory_shortage",
     "opened_page",
     "outcome",
@@ -110,6 +111,23 @@ def screenshot(page: Any, name: str) -> None:
         page.emulate_media(color_scheme=theme)
         page.evaluate("new Promise(requestAnimationFrame)")
         page.screenshot(path=f"{folder}/{name}-{theme}.png")
+
+
+@contextmanager
+def lost_majority(page: Any) -> Iterator[None]:
+    """Meanwhile, SHOW SERVERS tells the page that only one of three servers is up."""
+    form = Lines(f"{TYPED_JSON}+jsonl")
+    rows = [(1, "candidate", "up"), (2, "", "down"), (3, "", "down")]
+    body = form.head(["id", "role", "health"]) + form.rows(rows) + form.end({})
+
+    def pretend(route: Any) -> None:
+        if route.request.post_data_json["statement"].startswith("SHOW SERVERS"):
+            route.fulfill(body=body)
+        else:
+            route.fallback()
+
+    with intercepted(page, pretend):
+        yield
 
 
 @contextmanager

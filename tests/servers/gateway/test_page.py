@@ -15,9 +15,11 @@ from tests.servers.gateway.browser import (
     answer,
     intercepted,
     layout_faults,
+    lost_majority,
     memory_shortage,
     opened_page,
     run_query,
+    screenshot,
     suggested,
     wait_for_rest,
 )
@@ -636,6 +638,17 @@ def test_a_cluster_that_is_short_of_memory(page: Any) -> None:
         assert "mostly by the database shop" in page.inner_text(".servers")
         page.get_by_text("Server 1 is overloaded.").wait_for()
     page.locator(".refusal").wait_for(state="hidden")
+
+
+@pytest.mark.slow
+def test_a_lost_majority_raises_an_alert_until_it_is_back(page: Any) -> None:
+    with lost_majority(page):
+        page.get_by_role("link", name="Cluster").click()
+        page.get_by_role("alert").get_by_text("The cluster has lost its majority").wait_for()
+        assert "rayft status" in page.inner_text(".outage") and layout_faults(page) == []
+        screenshot(page, "lost-majority")
+    page.get_by_text("3 of 3 servers are up.").wait_for()
+    assert page.locator(".outage").is_hidden()
 
 
 @pytest.mark.slow

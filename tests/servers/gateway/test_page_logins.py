@@ -14,7 +14,6 @@ from tests.servers.gateway.browser import (
     intercepted,
     opened_page,
     run_query,
-    screenshot,
     wait_for_rest,
 )
 from tests.servers.gateway.running import GatewayProcess
@@ -293,4 +292,3 @@ def test_a_restricted_user_sees_servers_as_up_only_while_a_leader_answers(page: 
         lost.append("the leader")
         page.get_by_text("0 of 3 servers are known to be up. No leader answers").wait_for()
         assert "The cluster has no leader" in page.inner_text(".outage")
-        screenshot(page, "no-leader")

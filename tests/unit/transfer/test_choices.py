@@ -6,11 +6,15 @@ The interfaces are flags, prompts, Python's arguments, and the JSON behind the w
 import ast
 import json
 import re
+import sqlite3
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 
 import rayft
@@ -191,6 +195,29 @@ def test_the_preview_is_a_table_of_stored_values(command: Command) -> None:
     assert [one["use"] for one in table["columns"]] == ["key, long", "links to Customer", "date"]
     assert table["rows"] == [["7", "A", "2024-01-31"], ["8", "B", ""]]
     assert "changes" not in found and not command.nodes()
+
+
+def test_the_preview_shows_each_format(command: Command) -> None:
+    write(
+        {
+            "a.json": '[{"id": "x", "tags": ["p"], "home": {"city": "Rome"}}]',
+            "b.csv": ":ID,:LABEL\nn1,Cat\nn2,Dog\n",
+            "c.csv": ":START_ID,:END_ID,:TYPE\nn1,n2,SEES\n",
+            "g.graphml": GRAPHML,
+        }
+    )
+    pq.write_table(pa.table({"id": [70], "ok": [True]}), "d/e.parquet")
+    with closing(sqlite3.connect("d/f.sqlite")) as database:
+        database.executescript("CREATE TABLE f (n REAL, t TEXT); INSERT INTO f VALUES (1.5, NULL)")
+    found = preview(command)
+    assert [table["rows"] for table in found["tables"]] == [
+        [["x", '["p"]', "Rome"]],
+        [["n1", "Cat"], ["n2", "Dog"]],
+        [["n1", "n2", "SEES"]],
+        [["70", "true"]],
+        [["1.5", ""]],
+    ]
+    assert "d/g.graphml is a graph" in found["notes"]
 
 
 @pytest.mark.parametrize(
