@@ -127,5 +127,7 @@ def _use(mapping: TableMapping, column: str, is_property: bool) -> str:
 def _cell_text(cell: Any) -> str:
     if cell is None:
         return ""
-    text = shown(cell) if isinstance(cell, bool | list | dict) else str(cell)
+    if isinstance(cell, bool):
+        return str(cell).lower()
+    text = shown(cell) if isinstance(cell, list | dict) else str(cell)
     return text if len(text) <= _CELL_CHARS_MAX else f"{text[:_CELL_CHARS_MAX]}…"

@@ -128,7 +128,11 @@ export class HistoryTable {
           ),
         this.#isIncomplete(load) && h("p", { class: "warning" }, "It may have begun earlier."),
       ],
-      [changes, box.disabled && h("span", { class: "faint" }, "The history begins here."), revertedBy && h("p", { class: "warning" }, this.#revertedText(revertedBy))],
+      [
+        changes,
+        box.disabled && h("span", { class: "faint" }, "The history begins here."),
+        revertedBy && h("p", { class: "warning" }, this.#revertedText(revertedBy)),
+      ],
       user ?? "",
       operation ?? "",
       origin.map((line) => h("p", {}, line)),

@@ -4,7 +4,10 @@ import { plain, shorten, text } from "../client/values.js";
 
 const OWN_PREFIX = "rayft."; // of the metadata that Rayft sets itself
 const VALUE_CHARS_MAX = 120;
-const TIME_FORMAT = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
+const TIME_FORMAT = new Intl.DateTimeFormat(undefined, {
+  dateStyle: "medium",
+  timeStyle: "medium",
+});
 
 /** A time in milliseconds, in the user's own format and time zone. */
 export const timeText = (time) => TIME_FORMAT.format(time);

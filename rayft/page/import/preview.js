@@ -78,7 +78,8 @@ function changesCard({ changes, unknown_changes: reason }, load) {
   }
   if (changes.detached)
     refresh += ` That also deletes ${counted(changes.detached, "other relationship")} of their nodes.`;
-  const isSame = !changes.problems.length && !(total("added") + total("changed") + total("removed"));
+  const isSame =
+    !changes.problems.length && !(total("added") + total("changed") + total("removed"));
   const head = ["", ...COUNTS.map(sentence), "Changed properties"].map((name) => h("th", {}, name));
   const rows = changes.rows.map((row) => [
     h("th", { scope: "row" }, row.name),
@@ -90,7 +91,8 @@ function changesCard({ changes, unknown_changes: reason }, load) {
   return card(
     isSame ? "The graph has all of these rows already" : "How the files differ from the graph",
     grid("Changes", head, rows),
-    changes.problems.length > 0 && h("pre", { class: "sideways warning" }, changes.problems.join("\n")),
+    changes.problems.length > 0 &&
+      h("pre", { class: "sideways warning" }, changes.problems.join("\n")),
     offer("Update", update, { class: "primary" }),
     offer("Refresh", refresh),
   );
