@@ -79,6 +79,7 @@ class Follower:
         self._allowed_bytes = 0
         self._problem_at = -inf  # when the attempt began that has caused ``problem``
         self._copied_at = -inf
+        self._copy_pause = 0.0  # the time from the loss of a copy until the next is begun
         self._compacted_at = -inf
         self._wanted_at = server_clock()  # since when a copy has been wanted, if there is none
         self._rounds = Rounds()
@@ -195,17 +196,15 @@ class Follower:
                     self._step()
                 except _Stopped:
                     break
+                except CopyOutdated as error:
+                    self._fail(error, began)
                 except Exception as error:
                     self._fail(error, began)
-                    has_waited = began - self._copied_at > REFUSED_SECONDS_MAX
-                    if isinstance(error, CopyOutdated) and has_waited:
-                        pause = PAUSE_SECONDS_MIN
                     limit = PAUSE_SECONDS_MAX if _is_transient(error) else REFUSED_SECONDS_MAX
                     pause = min(2 * pause, limit)
                     self._pause(pause)
                 else:
-                    if began - self._copied_at > REFUSED_SECONDS_MAX:
-                        pause = PAUSE_SECONDS_MIN
+                    pause = PAUSE_SECONDS_MIN
         finally:
             self._stop()
             self._say_goodbye()
@@ -236,7 +235,10 @@ class Follower:
             self._stopped.wait(began + BATCH_SECONDS - server_clock())
 
     def _make_copy(self) -> None:
+        self._pause(self._wanted_at + self._copy_pause - server_clock())
         self._is_needed.clear()
+        if self._stopped.is_set():
+            raise _Stopped
         state = self._report_copying()
         self._admit(state)
         reported_at = server_clock()
@@ -340,6 +342,10 @@ class Follower:
         if self.copy is not None:
             self.copy = None
             self._wanted_at = server_clock()
+            # Copies that are outdated at once, as during a large import, only burden the cluster.
+            was_brief = self._wanted_at - self._copied_at < REFUSED_SECONDS_MAX
+            longer = min(2 * self._copy_pause or PAUSE_SECONDS_MIN, REFUSED_SECONDS_MAX)
+            self._copy_pause = longer if was_brief else 0.0
 
 
 def _is_transient(error: Exception) -> bool:

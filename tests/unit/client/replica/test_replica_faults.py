@@ -19,6 +19,7 @@ from rayft.actors.database.gateway.security.authentication import Authentication
 from rayft.actors.database.state_machine.embedded_replicas import log_search
 from rayft.bolt import status as codes
 from rayft.client.replica import follower, local_reads, runner
+from rayft.client.replica import source as sources
 from rayft.client.replica.source import Source
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.writes.packed_changes import decode_logged
@@ -107,6 +108,21 @@ def test_it_goes_on_after_a_failover_without_a_new_copy() -> None:
             db.query("CREATE (:N)")
             assert local_value(replica, COUNT) == 2
             assert replica.replica_status().copies == 1
+
+
+def test_it_leaves_a_gateway_that_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sources, "ANSWER_SECONDS_MAX", 1.0)
+    with BoltCluster() as servers:
+        old = servers.leader()
+        with (
+            rayft.connect(f"neo4j://{servers.address(old)}") as db,
+            rayft.connect(f"bolt://{servers.address(old % 3 + 1)}") as other,
+        ):
+            replica = db.embedded_replica()
+            servers.cut(old, gateway=True)
+            servers.leader()
+            other.query("CREATE (:N)")
+            assert local_value(replica, COUNT) == 1
 
 
 def test_a_deposed_leader_proves_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
