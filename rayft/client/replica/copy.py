@@ -12,7 +12,7 @@ from msgspec import Struct, structs
 from rayft.actors.base.bookmarks import INDEXES_PER_GROUP
 from rayft.actors.database.readers.heap_indexes import drop_search_indexes
 from rayft.actors.database.rpc.replica_messages import CommitsFound, EngineSettings, LogPosition
-from rayft.actors.database.state_machine.gathered import apply_logged
+from rayft.actors.database.state_machine.pending_write_sets import apply_logged
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 
