@@ -214,8 +214,6 @@ BOOKMARK_SECONDS_MAX = 30.0
 CHANGE_WAIT_SECONDS_MAX = 5.0
 # The number of such requests on one leader. Each takes about 1 KiB.
 CHANGE_WAITERS_MAX = 50_000
-# The size of the transactions in one answer to such a request: half of a message between actors.
-CHANGE_RECORDS_BYTES_MAX = 4 * 2**20
 # The memory limit of one query, for rows held by sorting, grouping, collecting, or a write's
 # result.
 QUERY_BYTES_MAX = 1 * 2**30

@@ -364,7 +364,6 @@ class AwaitChanges(StateRequest, kw_only=True, tag=51):
 
     since: str = ""  # the identifier of a change; empty for the newest one
     wait_ms: int = 0
-    bytes_max: int = 0  # the size limit of the transactions in the reply; 0 asks for none
     # An embedded replica sends a ``CommitsWanted`` in place of ``since`` and ``bytes_max``, and
     # gets a ``CommitsFound`` (``replica_messages.py``).
     replica: bytes = b""
