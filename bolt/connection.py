@@ -79,25 +79,26 @@ class ServerConnection:
     """The server's side of one Bolt connection. It is not thread-safe."""
 
     def __init__(self, *, preference: Sequence[tuple[int, int]] = PREFERENCE) -> None:
-        """``preference`` lists the versions to accept, best first; by default all known ones."""
+        """Create a connection that accepts the versions in ``preference``, best first."""
         self._preference = preference
         self._state = States.HANDSHAKE
         self._protocol: Protocol | None = None
         self._dialect: Dialect | None = None
         self._limits = UNAUTHENTICATED
-        self._opening = bytearray()
+        self._handshake_bytes = bytearray()
         self._greeting: Handshake | None = None  # a handshake event that still needs an answer
         self._choosing = False  # the client chooses the version, from a manifest
         self._deframer = Deframer(UNAUTHENTICATED.message_bytes_max)
         self._queue: deque[bytes] = deque()
         self._queued_bytes = 0
-        self._resets = 0
+        self._resets = 0  # the number of RESETs in the queue
         self._ended = False
         self._clean = True
         self._violation: RemoteProtocolError | None = None
+        # The event that was handed out and is not answered yet, and its row of the state table.
         self._in_flight: Handshake | Request | IgnoredRequest | InvalidRequest | None = None
-        self._row: StateTransition | None = None
-        self._streams: set[int] = set()
+        self._transition: StateTransition | None = None
+        self._streams: set[int] = set()  # the qids of the open results
         self._last_qid = -1
 
     # --- connection state ---------------------------------------------------------------------
@@ -152,8 +153,8 @@ class ServerConnection:
         if self._queued_bytes > self._limits.queue_bytes_max:
             raise LocalProtocolError("the queue is full: answer requests before reading more data")
         if self._protocol is None:
-            self._opening += data
-            data = self._open()
+            self._handshake_bytes += data
+            data = self._parse_handshake()
         bodies = self._deframer.receive(data)
         self._queue += bodies
         self._queued_bytes += sum(map(len, bodies), len(bodies) * QUEUED_MESSAGE_OVERHEAD_BYTES)
@@ -163,22 +164,22 @@ class ServerConnection:
             self._resets += bodies.count(RESET_BYTES)
             self._interrupt()
 
-    def _open(self) -> bytes:
+    def _parse_handshake(self) -> bytes:
         """Parse the client's handshake. Once it is complete, return the bytes that follow it."""
-        opening = bytes(self._opening)
+        received = bytes(self._handshake_bytes)
         try:
             if self._choosing:
-                return self._read_choice(opening)
-            handshake.check_magic(opening)
-            if len(opening) < handshake.HANDSHAKE_BYTES:
+                return self._read_choice(received)
+            handshake.check_magic(received)
+            if len(received) < handshake.HANDSHAKE_BYTES:
                 return b""
-            slots = opening[len(handshake.MAGIC) : handshake.HANDSHAKE_BYTES]
-            del self._opening[: handshake.HANDSHAKE_BYTES]
+            slots = received[len(handshake.MAGIC) : handshake.HANDSHAKE_BYTES]
+            del self._handshake_bytes[: handshake.HANDSHAKE_BYTES]
             version = handshake.choose(slots, self._preference)
             if version == handshake.MANIFEST:
                 self._choosing = True
                 self._greeting = Handshake(None)
-                return self._open()
+                return self._parse_handshake()
             if version is None:
                 raise handshake.no_common_version(slots, self._preference)
             self._greeting = Handshake(version)
@@ -187,24 +188,24 @@ class ServerConnection:
             self._violation = error
             return b""
 
-    def _read_choice(self, opening: bytes) -> bytes:
-        choice = handshake.read_choice(opening, self._preference)
+    def _read_choice(self, received: bytes) -> bytes:
+        choice = handshake.read_choice(received, self._preference)
         if choice is None:
             return b""
         version, end = choice
-        del self._opening[:end]
+        del self._handshake_bytes[:end]
         return self._agree(version)
 
     def _agree(self, version: tuple[int, int]) -> bytes:
         """Adopt the negotiated ``version``, and return the bytes that follow the handshake."""
         self._protocol = PROTOCOLS[version]
         self._dialect = self._protocol.dialect
-        rest = bytes(self._opening)
-        self._opening.clear()
-        self._begin()
+        rest = bytes(self._handshake_bytes)
+        self._handshake_bytes.clear()
+        self._finish_handshake()
         return rest
 
-    def _begin(self) -> None:
+    def _finish_handshake(self) -> None:
         """Finish the handshake, once the version is known and the client has its answer."""
         if self._protocol is not None and self._greeting is None:
             self._state = initial(self._protocol)
@@ -228,7 +229,7 @@ class ServerConnection:
         if self._violation is not None:
             raise self._defunct(self._violation)
         if self._ended:
-            self._clean = not (self._deframer.mid_message or self._opening)
+            self._clean = not (self._deframer.mid_message or self._handshake_bytes)
             self._state = States.DEFUNCT
             return ConnectionClosed(self._clean)
         return NEED_DATA
@@ -264,8 +265,8 @@ class ServerConnection:
             self._resets -= 1
         assert self._protocol is not None
         try:
-            row = ROWS_BY_TAG[self._state].get(body[1:2])
-            if row is None:
+            transition = ROWS_BY_TAG[self._state].get(body[1:2])
+            if transition is None:
                 return self._without_transition(body)
             try:
                 request = decode_request(body, self._protocol, self._limits)
@@ -273,7 +274,7 @@ class ServerConnection:
                     if self._state in _IN_TRANSACTION:
                         request.qid = self._next_qid()
                 elif isinstance(request, _READS):
-                    request = self._numbered(request)
+                    request = self._with_resolved_qid(request)
             except RequestError as error:
                 tag = request_tag(body, self._protocol)
                 if not error.sends_failure or self._state not in INTERRUPTIBLE:
@@ -283,7 +284,7 @@ class ServerConnection:
         except RemoteProtocolError as error:
             raise self._defunct(error) from None
         self._in_flight = request
-        self._row = row
+        self._transition = transition
         return request
 
     def _without_transition(self, body: bytes) -> Event:
@@ -313,7 +314,7 @@ class ServerConnection:
             )
         return self._last_qid + 1
 
-    def _numbered(self, request: Pull | Discard) -> Pull | Discard:
+    def _with_resolved_qid(self, request: Pull | Discard) -> Pull | Discard:
         """Resolve the ``qid`` of a PULL or DISCARD, and check that this result is open."""
         if self._state in _IN_TRANSACTION:
             qid = self._last_qid if request.qid == -1 else request.qid
@@ -348,7 +349,7 @@ class ServerConnection:
             data = self._refuse(asked, response)
         else:
             data = self._answer(asked, response)
-        self._in_flight = self._row = None
+        self._in_flight = self._transition = None
         self._interrupt()
         return data
 
@@ -368,13 +369,13 @@ class ServerConnection:
         ``LocalProtocolError`` if another request, or none, is waiting for its answer.
         """
         asked = self._in_flight
-        row = self._row
-        if not isinstance(asked, _OF_TRANSACTIONS) or row is None:
+        transition = self._transition
+        if not isinstance(asked, _OF_TRANSACTIONS) or transition is None:
             raise LocalProtocolError(
                 "only requests about transactions can be answered with pre-encoded responses"
             )
-        self._state = self._follow_streams(asked, row.success, False)
-        self._in_flight = self._row = None
+        self._state = self._follow_streams(asked, transition.success, False)
+        self._in_flight = self._transition = None
         if self._resets:
             self._interrupt()
         return data
@@ -393,7 +394,7 @@ class ServerConnection:
             )
         self._queued_bytes -= len(queue.popleft()) + QUEUED_MESSAGE_OVERHEAD_BYTES
         self._last_qid = run.qid
-        self._in_flight = self._row = None
+        self._in_flight = self._transition = None
 
     def keep_alive(self) -> bytes:
         """An empty chunk as a keep-alive, or no bytes if none is due.
@@ -406,21 +407,21 @@ class ServerConnection:
         if not isinstance(response, HandshakeReply):
             raise _illegal(response, "a handshake")
         self._greeting = None
-        self._begin()
+        self._finish_handshake()
         if asked.version is None:
             return handshake.encode_manifest(self._preference)
         return handshake.encode_version(asked.version)
 
     def _answer(self, asked: Request, response: Response) -> bytes:
-        row = self._row
-        assert row is not None
+        transition = self._transition
+        assert transition is not None
         if isinstance(response, Success):
-            return self._succeed(asked, response, row)
+            return self._succeed(asked, response, transition)
         if isinstance(response, Failure):
             data = encode_message(response, self.dialect)
             self._streams.clear()
-            self._state = row.failure
-            if row.failure is States.DEFUNCT:
+            self._state = transition.failure
+            if transition.failure is States.DEFUNCT:
                 self._discard_rest()
             return data
         if isinstance(response, Ignored) and self._may_ignore(asked):
@@ -439,14 +440,14 @@ class ServerConnection:
         """Whether a queued RESET allows ignoring this request in the current state."""
         return self._resets > 0 and self._state in INTERRUPTIBLE and not isinstance(asked, Reset)
 
-    def _succeed(self, asked: Request, response: Success, row: StateTransition) -> bytes:
+    def _succeed(self, asked: Request, response: Success, transition: StateTransition) -> bytes:
         metadata = response.metadata
         has_more = metadata.get("has_more") is True
-        if has_more and row.more is None:
+        if has_more and transition.more is None:
             raise LocalProtocolError(
                 f"{asked.tag.name} returns no result, so its response cannot have has_more"
             )
-        state = row.more if has_more and row.more is not None else row.success
+        state = transition.more if has_more and transition.more is not None else transition.success
         dialect = self.dialect
         if isinstance(asked, Hello) and self._wants_utc(asked):
             metadata = {**metadata, "patch_bolt": ["utc"]}
@@ -496,6 +497,7 @@ class ServerConnection:
     # --- interrupts and the end ---------------------------------------------------------------
 
     def _interrupt(self) -> None:
+        """Enter the state INTERRUPTED if a RESET waits and no request is being answered."""
         if self._resets and self._in_flight is None and self._state in INTERRUPTIBLE:
             self._state = States.INTERRUPTED
             self._streams.clear()

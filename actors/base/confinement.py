@@ -21,10 +21,7 @@ MARK: Final = "__confined_to__"  # the attribute that holds one of these names, 
 
 
 def confined_to[Marked](lane: str) -> Callable[[Marked], Marked]:
-    """Only ``lane`` may call this method, or the public methods of this class.
-
-    The mark of a class says nothing about its properties and attributes.
-    """
+    """Mark a method, or all public methods of a class, as callable only from ``lane``."""
 
     def mark(target: Marked) -> Marked:
         setattr(target, MARK, lane)
@@ -34,6 +31,6 @@ def confined_to[Marked](lane: str) -> Callable[[Marked], Marked]:
 
 
 def any_thread[Marked](method: Marked) -> Marked:
-    """Any thread may call this method, although others of its class are confined."""
+    """Mark a method as callable from any thread, although its class is confined to a lane."""
     setattr(method, MARK, None)
     return method

@@ -9,7 +9,10 @@ class ServerTooOld(RayftError):
 
 
 def check_release(release: str, server: str) -> None:
-    """Raise ``ServerTooOld``. ``server`` is the subject of its message."""
+    """Raise ``ServerTooOld`` if ``release`` is not supported.
+
+    ``server`` is the subject of the error's message.
+    """
     if is_before(release, OLDEST_PEER_RELEASE):
         raise ServerTooOld(
             f"{server} runs Rayft {release}, and this version works only with "

@@ -247,13 +247,13 @@ class RaftLog:
             self.commit_index = index
 
     def persisted_to(self, index: int) -> None:
-        """Note that everything up to ``index`` is durable."""
+        """Record that everything up to ``index`` is durable."""
         if index > self.persisted_index:
             assert index <= self.written_index, (index, self.written_index)
             self.persisted_index = index
 
     def applied_to(self, index: int) -> None:
-        """Note that the state machine has everything up to ``index``."""
+        """Record that the state machine has everything up to ``index``."""
         assert index <= self.delivered_index, (index, self.delivered_index)
         self.applied_index = max(self.applied_index, index)
 

@@ -10,7 +10,7 @@ _FILE = re.compile(r"[0-9a-f]{16}-\d+\.(graph|vectors|new|tmp)")
 
 
 def remove_leftovers(root: OpenDirectory) -> None:
-    """Raises ``OSError``."""
+    """Remove the old vector indexes from a data directory. Raises ``OSError``."""
     if not root.is_folder(_FOLDER):
         return
     numbered = [f"{_FOLDER}/{name}" for name in root.names(_FOLDER) if name.isdecimal()]

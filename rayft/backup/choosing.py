@@ -207,7 +207,7 @@ def _add_groups(
     file: Path, additional: Sequence[int], write_group: Callable[[int, Path], None], only: str
 ) -> None:
     """Replace ``file``, a backup of only the first group, with the joined backup of all groups."""
-    parts = {}
+    backups = {}
     errors = {}
     with ExitStack() as files:
         for group in (FIRST_GROUP, *additional):
@@ -219,9 +219,9 @@ def _add_groups(
                 continue
             opened = files.enter_context(file.open("rb"))
             file.unlink()
-            parts[group] = GroupBackup(iter(partial(opened.read, _READ_BYTES), b""))
+            backups[group] = GroupBackup(iter(partial(opened.read, _READ_BYTES), b""))
         try:
-            rows = join(parts, only)
+            rows = join(backups, only)
         except GroupMissing as error:
             reason = errors.get(
                 error.group, "no log of that group is archived for the requested time"

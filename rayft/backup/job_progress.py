@@ -51,20 +51,20 @@ class JobProgress:
         self._change(only_if_known=False)
 
     def begin(self) -> None:
-        """Note that an attempt begins. A job that is failing stays so until it succeeds."""
+        """Record that an attempt begins. A job that is failing stays so until it succeeds."""
         if self._state[0].state is not JobState.FAILING:
             self._change(state=JobState.RUNNING)
 
     def succeed(self, state: JobState, seconds_ago: float = 0.0) -> None:
-        """Note a success, after which the job is in ``state``."""
+        """Record a success, after which the job is in ``state``."""
         self._state = structs.replace(self._state[0], state=state), self._clock() - seconds_ago
 
     def fail(self, error: str) -> None:
-        """Note a failure, after which the job will try again."""
+        """Record a failure, after which the job will try again."""
         self._change(state=JobState.FAILING, error=error)
 
     def record_error(self, error: str) -> None:
-        """Note an error that does not keep the job from working."""
+        """Record an error that does not keep the job from working."""
         self._change(error=error)
 
     def stop(self) -> None:
@@ -72,7 +72,7 @@ class JobProgress:
 
     @contextmanager
     def noting_failure(self) -> Iterator[None]:
-        """Note that the job has failed for good if the ``with`` block raises."""
+        """Record that the job has failed for good if the ``with`` block raises."""
         try:
             yield
         except BaseException as error:

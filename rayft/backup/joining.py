@@ -1,13 +1,13 @@
 """Joins the backups of a cluster's groups into one ordinary backup.
 
-Each group sends a *part*: a backup of the databases that it holds, as of one index of its own log.
-The first group is asked last. Its part supplies the list of databases, with their names and
+Each group sends a backup of the databases that it holds, as of one index of its own log.
+The first group is asked last. Its backup supplies the list of databases, with their names and
 denials, so the saved denials are never older than the data that they protect.
 
-The outlines (header, directory and manifest) of all parts are read before any graph. The parts are
-taken at different times, so a database that moves between groups may be in two parts or in none. If
-it is in two, the copy with the higher move count is used. If it is in none, all groups are asked
-again.
+The outlines (header, directory and manifest) of all these backups are read before any graph. They
+are taken at different times, so a database that moves between groups may be in two of them or in
+none. If it is in two, the copy with the higher move count is used. If it is in none, all groups are
+asked again.
 """
 
 import time
@@ -85,25 +85,27 @@ def cluster_rows(
         with damage_refused(_ANSWER), ExitStack() as results:
             with begin(FIRST_GROUP, {"joins": True}) as answer:
                 rows, first_rows = iter(answer), list[bytes]()
-                catalog = read_outline(read_in_order(_noted(rows, first_rows))).directory.catalog
+                catalog = read_outline(
+                    read_in_order(_recording(rows, first_rows))
+                ).directory.catalog
                 if not catalog.additional_groups:
                     yield from chain(first_rows, rows)
                     return
             numbers = [group.number for group in reversed(catalog.groups)]
             try:
-                parts = {}
+                backups = {}
                 for number in [n for n in numbers if n not in (missing or ())]:
                     try:
-                        parts[number] = GroupBackup(
+                        backups[number] = GroupBackup(
                             results.enter_context(begin(number, {"group": number}))
                         )
                     except GroupUnavailable as error:
                         if missing is None:
                             raise
                         missing[number] = str(error)
-                _check_first_is_newest(parts)
-                _check_none_left_out(parts)
-                joined = join(parts, missing=missing or ())
+                _check_first_is_newest(backups)
+                _check_none_left_out(backups)
+                joined = join(backups, missing=missing or ())
             except _Unsettled:
                 if attempt == ATTEMPTS_MAX:
                     raise
@@ -113,59 +115,59 @@ def cluster_rows(
         pause(PAUSE_SECONDS)
 
 
-def _noted(rows: Iterator[bytes], seen: list[bytes]) -> Iterator[bytes]:
+def _recording(rows: Iterator[bytes], seen: list[bytes]) -> Iterator[bytes]:
     for row in rows:
         seen.append(row)
         yield row
 
 
-def _check_first_is_newest(parts: Mapping[int, GroupBackup]) -> None:
-    version = parts[FIRST_GROUP].directory.catalog.version
-    if any(part.directory.catalog.version > version for part in parts.values()):
+def _check_first_is_newest(backups: Mapping[int, GroupBackup]) -> None:
+    version = backups[FIRST_GROUP].directory.catalog.version
+    if any(backup.directory.catalog.version > version for backup in backups.values()):
         raise _Unsettled(
             "the server that answers for the first group is behind. Use another server"
         )
 
 
-def _check_none_left_out(parts: Mapping[int, GroupBackup]) -> None:
+def _check_none_left_out(backups: Mapping[int, GroupBackup]) -> None:
     """Raise if a group has saved a database that the first group does not list.
 
     That is allowed only if the database was dropped meanwhile, and no replacement of the same name
     is missing from the backup.
     """
-    first = parts[FIRST_GROUP].directory
-    for group, part in parts.items():
+    first = backups[FIRST_GROUP].directory
+    for group, backup in backups.items():
         if group == FIRST_GROUP:
             continue
-        for record in part.saved:
+        for record in backup.saved:
             listed = first.numbered(record.number)
             if listed is not None and listed.created_ms == record.created_ms:
                 continue
-            if part.directory.catalog.cluster_id != first.catalog.cluster_id:
+            if backup.directory.catalog.cluster_id != first.catalog.cluster_id:
                 raise _Unsettled(
                     f"group {group} has the database {record.name}, but the first group has lost "
                     "its record of that database in a recovery. Back up each database separately "
                     "with --database"
                 )
-            successor = first.named(record.name)
-            if successor is not None and _newest_copy(successor, parts) is None:
+            namesake = first.named(record.name)
+            if namesake is not None and _newest_copy(namesake, backups) is None:
                 raise _Unsettled(f"the database {record.name} is being replaced")
 
 
 def join(
-    parts: Mapping[int, GroupBackup], only: str = "", missing: Container[int] = ()
+    backups: Mapping[int, GroupBackup], only: str = "", missing: Container[int] = ()
 ) -> Iterator[bytes]:
     """Merge the groups' backups (``parts``) into one backup, and return its bytes.
 
-    Raises ``BackupRefused`` before the iteration starts if no part contains a listed database.
+    Raises ``BackupRefused`` before the iteration starts if no backup contains a listed database.
     There are two exceptions: if ``only`` names a database, all others may be absent; and the
     databases of the groups in ``missing`` may be absent.
     """
-    first = parts[FIRST_GROUP]
+    first = backups[FIRST_GROUP]
     records = []
     for listed in first.directory:
         try:
-            if (held := _newest_copy(listed, parts)) is not None:
+            if (held := _newest_copy(listed, backups)) is not None:
                 records.append(_with_own_fields(listed, held))
         except _Unsettled as error:
             if isinstance(error, GroupMissing) and error.group in missing:
@@ -173,39 +175,41 @@ def join(
             if not only or only.lower() in listed.names:
                 raise
     directory = first.directory.with_records(records)
-    manifest = _manifest(parts, directory)
-    counts = [parts[record.group].state.counts[record.number] for record in records]
+    manifest = _manifest(backups, directory)
+    counts = [backups[record.group].state.counts[record.number] for record in records]
     head = replace(
         first.head,
         databases=len(records),
         nodes=sum(nodes for nodes, _ in counts),
         relationships=sum(relationships for _, relationships in counts),
         digest=sha256(directory.encode().encode()).hexdigest(),
-        created=max(part.head.created for part in parts.values()),
+        created=max(backup.head.created for backup in backups.values()),
     )
     groups = {record.number: record.group for record in records}
     graphs = [
         (groups[one.number if one.parent is None else one.parent], one.number)
         for one in graph_records(directory, manifest)
     ]
-    return write_pieces(head, directory, manifest, _in_order(parts, graphs))
+    return write_pieces(head, directory, manifest, _in_order(backups, graphs))
 
 
-def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> DatabaseRecord | None:
+def _newest_copy(
+    listed: DatabaseRecord, backups: Mapping[int, GroupBackup]
+) -> DatabaseRecord | None:
     """The record of a database's newest saved copy; None if its group does not know it."""
 
     def newest(directories: Iterable[DatabaseDirectory]) -> DatabaseRecord | None:
         found = filter(None, (one.numbered(listed.number) for one in directories))
         return max(found, key=lambda record: record.move_count, default=None)
 
-    placed = newest(part.directory for part in parts.values()) or listed
-    if placed.group not in parts:
+    placed = newest(backup.directory for backup in backups.values()) or listed
+    if placed.group not in backups:
         raise GroupMissing(placed)
-    holder = parts[placed.group].directory
+    holder = backups[placed.group].directory
     there = holder.numbered(listed.number)
-    if there is None and holder.catalog.version > parts[FIRST_GROUP].directory.catalog.version:
+    if there is None and holder.catalog.version > backups[FIRST_GROUP].directory.catalog.version:
         return None  # the database was dropped after the end of the first group's archived log
-    saved = newest(part.saved for part in parts.values())
+    saved = newest(backup.saved for backup in backups.values())
     # A copy that was saved before the last move would lack writes.
     if there is not None and there.group == placed.group:
         saved = saved if saved is not None and saved.move_count >= there.move_count else None
@@ -223,25 +227,25 @@ def _with_own_fields(record: DatabaseRecord, held: DatabaseRecord) -> DatabaseRe
     return structs.replace(record, group=held.group, move_count=held.move_count)
 
 
-def _manifest(parts: Mapping[int, GroupBackup], directory: DatabaseDirectory) -> Manifest:
+def _manifest(backups: Mapping[int, GroupBackup], directory: DatabaseDirectory) -> Manifest:
     groups = {record.number: record.group for record in directory}
     branches = (
         branch
-        for group, part in parts.items()
-        for branch in part.manifest.branches
+        for group, backup in backups.items()
+        for branch in backup.manifest.branches
         if branch.parent is not None and groups.get(branch.parent) == group
     )
-    omitted = chain.from_iterable(part.manifest.omitted_branches for part in parts.values())
+    omitted = chain.from_iterable(backup.manifest.omitted_branches for backup in backups.values())
     return structs.replace(
-        parts[FIRST_GROUP].manifest,
+        backups[FIRST_GROUP].manifest,
         branches=tuple(branches),
         omitted_branches=tuple(sorted(set(omitted))),
-        groups=tuple(parts[group].state.relative_to(directory) for group in sorted(parts)),
+        groups=tuple(backups[group].state.relative_to(directory) for group in sorted(backups)),
     )
 
 
 def _in_order(
-    parts: Mapping[int, GroupBackup], graphs: Sequence[tuple[int, int]]
+    backups: Mapping[int, GroupBackup], graphs: Sequence[tuple[int, int]]
 ) -> Iterator[tuple[int | None, bytes]]:
     """Merge the groups' backup streams: yield all data blocks first, then each graph's own bytes.
 
@@ -250,8 +254,8 @@ def _in_order(
     """
     places: dict[tuple[int, int], list[tuple[int, int]]] = {graph: [] for graph in graphs}
     with temporary_file() as path, path.open("w+b") as file:
-        for row in zip_longest(*(part.pieces for part in parts.values())):
-            for group, piece in zip(parts, row, strict=True):
+        for row in zip_longest(*(backup.pieces for backup in backups.values())):
+            for group, piece in zip(backups, row, strict=True):
                 if piece is None:
                     continue
                 number, data = piece

@@ -227,7 +227,7 @@ class LogArchiver:
         return bool(self._trouble)
 
     def skip_backup(self) -> None:
-        """Note that the archived log will not be linked to the backup that begins now.
+        """Record that the archived log will not be linked to the backup that begins now.
 
         While archiving fails, this is called instead of ``before_backup``, which would wait for a
         leader.

@@ -64,8 +64,12 @@ class GroupArchive(ExitStack):
 
     def _read(self, group: int) -> tuple[BackupHead, datetime]:
         state, end = self.enter_context(self._state_of(group))
-        for part in state.contents.groups:
-            own = {r.number for r in DatabaseDirectory.decode(part.directory) if r.group == group}
+        for group_state in state.contents.groups:
+            own = {
+                r.number
+                for r in DatabaseDirectory.decode(group_state.directory)
+                if r.group == group
+            }
             for record in state.contents.directory:
                 found = _ArchivedDatabase(record, state, record.number not in own)
                 self._found.setdefault(record.created_ms, []).append(found)
@@ -165,10 +169,10 @@ def _restore(
 
 
 def _described(found: _ArchivedDatabase, present: DatabaseRecord, lost: int) -> str:
-    (part,) = found.state.contents.groups
-    nodes, relationships = part.counts[found.record.number]
+    (group_state,) = found.state.contents.groups
+    nodes, relationships = group_state.counts[found.record.number]
     text = f"restored {present.name} into group {present.group}: "
     text += f"{nodes} nodes and {relationships} relationships"
-    if found.has_left or part.number != lost:
+    if found.has_left or group_state.number != lost:
         text += f", from {found.state.name}, because its last move was not archived"
     return text

@@ -88,7 +88,10 @@ class BackupMaker:
     def __init__(
         self, db: BaseHandle, options: BackupOptions, output: ToolOutput, *, repeats: bool = False
     ) -> None:
-        """With ``repeats``, all errors are ``BackupRefused``, after which a schedule goes on."""
+        """Prepare to make backups through the handle ``db``.
+
+        With ``repeats``, every error is raised as ``BackupRefused``, so that a schedule can go on.
+        """
         self._db = db
         self._options = options
         self._output = output

@@ -126,10 +126,10 @@ class RemoteFolder:
             def upload(files: Any) -> None:
                 if "local" in files.protocol:
                     check_replaceable(Path(self._path, name))
-                with self._staged(files, name, unfinished) as part:
-                    files.put_file(str(local), part)
-                    size = files.info(part)["size"]
-                    with files.open(part, "rb") as file:
+                with self._staged(files, name, unfinished) as staged_path:
+                    files.put_file(str(local), staged_path)
+                    size = files.info(staged_path)["size"]
+                    with files.open(staged_path, "rb") as file:
                         if inspect_file(file, size, self.describe(name)) != head:
                             raise BackupRefused(
                                 f"{self.describe(name)} failed verification: it differs from what "
@@ -150,11 +150,11 @@ class RemoteFolder:
             if _is_object_store(files):
                 files.pipe_file(f"{self._path}/{name}", data)
                 return
-            with self._staged(files, name, f"{name}.part") as part:
+            with self._staged(files, name, f"{name}.part") as staged_path:
                 if self._connections.is_sftp:  # SFTP can pipeline its requests
-                    files.ftp.putfo(BytesIO(data), part)
+                    files.ftp.putfo(BytesIO(data), staged_path)
                 else:
-                    files.pipe_file(part, data)
+                    files.pipe_file(staged_path, data)
 
         self._call(name, upload)
 
@@ -195,14 +195,14 @@ class RemoteFolder:
         If the ``with`` block succeeds, the file ends up as ``name``.
         """
         final = f"{self._path}/{name}"
-        part = f"{self._path}/{unfinished}"
+        staged_path = f"{self._path}/{unfinished}"
         if _is_object_store(files) and _may_exist(files, final):
             try:
-                yield part
-                files.cp_file(part, final)
+                yield staged_path
+                files.cp_file(staged_path, final)
             finally:
                 with suppress(Exception):  # the bucket's policy may forbid deleting
-                    files.rm_file(part)
+                    files.rm_file(staged_path)
             return
         if _is_object_store(files):
             try:
@@ -216,17 +216,17 @@ class RemoteFolder:
         try:
             if self._connections.is_sftp:  # restrict the file to its owner, as for local backups
                 # Some servers do not support file modes.
-                with files.ftp.open(part, "wb") as file, suppress(OSError):
+                with files.ftp.open(staged_path, "wb") as file, suppress(OSError):
                     file.chmod(FILE_MODE)
-            yield part
+            yield staged_path
             if self._connections.is_sftp:
-                _rename_by_sftp(files.ftp, part, final)
+                _rename_by_sftp(files.ftp, staged_path, final)
             else:
-                files.mv(part, final)
+                files.mv(staged_path, final)
         except BaseException as error:
             if not isinstance(error, TimeoutError):
                 with suppress(Exception):  # do not mask the original error
-                    files.rm_file(part)
+                    files.rm_file(staged_path)
             raise
 
     def _call[T](self, name: str, action: Callable[[Any], T]) -> T:

@@ -252,8 +252,8 @@ class _RestoreRun:
         self._choice = choice
         self.targets = _targets(contents, choice)
         head = contents.head
-        is_part = isinstance(head, DatabasesHead) and head.only
-        self.is_whole = not (is_part or choice.only or choice.target)
+        has_one_database = isinstance(head, DatabasesHead) and head.only
+        self.is_whole = not (has_one_database or choice.only or choice.target)
         self._present = read_directory(db)
         self.access.record_databases(self._present)
         # Maps each name and alias in the cluster to the name of its database.

@@ -37,7 +37,11 @@ WAIT_SECONDS_MAX = 120.0
 
 @contextmanager
 def _nothing_done() -> Iterator[None]:
-    """Only END changes a graph, so the outcome of an upload's other statements does not matter."""
+    """Treat an unknown outcome within the block as a plain failure.
+
+    Only RESTORE DATABASE END changes a graph, so the outcome of the other statements does not
+    matter.
+    """
     try:
         yield
     except QueryError as error:

@@ -372,6 +372,10 @@ class Gateway:
             self._close_channel(gone)
 
     def _meet(self, newcomer: Introduction) -> bool:
+        """Start using a chosen process, with a channel if it is a server.
+
+        Return whether it is new.
+        """
         if newcomer.process_key not in self._chosen or not self._router.meet(newcomer):
             return False
         if newcomer.kind == "gateway" and self._audit is None:
@@ -392,6 +396,7 @@ class Gateway:
         return True
 
     def _learn_login_requirement(self, other: Introduction) -> None:
+        """Require logins if another gateway of the cluster does."""
         if other.open:
             self._provisional.discard(other.server_id)
         elif other.provisional:
@@ -438,7 +443,7 @@ class Gateway:
             log.error("cannot store that logins are required", reason=str(error))
 
     def _record_local(self, local: Introduction) -> None:
-        """Note that a server runs on the gateway's machine."""
+        """Record that a server runs on the gateway's machine."""
         router = self._router.in_group(local.group)
         if (server := router.view.servers.get(local.server_id)) is not None:
             server.shares_processors = usable_cores() < SPREAD_READS_PROCESSORS_MIN
@@ -518,6 +523,7 @@ class Gateway:
                 return False
 
     async def _make_administrator(self) -> None:
+        """Create the configured first administrator, if the cluster needs one."""
         if not self._bolt.authentication.enabled:
             self.notice = _STILL_REQUIRED if self._frontend.authenticator.requires_login else ""
             return
@@ -594,6 +600,7 @@ class Gateway:
         return [seen[:4] for seen in stored_last_seen(directory)]
 
     async def _housekeeping(self) -> None:
+        """Do the periodic work each second, and exit if the supervisor is gone."""
         assert self._listener is not None
         while True:
             await asyncio.sleep(seconds_to_round(1.0))

@@ -22,9 +22,9 @@ from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
 # A slow server is at least this many times slower than the best other one.
 SLOWER = 4
 # A decision is kept until its figure has fallen to this fraction of the threshold.
-RECOVERED_PART = 0.5
+RECOVERED_FRACTION = 0.5
 # A server's links lose packets if this fraction of the probes on each of them is late.
-LATE_PART = 0.12
+LATE_FRACTION = 0.12
 # A sync or a probe wakes threads about this often, and each wake-up may be delayed.
 _WAKE_UPS = 6
 
@@ -42,7 +42,7 @@ class Cause(StrEnum):
 
 
 class HealthProblem(Struct, array_like=True, frozen=True):
-    """The decision on one server. ``text`` has the cause, the figure and the remedy."""
+    """The problem of an unhealthy server. ``text`` has the cause, the figure and the remedy."""
 
     cause: str  # a ``Cause``, or a word that a later release has added
     text: str
@@ -88,17 +88,20 @@ class Evidence(Struct, frozen=True):
         return Link(
             min(link.round_trip_ms for link in found),
             min(link.best_ms for link in found),
-            fmean(link.late_part for link in found),
+            fmean(link.late_fraction for link in found),
         )
 
     def best_link(self, server: int) -> Link:
-        """The best of each figure among a server's links. One bad link has two possible causes."""
+        """Return the best value of each figure among a server's links.
+
+        A single bad link blames neither of its ends.
+        """
         others = (other for other in self.figures if other != server)
         links = [link for other in others if (link := self.link(server, other))]
         return Link(
             min((link.round_trip_ms for link in links), default=0.0),
             min((link.best_ms for link in links), default=0.0),
-            min((link.late_part for link in links), default=0.0),
+            min((link.late_fraction for link in links), default=0.0),
         )
 
 
@@ -110,14 +113,14 @@ def judge(
     """Return the gravest problem of each unhealthy server. ``before`` is the previous result."""
     links = {server: evidence.best_link(server) for server in evidence.figures}
     blocked = _blocked(evidence, before, thresholds)
-    decision = {}
+    problems = {}
     for server in sorted({*evidence.figures, *evidence.waits_ms, *blocked}):
         earlier = before[server].cause if server in before else ""
         case = _Case(server, evidence, links, earlier, thresholds)
         found = blocked.get(server) or case.hung()
         if found := found or (case.slow() if server in evidence.figures else None):
-            decision[server] = found
-    return decision
+            problems[server] = found
+    return problems
 
 
 def _blocked(
@@ -164,7 +167,7 @@ def _blocked(
 
 
 def noise_ms(figures: Figures) -> float:
-    """How much of a measured time the delays of the server's own threads may explain."""
+    """Return how much of a measured time may be due to delays of the server's own threads."""
     return _WAKE_UPS * figures.loop_delay_ms
 
 
@@ -221,13 +224,13 @@ class _Case(Struct, frozen=True):
         # A slow host also delays syncs and probes, so it is examined first.
         return self._slow_host() or self._slow_disk() or self._slow_network()
 
-    def _part(self, cause: Cause) -> float:
+    def _hysteresis(self, cause: Cause) -> float:
         """The factor for the thresholds of a cause, which keeps a decision from flapping."""
-        return RECOVERED_PART if self.earlier == cause else 1.0
+        return RECOVERED_FRACTION if self.earlier == cause else 1.0
 
     def _stands_out(self, value: float, least: float, others: list[float], cause: Cause) -> bool:
         """Whether a figure is beyond its threshold, and far beyond the best of ``others``."""
-        return bool(others) and value >= self._part(cause) * max(least, SLOWER * min(others))
+        return bool(others) and value >= self._hysteresis(cause) * max(least, SLOWER * min(others))
 
     def _others(self, figure: Callable[[Figures], float]) -> list[float]:
         found = self.evidence.figures.items()
@@ -261,7 +264,7 @@ class _Case(Struct, frozen=True):
         # If all disks become slow at once, the others' medians may not show it yet.
         others = self._others(lambda f: max(f.disk.usual_ms, f.disk.latest_ms, f.disk_wait_ms))
         if self._stands_out(usual_ms, self.thresholds.slow_ms, others, cause) or (
-            usual_ms >= self._part(cause) * self.thresholds.very_slow_ms
+            usual_ms >= self._hysteresis(cause) * self.thresholds.very_slow_ms
         ):
             return HealthProblem(
                 cause, f"its disk takes {_time(own.disk.usual_ms)} to sync. {remedy}"
@@ -286,13 +289,13 @@ class _Case(Struct, frozen=True):
                 f"its round trips to the other servers take {_time(link.round_trip_ms)}, and once "
                 f"took {_time(link.best_ms)}. Check its network",
             )
-        late_parts = [one.late_part for one in others]
-        is_late = self._stands_out(link.late_part, LATE_PART, late_parts, cause)
+        late_fractions = [one.late_fraction for one in others]
+        is_late = self._stands_out(link.late_fraction, LATE_FRACTION, late_fractions, cause)
         if is_late and noise < self.thresholds.late_probe_ms:
             return HealthProblem(
                 cause,
-                f"{link.late_part:.0%} of its round trips to the other servers are delayed. Check "
-                "its network for lost packets",
+                f"{link.late_fraction:.0%} of its round trips to the other servers are delayed. "
+                "Check its network for lost packets",
             )
         return None
 

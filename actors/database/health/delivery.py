@@ -75,7 +75,7 @@ class DeliveryMeter:
         self._thinness = 1.0
 
     def heard(self, now_ms: float) -> None:
-        """Note at a look that some member has heard the peer since the last one."""
+        """Record at a look that some member has heard the peer since the last one."""
         if self.heard_ms > -inf:
             since_ms = max(self.heard_ms, self.stalled_ms)
             self._clock_ms += min(now_ms - since_ms, self._thresholds.unheard_ms)

@@ -22,7 +22,8 @@ class Link(Struct, array_like=True, frozen=True):
 
     round_trip_ms: float  # the shortest of the last seconds
     best_ms: float  # the shortest since both servers started
-    late_part: float = 0.0  # the fraction of recent probes that took much longer than the shortest
+    # The fraction of recent probes that took much longer than the shortest.
+    late_fraction: float = 0.0
 
 
 class Figures(Struct, array_like=True, frozen=True):

@@ -62,7 +62,7 @@ class Situation(Struct, frozen=True):
     leader: Candidate
     others: Sequence[Candidate]
     evidence: Evidence
-    decision: Mapping[int, HealthProblem]
+    problems: Mapping[int, HealthProblem]
     # If an operator has chosen this leader: its distance at that time. Otherwise None.
     chosen_at_ms: float | None = None
     thresholds: Thresholds = THRESHOLDS
@@ -80,12 +80,12 @@ def majority_distance_ms(trips_ms: Collection[float | None], voter_count: int) -
 
 def ranking(situation: Situation) -> list[Candidate]:
     """The other candidates, the best successor first."""
-    decision = situation.decision
+    problems = situation.problems
     thresholds = situation.thresholds
 
     def health_and_preference(one: Candidate) -> tuple[int, ...]:
-        is_hung = one.server in decision and decision[one.server].is_hung
-        is_unhealthy = one.server in decision
+        is_hung = one.server in problems and problems[one.server].is_hung
+        is_unhealthy = one.server in problems
         faults = is_hung, not one.is_current, one.has_problem, is_unhealthy, one.has_failed
         return *faults, one.preference
 
@@ -111,10 +111,10 @@ def better_leader(situation: Situation) -> Move | None:
 
 def _advantage(candidate: Candidate, situation: Situation) -> Reason | None:
     leader = situation.leader
-    decision = situation.decision
+    problems = situation.problems
     evidence = situation.evidence
-    own = decision.get(leader.server)
-    theirs = decision.get(candidate.server)
+    own = problems.get(leader.server)
+    theirs = problems.get(candidate.server)
     is_healthier = own and is_clearly_healthier(
         candidate.server, leader.server, own.cause, evidence
     )
@@ -189,7 +189,7 @@ class TransferBackoff:
         return True
 
     def end_term(self, now_ms: float) -> None:
-        """Note that this server no longer leads."""
+        """Record that this server no longer leads."""
         if self.tried:
             self._moves = min(self._recent_moves(now_ms) + 1, _DOUBLINGS_MAX)
             self._moved_ms = now_ms

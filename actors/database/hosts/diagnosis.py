@@ -187,7 +187,10 @@ def _member_state(
 
 
 def _is_host_of(host: HostReport, member: ConfiguredMember) -> bool:
-    """A report without an address is that of a machine with several servers."""
+    """Whether a report is from a member's host.
+
+    A report without an address is that of a machine with several servers.
+    """
     if host.address:
         return host.address == member.address
     return any(log.server_id == member.server_id for log in host.logs)

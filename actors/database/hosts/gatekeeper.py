@@ -121,12 +121,12 @@ class Gatekeeper:
         return [one for one in known if (one.kind, one.group) == ("server", group)]
 
     def _forget_earlier(self, newcomer: Introduction) -> None:
-        for process_key in list(self._candidates):
-            if (
-                process_key[:5] == newcomer.process_key[:5]
-                and process_key[5] < newcomer.incarnation
-            ):
-                del self._candidates[process_key]
+        """Forget the earlier incarnations of a process that has just been introduced."""
+        for key in list(self._candidates):
+            is_same_process = key[:5] == newcomer.process_key[:5]
+            incarnation = key[5]
+            if is_same_process and incarnation < newcomer.incarnation:
+                del self._candidates[key]
 
     def _judge(self, candidate: _Candidate) -> None:
         self._expel_if_foreign(candidate)
@@ -169,7 +169,10 @@ class Gatekeeper:
 
 
 def _is_named(other: Introduction) -> bool:
-    """Whether asking would tell no more. A host of additional groups may never have a first log."""
+    """Whether a process's cluster is known, so that asking it again would tell no more.
+
+    A host that is only in additional groups may never have a log of the first group.
+    """
     return bool(other.cluster_id or (other.family and not other.group))
 
 

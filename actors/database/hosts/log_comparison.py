@@ -19,7 +19,10 @@ class Surplus(NamedTuple):
 
 
 def surplus(log: LogReport, other: LogReport) -> Surplus:
-    """What ``log`` has beyond ``other``. Both are of one cluster, or of its recovery."""
+    """Count the entries that ``log`` has and ``other`` lacks.
+
+    Both logs are of one cluster, or of that cluster and one that was recovered from it.
+    """
     has_left = log.state is State.FORKED and other.state is not State.FORKED
     common = _common_index(log, other)
     is_ahead = log.end > other.end if log.runs and other.runs else log.last_index > common

@@ -165,7 +165,10 @@ def stored_origin(path: Path) -> LogReport | None:
 
 
 def _file_signatures(path: Path) -> Iterator[tuple[str, int, int]]:
-    """Each file of a log only grows, or is replaced by another."""
+    """Yield values that change whenever one of a log's files does.
+
+    A file of a log only grows, or is replaced by another.
+    """
     for folder in (path / "raft", path / "snapshots"):
         with suppress(FileNotFoundError), os.scandir(folder) as files:
             for file in files:

@@ -29,12 +29,12 @@ CANDIDATES_MAX = 8
 class _Group:
     """The decisions that the servers of one group have announced about one another."""
 
-    own: PeerDecisions | None = None  # the last word of the gateway's own server
+    own: PeerDecisions | None = None  # the latest decisions of the gateway's own server
     # By server id: what that server has accepted in any of its incarnations, and what the gateway
-    # has taken on the word of others since.
+    # has accepted provisionally since, on the decisions of others.
     accepted: dict[int, IncarnationName] = field(default_factory=dict)
-    borrowed: dict[int, IncarnationName] = field(default_factory=dict)
-    # The last words of the others, by server id and directory.
+    provisional: dict[int, IncarnationName] = field(default_factory=dict)
+    # The latest decisions of the other servers, by server id and directory.
     others: dict[tuple[int, str], tuple[ClusterName, PeerDecisions]] = field(default_factory=dict)
     chosen: dict[int, Introduction] = field(default_factory=dict)  # the last choice for each id
 
@@ -77,34 +77,28 @@ class Roster:
                 known.accepted = {incarnation[0]: incarnation for incarnation in stored(group)}
 
     def introduce(self, newcomer: Introduction) -> None:
+        """Record a process as a candidate. Only the newest few of each position are kept."""
         if newcomer.format < formats.OLDEST_PEER:
             return
         self._candidates[newcomer.process_key] = newcomer
-        same_process = [
-            process_key
-            for process_key in self._candidates
-            if process_key[:4] == newcomer.process_key[:4]
-        ]
-        idle = [
-            process_key
-            for process_key in same_process
-            if not self._is_in_use(self._candidates[process_key])
-        ]
-        for process_key in idle[:-CANDIDATES_MAX]:
-            del self._candidates[process_key]
+        position = newcomer.process_key[:4]  # the kind, group, server id and process number
+        competing = [key for key in self._candidates if key[:4] == position]
+        idle = [key for key in competing if not self._is_in_use(self._candidates[key])]
+        for key in idle[:-CANDIDATES_MAX]:
+            del self._candidates[key]
 
     def forget(self, ended: Introduction) -> None:
         """Record that a process has ended."""
         self._candidates.pop(ended.process_key, None)
         if ended.kind == "server":
             others = self._groups[ended.group].others
-            if (word := others.get(ended.incarnation_name[:2])) and word[
-                1
-            ].judge == ended.incarnation_name:
-                del others[ended.incarnation_name[:2]]
+            id_and_directory = ended.incarnation_name[:2]
+            _, decisions = others.get(id_and_directory, (None, None))
+            if decisions is not None and decisions.judge == ended.incarnation_name:
+                del others[id_and_directory]
 
     def hear(self, group: int, name: ClusterName, decisions: PeerDecisions) -> bool:
-        """Take a server's decisions and its cluster; return whether they are new."""
+        """Record a server's decisions and its cluster, and return whether they are new."""
         known = self._groups[group]
         if not self._is_own(decisions.judge[0], decisions.command):
             before = known.others.get(decisions.judge[:2])
@@ -116,9 +110,9 @@ class Roster:
         for incarnation in decisions.accepted:
             if known.accepted.get(incarnation[0]) != incarnation:
                 known.accepted[incarnation[0]] = incarnation
-                known.borrowed.pop(incarnation[0], None)
-        known.borrowed = {
-            server: one for server, one in known.borrowed.items() if one not in decisions.refused
+                known.provisional.pop(incarnation[0], None)
+        known.provisional = {
+            server: one for server, one in known.provisional.items() if one not in decisions.refused
         }
         return True
 
@@ -142,7 +136,7 @@ class Roster:
             known = self._groups[group]
             known.chosen[server_id] = one
             if one.incarnation_name != known.accepted.get(server_id):
-                known.borrowed[server_id] = one.incarnation_name
+                known.provisional[server_id] = one.incarnation_name
         # If a clock was set back, the process that has ended is chosen until that is noticed.
         gateways = (one for one in self._candidates.values() if one.kind == "gateway")
         in_use = sorted(filter(self._is_in_use, gateways), key=lambda one: one.incarnation)
@@ -162,13 +156,15 @@ class Roster:
         if known.own is not None and incarnation in known.own.refused:
             return True
         if (
-            self._has_judge(group)
+            self._can_own_server_decide(group)
             or incarnation[0] == self._home
             or self._is_accepted_by_peers(group, incarnation)
         ):
             return False
-        is_listed = incarnation == self._own_list(group).get(incarnation[0])
-        return not is_listed and any(incarnation in one.refused for one in self._words(group))
+        is_listed = incarnation == self._accepted_by_own_server(group).get(incarnation[0])
+        return not is_listed and any(
+            incarnation in one.refused for one in self._peer_decisions(group)
+        )
 
     def _is_accepted(self, server: Introduction) -> bool:
         group = server.group
@@ -178,23 +174,27 @@ class Roster:
         if self.is_refused(group, incarnation):
             return False
         known = self._groups[group]
-        if incarnation in (known.accepted.get(incarnation[0]), known.borrowed.get(incarnation[0])):
+        if incarnation in (
+            known.accepted.get(incarnation[0]),
+            known.provisional.get(incarnation[0]),
+        ):
             return True
-        if self._has_judge(group):
+        if self._can_own_server_decide(group):
             return False
-        return incarnation[0] not in self._own_list(group) or self._is_accepted_by_peers(
-            group, incarnation
-        )
+        is_new_id = server.server_id not in self._accepted_by_own_server(group)
+        return is_new_id or self._is_accepted_by_peers(group, incarnation)
 
     def _rank(self, server: Introduction) -> tuple[bool, int]:
-        """Of several accepted incarnations of one id, the others have ended, if not yet visibly."""
+        """Return the sort key by which the newest accepted incarnation of a server id wins.
+
+        The others have ended, even if the gateway has not noticed that yet.
+        """
         known = self._groups[server.group]
         if server.server_id == self._home:
             return True, server.incarnation
-        if self._has_judge(server.group):
-            return server.incarnation_name == known.borrowed.get(
-                server.server_id
-            ), server.incarnation
+        if self._can_own_server_decide(server.group):
+            is_provisional = server.incarnation_name == known.provisional.get(server.server_id)
+            return is_provisional, server.incarnation
         return self._is_accepted_by_peers(server.group, server.incarnation_name), server.incarnation
 
     def _is_in_use(self, other: Introduction) -> bool:
@@ -206,25 +206,26 @@ class Roster:
         servers = (known.chosen.get(other.server_id) for known in self._groups.values())
         return any(one is not None and one.command == other.command for one in servers)
 
-    def _has_judge(self, group: int) -> bool:
+    def _can_own_server_decide(self, group: int) -> bool:
+        """Whether the gateway's own server answers, and has announced its decisions."""
         return self._groups[group].own is not None and self._is_answering(group)
 
-    def _own_list(self, group: int) -> dict[int, IncarnationName]:
+    def _accepted_by_own_server(self, group: int) -> dict[int, IncarnationName]:
         return self._groups[group].accepted if group in self._own_groups else {}
 
     def _is_accepted_by_peers(self, group: int, incarnation: IncarnationName) -> bool:
-        return any(incarnation in one.accepted for one in self._words(group))
+        return any(incarnation in one.accepted for one in self._peer_decisions(group))
 
-    def _words(self, group: int) -> list[PeerDecisions]:
+    def _peer_decisions(self, group: int) -> list[PeerDecisions]:
         """Return the decisions of the other servers whose directories the own server accepts."""
         known = self._groups[group]
-        listed = self._own_list(group)
+        listed = self._accepted_by_own_server(group)
         refused = known.own.refused if known.own else ()
         return [
-            word
-            for (server_id, directory), (name, word) in known.others.items()
-            if server_id != self._home and word.judge not in refused
-            if directory == listed.get(server_id, word.judge)[1]
+            decisions
+            for (server_id, directory), (name, decisions) in known.others.items()
+            if server_id != self._home and decisions.judge not in refused
+            if directory == listed.get(server_id, decisions.judge)[1]
             if not is_foreign(self._cluster_binding.name(group), name)
         ]
 
@@ -235,6 +236,9 @@ class Roster:
         return is_foreign(self._cluster_binding.name(other.group), self._name_of(other))
 
     def _name_of(self, other: Introduction) -> ClusterName:
-        """A process's cluster, which it may have got since it was introduced."""
-        word = self._groups[other.group].others.get(other.incarnation_name[:2])
-        return word[0] if word and word[1].judge == other.incarnation_name else other.cluster
+        """Return a process's cluster, which it may have joined since it was introduced."""
+        announced = self._groups[other.group].others.get(other.incarnation_name[:2])
+        if announced is None:
+            return other.cluster
+        name, decisions = announced
+        return name if decisions.judge == other.incarnation_name else other.cluster

@@ -127,7 +127,7 @@ type Decision = Start | AskLeader | Wait | Refuse
 
 
 def decide(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
-    """What a host does next, after it could be called for ``listened_seconds``."""
+    """Decide what a host does next, after it has listened for calls for ``listened_seconds``."""
     directory = current_directory(host)
     if _is_hidden(host, directory):
         return Refuse(
@@ -165,7 +165,7 @@ def _awaits_volume(host: Host) -> bool:
 
 
 def own_report(host: Host, decision: Decision | None = None) -> HostReport:
-    """What a host reports while it runs no server, after its last decision. It lacks the logs."""
+    """Build the report of a host that runs no server, without its logs."""
     directory = current_directory(host)
     is_member = directory is not None and directory.has_data
     state = State.STARTING if is_member else State.EMPTY
@@ -223,7 +223,10 @@ def current_directory(host: Host) -> Directory | None:
 
 
 def _own(host: Host) -> list[Directory]:
-    """With ``--replace_if_empty``, all directories except those of the file's other entries."""
+    """Return the directories that may belong to this host's server.
+
+    With ``--replace_if_empty``, those are all but the directories of the file's other entries.
+    """
     if not host.replaces:
         return [one for one in host.directories if one.server_id == host.entry.server_id]
     others = {one.server_id: member_address(one) for one in host.listed.members}
@@ -469,7 +472,10 @@ def _closed(found: Diagnosis) -> str:
 
 
 def _unanswered_holders(host: Host, peers: Sequence[HostReport]) -> str:
-    """This includes the holders that a peer has just reported, and that were not asked yet."""
+    """Describe the hosts that have had data and have not answered.
+
+    That includes those which a peer has just reported, and which were not asked yet.
+    """
     answered = {one.endpoint for one in peers if not one.is_silent}
     endpoints = (one for one in holders_after(host, peers) if one not in answered)
     return ", ".join(one.removeprefix("tcp:") for one in endpoints)

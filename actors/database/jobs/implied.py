@@ -60,7 +60,7 @@ def unnamed_archive_id(group: int) -> str:
 
 
 def with_archive(jobs: Jobs, archived_ms: int, now_ms: int, group: int) -> Jobs:
-    """Note that the log is archived up to ``archived_ms``, unless the archive reports itself."""
+    """Record that the log is archived up to ``archived_ms``, unless the archive reports itself."""
     if any(job.kind is JobKind.ARCHIVE and job.name for job in jobs.values()):
         return jobs
     id = unnamed_archive_id(group)

@@ -594,7 +594,7 @@ class Administrator:
                 self._silent_ms,
                 now_ms,
                 self._unhealthy(),
-                self.health.decision,
+                self.health.problems,
                 has_users=self._has_users(),
                 with_notes=pending.request.with_notes,
             )
@@ -607,7 +607,7 @@ class Administrator:
 
     def _refuse(self, pending: _Pending, reason: RefusalReason | None) -> None:
         code, message = refusal_text(
-            pending.statement, reason, self._core, self.met, self.health.decision
+            pending.statement, reason, self._core, self.met, self.health.problems
         )
         self._fail(pending.gateway, pending.request, message, code)
         if isinstance(pending.statement, c.AddServer | c.ReplaceServer):

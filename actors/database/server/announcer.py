@@ -57,7 +57,7 @@ class Announcer:
         # The arguments last passed to each announcing function.
         self._told: dict[Callable[..., None], tuple[Any, ...]] = {}
         self._unheard_due = False  # set once per sweep, because finding silent members takes time
-        # As of the last last-seen records that it has sent as leader.
+        # The membership when this leader last sent its last-seen records.
         self._membership = core.membership
 
     @confined_to(LOOP)
@@ -90,6 +90,7 @@ class Announcer:
 
     @any_thread
     def sweep(self) -> None:
+        """Tell the leader whom this server reaches, and have silent members looked for again."""
         self._unheard_due = True
         self._tell_connected()
 
@@ -125,12 +126,12 @@ class Announcer:
             unapplied = self._core.commit_index - self._core.applied_index
             self._send(leader, Connected(self._links.connected(), unapplied))
 
-    def _tell(self, tell: Callable[..., None], *news: Any) -> bool:
+    def _tell(self, tell: Callable[..., None], *arguments: Any) -> bool:
         """Announce a value if it has changed, and return whether it has."""
         told = self._told  # ``announce_again`` may replace it meanwhile
-        if is_new := told.get(tell) != news:
-            told[tell] = news
-            tell(*news)
+        if is_new := told.get(tell) != arguments:
+            told[tell] = arguments
+            tell(*arguments)
         return is_new
 
     def _log_leader(self) -> None:

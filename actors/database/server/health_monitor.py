@@ -46,7 +46,7 @@ from rayft.actors.raft.quorum import majority
 from rayft.actors.raft.ready import ProgressState, ProgressStatus, RaftStatus, Role
 
 # A round trip is announced again when it has changed by this fraction, and by this many ms.
-ANNOUNCED_CHANGE_PART = 0.25
+ANNOUNCED_CHANGE_FRACTION = 0.25
 ANNOUNCED_CHANGE_MS = 2.0
 # A follower may need this long for the first large entry under way to it, on a very bad link.
 ENTRY_BYTES_MAX = 2**20
@@ -68,7 +68,7 @@ class MonitorSettings:
 
 
 class MonitorPorts(Struct, frozen=True, kw_only=True):
-    """The effects that a monitor needs."""
+    """The callbacks through which a ``HealthMonitor`` reaches the rest of its server."""
 
     clock: Callable[[], float] = float
     written_bytes: Callable[[], int] = int  # see ``DiskMeter``
@@ -102,7 +102,7 @@ class HealthMonitor:
         self.due_ms = 0  # when the next look is due
         # The results of the last look. They are replaced as a whole, so any thread may read them.
         self.evidence = Evidence({core.server_id: Figures()}, {})
-        self.decision: Mapping[int, HealthProblem] = {}
+        self.problems: Mapping[int, HealthProblem] = {}
         self.announcement = GroupHealth()
         self.distance_ms: float | None = None  # this server's round trip to a majority
         self._peers: dict[int, _Peer] = {}
@@ -143,13 +143,13 @@ class HealthMonitor:
             )
 
     def record_stall(self, server: int, now_ms: int) -> None:
-        """Note that a peer, or this server, has been stalled until now."""
+        """Record that a peer, or this server, has been stalled until now."""
         for other, peer in self._peers.items():
             if server in (other, self._core.server_id):
                 peer.delivery.stalled_ms = now_ms
 
     def accompany(self, server: int, size: int) -> Probe | None:
-        """Note that a bulk message leaves now, and return the probe for its envelope, if any."""
+        """Record that a bulk message leaves now, and return the probe for its envelope, if any."""
         peer = self._peers.get(server)
         return peer.delivery.accompany(size) if peer else None
 
@@ -157,17 +157,20 @@ class HealthMonitor:
         """The probes that the caller must send at once as bulk traffic, with their receivers."""
         has_looked = self._has_looked
         self._has_looked = False
-        peers = self._peers.items() if has_looked else ()
+        if not has_looked:
+            return []
+        peers = self._peers.items()
         return [(server, probe) for server, peer in peers if (probe := peer.delivery.due_probe())]
 
     def record_choice(self, server: int) -> None:
-        """Note that an operator tells this leader to hand over to ``server``, or with 0 to any."""
+        """Record an operator's request to hand over to ``server``, or with 0 to any server."""
         stays = server == self._core.server_id
         self._learn(Choice(self._choice.number + 1, self._core.term + (not stays), server))
         if stays:
             self._first_distance_ms = self._latest_distance_ms()
 
     def _learn(self, choice: Choice) -> None:
+        """Adopt an operator's choice of a leader, if it is newer than the known one."""
         if choice <= self._choice:
             return
         self._choice = choice
@@ -185,7 +188,7 @@ class HealthMonitor:
     # ----------------------------------------------------------------- looking
 
     def turn(self, now_ms: int, met: Mapping[int, PeerRecord]) -> None:
-        """Take a look if one is due, or if this server has won or lost the leadership."""
+        """Run a health check if one is due, or if this server has won or lost the leadership."""
         core = self._core
         led_term = core.term if core.role is Role.LEADER else 0
         if led_term != self._led_term:
@@ -206,8 +209,8 @@ class HealthMonitor:
         learners = frozenset(core.membership.ids).difference(core.membership.voters)
         self.evidence = Evidence(figures, waits_ms, core.leader, learners)
         self.heard, self._heard_by_others, self._has_looked = set(), set(), True
-        before = self.decision
-        self.decision = self._judge(now_ms)
+        before = self.problems
+        self.problems = self._judge(now_ms)
         if not led_term:
             self.distance_ms = self._distance_ms(core.server_id, self._working(None))
             self._tell_core(())
@@ -222,8 +225,8 @@ class HealthMonitor:
             self._move(situation, answering, now_ms)
 
     def _judge(self, now_ms: int) -> dict[int, HealthProblem]:
-        """The decision on the figures, and on members that have not been well for long."""
-        found = judge(self.evidence, self.decision, self._thresholds)
+        """Return the current problems, and keep those of members that have only just recovered."""
+        found = judge(self.evidence, self.problems, self._thresholds)
         since_ms = now_ms - self._thresholds.recovery_ms
         members = self._core.membership.ids
         recent_ms = {
@@ -232,12 +235,13 @@ class HealthMonitor:
         self._unhealthy_ms = recent_ms | dict.fromkeys(found, now_ms)
         kept = {
             server: one
-            for server, one in self.decision.items()
+            for server, one in self.problems.items()
             if server in recent_ms and (not one.is_hung or one.cause == Cause.BLOCKED_NETWORK)
         }
         return kept | found
 
     def _probe(self, now_ms: int, met: Mapping[int, PeerRecord]) -> None:
+        """Probe the disk if it is idle, and each peer whose last probe has ended."""
         if self.disk.is_idle(now_ms):
             self._ports.probe_disk()
         earlier = self._peers
@@ -302,14 +306,14 @@ class HealthMonitor:
         return peer is not None and peer.delivery.overdue_ms >= self._thresholds.unheard_ms
 
     def _own_cause(self) -> str:
-        own = self.decision.get(self._core.server_id)
+        own = self.problems.get(self._core.server_id)
         return str(own.cause) if own else ""
 
     def _is_up(self, seen: ProgressStatus, now_ms: int) -> bool:
         return now_ms - seen.heard_ms <= self.settings.silent_ms
 
     def _hung(self) -> frozenset[int]:
-        return frozenset(server for server, problem in self.decision.items() if problem.is_hung)
+        return frozenset(server for server, problem in self.problems.items() if problem.is_hung)
 
     def _working(self, answering: set[int] | None) -> set[int]:
         """The voters that count for a majority. Without ``answering``, those that report."""
@@ -329,15 +333,16 @@ class HealthMonitor:
         return inf if distance_ms is None else distance_ms
 
     def _tell_core(self, successors: tuple[int, ...]) -> None:
+        """Tell the Raft core which members are hung or blocked, and who should take over."""
         own = self._core.server_id
-        decision = self.decision
-        blocked = {server for server, one in decision.items() if one.cause == Cause.BLOCKED_NETWORK}
+        problems = self.problems
+        blocked = {server for server, one in problems.items() if one.cause == Cause.BLOCKED_NETWORK}
         if len(self._working(None)) < majority(len(self._core.membership.voters)):
             blocked &= {own}  # a blocked leader is better than none
         hung = self._hung()
-        if own in decision and decision[own].is_blocked:
+        if own in problems and problems[own].is_blocked:
             hung -= {own}  # a hung server never campaigns, and this one may have to
-        fitness = Fitness(successors, hung, own in decision, frozenset(blocked))
+        fitness = Fitness(successors, hung, own in problems, frozenset(blocked))
         if fitness != self._fitness:
             self._fitness = fitness
             self._core.step(fitness)
@@ -380,12 +385,13 @@ class HealthMonitor:
             candidate(own, True),
             others,
             self.evidence,
-            self.decision,
+            self.problems,
             chosen_at_ms,
             self._thresholds,
         )
 
     def _move(self, situation: Situation, answering: set[int], now_ms: int) -> None:
+        """Transfer the leadership, or step down, if another server should lead."""
         core = self._core
         membership = self._core.membership
         # A new leader takes all followers for answering until their first time-out.
@@ -423,12 +429,12 @@ class HealthMonitor:
         return waited_ms >= self._thresholds.resign_ms
 
     def _log_changes(self, before: Mapping[int, HealthProblem], answering: set[int]) -> None:
-        for server, problem in self.decision.items():
+        for server, problem in self.problems.items():
             if server not in before or before[server].cause != problem.cause:
                 cause = str(problem.cause)
                 text = problem.text
                 log.warning("a server is unhealthy", server=server, cause=cause, reason=text)
-        for server in (before.keys() - self.decision.keys()) & answering:
+        for server in (before.keys() - self.problems.keys()) & answering:
             log.info("a server has recovered", server=server, cause=str(before[server].cause))
 
     def _update_announcement(self, answering: set[int]) -> None:
@@ -436,7 +442,7 @@ class HealthMonitor:
         voters = self._core.membership.voters
         problems = {
             server: old if (old := told.problems.get(server)) and old.cause == new.cause else new
-            for server, new in self.decision.items()
+            for server, new in self.problems.items()
         }
         needed = majority(len(voters))
         is_blocked = len(self._working(answering)) < needed <= len(answering.intersection(voters))
@@ -466,7 +472,9 @@ class HealthMonitor:
 
 
 def _steadied(new_ms: float, old_ms: float) -> float:
-    is_close = isclose(new_ms, old_ms, rel_tol=ANNOUNCED_CHANGE_PART, abs_tol=ANNOUNCED_CHANGE_MS)
+    is_close = isclose(
+        new_ms, old_ms, rel_tol=ANNOUNCED_CHANGE_FRACTION, abs_tol=ANNOUNCED_CHANGE_MS
+    )
     return old_ms if is_close else new_ms
 
 

@@ -149,7 +149,7 @@ class ServerProcess:
         # The notice of this server's removal, kept until the catalog confirms the removal.
         self._removal = ""
         # The servers that were refused as removed, but may yet be added.
-        self._turned_away: dict[int, Introduction] = {}
+        self._refused_as_removed: dict[int, Introduction] = {}
         # The servers that seem rolled back.
         self._suspects: dict[int, Introduction] = {}
         self._refused_by: dict[int, str] = {}
@@ -157,10 +157,15 @@ class ServerProcess:
         self._host_report: dict[str, str] = {}
         self._is_asked_to_stop = False
         self._secrets = SecretsReport(0.0)  # replaced at each sweep
-        self._beside: dict[int, Introduction] = {}  # this host's servers of other groups, by group
-        self._meetings = ThreadPoolExecutor(1, "meet")  # the gatekeeper's thread
+        # This host's servers of other groups, by group.
+        self._servers_of_other_groups: dict[int, Introduction] = {}
+        self._gatekeeper_thread = ThreadPoolExecutor(1, "meet")  # the gatekeeper's thread
         self._gatekeeper = Gatekeeper(
-            self._name_in, self._admit, self._expel, self._in_meetings, lambda: self._cluster_name
+            self._name_in,
+            self._admit,
+            self._expel,
+            self._in_gatekeeper_thread,
+            lambda: self._cluster_name,
         )
         self._announced_cluster = NO_NAME
         self._accused_term = 0  # the last term in which this leader has sent suspects its evidence
@@ -195,9 +200,8 @@ class ServerProcess:
     def _open_directory(self) -> None:
         settings = self._settings
         self._directory = DataDirectory.open(Path(settings.directory), settings.server_id)
-        if settings.voters == (settings.server_id,) and not self._directory.disk.root.exists(
-            "raft"
-        ):
+        is_only_voter = settings.voters == (settings.server_id,)
+        if is_only_voter and not self._directory.disk.root.exists("raft"):
             self._directory.begin_alone()
         # Only the first group's server stores a catalog in this file.
         self._catalog_file = CatalogFile(self._directory)
@@ -210,6 +214,7 @@ class ServerProcess:
         self._ids_set_aside = self._directory.ids_before_recoveries()
 
     def _open(self) -> None:
+        """Open the data directory, and build the server with its channels and transport."""
         settings = self._settings
         self._open_directory()
         self._poller = Poller()
@@ -241,7 +246,7 @@ class ServerProcess:
         )
         self._query_threads = QueryThreads(self._fail, is_loop_busy=self._mailbox.is_busy)
         self._heartbeat = HeartbeatWriter(self._directory.path)
-        surroundings = ServerEnvironment(
+        environment = ServerEnvironment(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
             usage=self._query_threads.usage,
@@ -264,7 +269,7 @@ class ServerProcess:
             cores=usable_cores(),
         )
         self._assembly = Assembly(
-            settings, self._directory, self._transport, self._mailbox, surroundings, self._inform
+            settings, self._directory, self._transport, self._mailbox, environment, self._inform
         )
         self._repetition = repetition_text(self._directory.disk)
         pool = self._assembly.executor.memory
@@ -277,6 +282,7 @@ class ServerProcess:
             begin_index_builds(machine.replica.databases, time.monotonic)
 
     def _begin(self) -> None:
+        """Start the server's threads, and listen for other processes."""
         self._index_builds = IndexBuilds(self._assembly.core.last_index)
         self._secrets_watch = SecretsWatch(self._settings.bolt_files)
         self._secrets = self._secrets_watch.report(time.time())
@@ -291,8 +297,8 @@ class ServerProcess:
         self._loop = ServerLoop(self._mailbox, self._poller, turn, tick, self._fail, self._stopping)
         self._loop.start()
         threading.Thread(target=self._housekeeping, name="housekeeping", daemon=True).start()
-        pace = partial(measure_wakeup_latency, self._assembly.health.host, self._stopping)
-        threading.Thread(target=pace, name="pace", daemon=True).start()
+        measure = partial(measure_wakeup_latency, self._assembly.health.host, self._stopping)
+        threading.Thread(target=measure, name="pace", daemon=True).start()
         if uses_tls():
             # The bridge server calls this actor through Ray. An open call keeps that connection,
             # which could not be made after Ray's certificate has expired.
@@ -301,7 +307,7 @@ class ServerProcess:
             self._actor,
             self.describe,
             self._transport.gateways,
-            lambda: list(self._beside.values()),
+            lambda: list(self._servers_of_other_groups.values()),
         )
         host = str(ray.util.get_node_ip_address())  # type: ignore[no-untyped-call]
         self._channels.listen(
@@ -328,14 +334,15 @@ class ServerProcess:
         self._assembly.close()
 
     def _hand_over(self) -> None:
+        """Transfer the leadership before a clean stop, if this server leads."""
         core = self._assembly.core
         term = core.term
-        patience_s = self._settings.election_timeout_max_ms / 1000
+        timeout_seconds = self._settings.election_timeout_max_ms / 1000
         for _ in range(HANDOVER_TRIES):
             if core.role is not Role.LEADER or core.membership.voters == (core.server_id,):
                 return
             self._mailbox.post(TransferLeadership(NOBODYS_TOKEN))
-            deadline = time.monotonic() + patience_s
+            deadline = time.monotonic() + timeout_seconds
             # Wait to hear from the next leader, which by then has told the gateways, too.
             while time.monotonic() < deadline:
                 if core.term > term and core.leader not in (0, core.server_id):
@@ -385,9 +392,9 @@ class ServerProcess:
         for one in newcomers:
             is_beside = one.server_id == self._settings.server_id
             if one.kind == "gateway" or one.group == group or is_beside:
-                self._meetings.submit(self._gatekeeper.introduce, one).result()
+                self._gatekeeper_thread.submit(self._gatekeeper.introduce, one).result()
 
-    def _in_meetings(self, task: Callable[[], None]) -> None:
+    def _in_gatekeeper_thread(self, task: Callable[[], None]) -> None:
         """Have the gatekeeper's thread run a task. That may wait for the disk, so nobody waits."""
 
         def run() -> None:
@@ -396,7 +403,7 @@ class ServerProcess:
             except Exception as error:
                 self._fail(error)
 
-        self._meetings.submit(run)
+        self._gatekeeper_thread.submit(run)
 
     def _cluster(self) -> ClusterName:
         """The cluster to which this server's directory belongs."""
@@ -442,7 +449,7 @@ class ServerProcess:
 
     def _review_cluster(self) -> None:
         """Judge the others again, and spread the news if this server has got its cluster."""
-        self._in_meetings(self._gatekeeper.sweep)
+        self._in_gatekeeper_thread(self._gatekeeper.sweep)
         # A server that meets an older cluster must leave an identity that its release can read.
         if self._assembly.sender.format_in_force >= OLDEST_PEER and self._cluster().cluster_id:
             heard = self._gatekeeper.recovered_from(self._settings.group)
@@ -468,14 +475,16 @@ class ServerProcess:
         cluster_id = self._directory.identity.cluster_id
         places = {ServerLocation.of(one.address).address for one in core.membership.members}
         foreigners = [] if core.leader else self._gatekeeper.foreign_servers(self._settings.group)
-        heirs = [
+        recovered_addresses = [
             one.address
             for one in foreigners
             if cluster_id in one.recovered_from and one.address in places - {""}
         ]
-        self._given_up_sweeps = self._given_up_sweeps + 1 if heirs else 0
+        self._given_up_sweeps = self._given_up_sweeps + 1 if recovered_addresses else 0
         if self._given_up_sweeps > GIVEN_UP_SWEEPS:
-            reason = given_up_text(self._settings.server_id, self._directory.path, heirs[0])
+            reason = given_up_text(
+                self._settings.server_id, self._directory.path, recovered_addresses[0]
+            )
             store_refusal(self._directory.path, cluster_id, reason)
             self._end(LOST, reason)
 
@@ -488,18 +497,18 @@ class ServerProcess:
         server_id = newcomer.server_id
         if newcomer.group != self._settings.group:
             if server_id == self._settings.server_id:
-                self._beside[newcomer.group] = newcomer
+                self._servers_of_other_groups[newcomer.group] = newcomer
             return
         # A server that has been kept waiting may have turned out foreign meanwhile.
         if server_id != self._settings.server_id and self._gatekeeper.accepts(newcomer):
             self._tell_decision(newcomer, is_accepted=self._judge(newcomer))
 
     def _judge(self, newcomer: Introduction) -> bool:
-        """Meet or refuse a server of this group; return whether gateways may use it."""
+        """Accept or refuse a server of this group, and return whether gateways may use it."""
         server_id = newcomer.server_id
         sender = self._assembly.sender
         if self._assembly.server.was_removed(server_id) and self._is_retired(server_id):
-            self._turned_away[server_id] = newcomer
+            self._refused_as_removed[server_id] = newcomer
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
             # A host outside this group only looks removed. Gateways bring it the catalog.
             return not newcomer.cluster_id or self._is_only_in_additional_groups(server_id)
@@ -556,8 +565,8 @@ class ServerProcess:
         is_new_leader = term > self._accused_term
         self._accused_term = max(term, self._accused_term)
         for suspect in list(self._suspects.values()):
-            start = suspect.server_id, suspect.directory, suspect.incarnation
-            if is_new_leader or self._assembly.rollbacks.admits(*start):
+            identity = suspect.server_id, suspect.directory, suspect.incarnation
+            if is_new_leader or self._assembly.rollbacks.admits(*identity):
                 self._suspects.pop(suspect.server_id, None)
                 self._meet_server(suspect)
 
@@ -625,6 +634,7 @@ class ServerProcess:
         }
 
     def offer_id(self, listed_id: int, address: str, cluster_size: int, highest: int) -> int | str:
+        """Offer an empty host an unused server id, or return a text if it must wait."""
         if not self._incarnation or self._stopping.is_set() or self._settings.group:
             return ""
         hosts = (host for group in self._catalog_file.catalog.groups for host in group.servers)
@@ -685,7 +695,10 @@ class ServerProcess:
         return with_log(report, self._assembly.core.log)
 
     def _last_seen_in_additional_groups(self) -> list[tuple[Any, ...]]:
-        """What this host's other servers have seen, since a starting host asks only this one."""
+        """Return the last-seen records of this host's servers in the additional groups.
+
+        A starting host asks only the server of the first group.
+        """
         additional = {} if self._settings.group else group_directories(self._directory.path)
         return [tuple(seen) for one in additional.values() for seen in stored_last_seen(one)]
 
@@ -701,11 +714,12 @@ class ServerProcess:
     # ----------------------------------------------------------------- threads
 
     def _housekeeping(self) -> None:
+        """Run the thread for periodic work. It ends the process if the supervisor is gone."""
         while not self._stopping.wait(_seconds_to_sweep()):
             self._assembly.sweep()
             self._channels.sweep()
             self._review_cluster()
-            self._in_meetings(self._review_suspects)
+            self._in_gatekeeper_thread(self._review_suspects)
             self._end_if_given_up()
             self._transport.forget_replaced(self._is_replaced)
             self._secrets = self._secrets_watch.report(time.time())
@@ -771,10 +785,15 @@ class ServerProcess:
             self._catalog_file.keep(self._assembly.replica.databases.directory.catalog)
         self._catalog_file.remove_dropped()
         self._end_if_removed()
-        for server_id in [one for one in list(self._turned_away) if not self._is_retired(one)]:
-            self._in_meetings(partial(self._meet_server, self._turned_away.pop(server_id)))
+        for server_id in [
+            one for one in list(self._refused_as_removed) if not self._is_retired(one)
+        ]:
+            self._in_gatekeeper_thread(
+                partial(self._meet_server, self._refused_as_removed.pop(server_id))
+            )
 
     def _inform(self, request: Request) -> Reply:
+        """Answer a request about this server itself, such as SHOW STORAGE INFO."""
         if isinstance(request, requests.RaftInfo):
             return raft_info(request, self._assembly.core, self._assembly.replica)
         if isinstance(request, requests.KeepCatalog):

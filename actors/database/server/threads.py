@@ -72,11 +72,11 @@ LONG_RUN_BYTES = 4 * 1024
 # election.
 RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 # The delay after the last append before the commit index is written by itself.
-NOTE_SECONDS = 0.1
+COMMIT_INDEX_DELAY_SECONDS = 0.1
 # The chunk size of snapshots sent to a quarantined server. It equals Raft's snapshot chunk size.
-IMAGE_CHUNK_BYTES = 256 * 1024
+SNAPSHOT_PIECE_BYTES = 256 * 1024
 # At shutdown, deferred merges may use the time for the last snapshot divided by this.
-_MERGING_PARTS = 4
+_MERGING_TIME_DIVISOR = 4
 
 
 def start_thread(name: str, task: Task) -> None:
@@ -145,6 +145,8 @@ class LogThread:
         reset: SnapshotMark | None,
         entries: Sequence[Entry],
     ) -> None:
+        """Queue an append to the log. ``Persisted(sequence)`` is posted once it is synced."""
+
         def task() -> None:
             if hard_state is not None or reset is not None or entries:
                 self._wal.note_committed(self._committed)
@@ -180,15 +182,17 @@ class LogThread:
             if self._wal.note_committed(self._committed):
                 # No sync here: the operating system flushes it eventually.
                 self._wal.append(None, ())
-            return NOTE_SECONDS if self._committed < self._last_index else 0.0
+            return COMMIT_INDEX_DELAY_SECONDS if self._committed < self._last_index else 0.0
         self._wal.sync()
         sequences = self._unsynced
         self._unsynced = []
         for sequence in sequences:
             self._post(Persisted(sequence), wakes=False)
-        return NOTE_SECONDS
+        return COMMIT_INDEX_DELAY_SECONDS
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
+        """Queue the writing of a chunk of the leader's snapshot, and install it after the last."""
+
         def task() -> None:
             wanted = min(self._snapshots.receive(chunk.offset, chunk.data), chunk.total - 1)
             if not chunk.last:
@@ -211,6 +215,8 @@ class LogThread:
         self._submit(task)
 
     def read_chunk(self, wanted: SnapshotWanted) -> None:
+        """Queue the reading of a snapshot's chunk that the Raft core wants to send."""
+
         def task() -> None:
             name = self._snapshots.lend(wanted.peer, wanted.index, wanted.term)
             if name is not None and (chunk := self._read(name, wanted, wanted.max_bytes)):
@@ -229,7 +235,7 @@ class LogThread:
             name = self._snapshots.lend(peer, wanted.index, wanted.term)
             if name is None or mark_of(name)[0] < wanted.at_least:
                 on_missing(wanted.at_least)
-            elif chunk := self._read(name, wanted, IMAGE_CHUNK_BYTES):
+            elif chunk := self._read(name, wanted, SNAPSHOT_PIECE_BYTES):
                 self._post(SendAuxiliary(peer, SnapshotPiece(*chunk)))
 
         self._submit(task)
@@ -237,7 +243,7 @@ class LogThread:
     def _read(
         self, name: str, wanted: SnapshotWanted | SnapshotPieceWanted, size: int
     ) -> tuple[int, int, int, int, bytes] | None:
-        """Read a chunk of a snapshot, and return the fields of an ``SnapshotPiece``.
+        """Read a chunk of a snapshot, and return the fields of a ``SnapshotPiece``.
 
         The result is None if the file is missing or damaged. The peer then asks again.
         """
@@ -250,6 +256,7 @@ class LogThread:
             return None
 
     def compact(self, keep_from: int) -> None:
+        """Queue the removal of the log entries before ``keep_from``."""
         self._submit(lambda: self._wal.compact(keep_from))
 
 
@@ -312,14 +319,16 @@ class MachineThread:
         self._compaction = Compaction(
             threshold, snapshot_index, server_id, size, copies=copies, covered=covered
         )
-        self._last = threading.Event()  # set once the shutdown snapshot is done or not needed
+        # Set once the shutdown snapshot is done or not needed.
+        self._shutdown_snapshot_done = threading.Event()
         self._ending = False
         self.saving = False  # whether a snapshot is being written
-        self._awaits_whole = False  # a snapshot is due, and the replica is amid a transaction
+        # A snapshot is due, and the replica is amid a transaction.
+        self._awaits_transaction_end = False
         self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
-        self._wanted = 0  # a snapshot of at least this log index is wanted
-        self._needed = 0  # like ``_wanted``, but for a snapshot that is mandatory
-        self._is_owed = False  # a snapshot is wanted even if the log has not grown
+        self._wanted_index = 0  # a snapshot of at least this log index is wanted
+        self._needed_index = 0  # like ``_wanted``, but for a snapshot that is mandatory
+        self._is_snapshot_forced = False  # a snapshot is wanted even if the log has not grown
         self._building_seen = -1  # ``BUILDING.progress`` at the last check for new indexes
         self._spawn = spawn
         self._clock = clock
@@ -371,7 +380,7 @@ class MachineThread:
         # A leader executes writes before they commit, so the writer's time counts as apply work.
         writer = self.machine.writer
         while done < len(entries):
-            some = entries[done : done + 1] if self._awaits_whole else entries[done:]
+            some = entries[done : done + 1] if self._awaits_transaction_end else entries[done:]
             started = self._thread_time()
             done = done + len(some)
             self.machine.apply(some)
@@ -414,7 +423,7 @@ class MachineThread:
     @confined_to(MACHINE)
     def save_again(self) -> None:
         """Take a checkpoint soon, asking for an empty log entry if the log has not grown."""
-        self._is_owed = True
+        self._is_snapshot_forced = True
         self._maybe_save()
 
     @confined_to(MACHINE)
@@ -443,7 +452,7 @@ class MachineThread:
                 or len(databases.unsaved) > limits.OPEN_DATABASES_MIN
             )
             if frees_memory or self._has_image or (is_time and is_due):
-                self._wanted = max(self._wanted, self.machine.replica.applied_index)
+                self._wanted_index = max(self._wanted_index, self.machine.replica.applied_index)
         self._maybe_save()
 
     def _record_built_indexes(self) -> None:
@@ -455,12 +464,12 @@ class MachineThread:
             for database in list(replica.databases.open):
                 if has_unstored_searches(database.head):
                     database.set_changed()
-                    self._is_owed = True
+                    self._is_snapshot_forced = True
 
     def _record_deferred_merges(self) -> None:
         """Schedule a checkpoint for the merges that were deferred, once there is time for them."""
         if not self.saving and self._merges.mark_due(list(self.machine.replica.databases.open)):
-            self._is_owed = True
+            self._is_snapshot_forced = True
 
     def _is_busy(self) -> bool:
         if self._ending:
@@ -480,7 +489,7 @@ class MachineThread:
         awaits_entry = not self._compaction.lacks(self.machine.replica.applied_index)
         is_alone = not self.may_have_followers and self._compaction.incremental
         return self.saving or (
-            self._is_owed and awaits_entry and is_alone and self._snapshots.has_room()
+            self._is_snapshot_forced and awaits_entry and is_alone and self._snapshots.has_room()
         )
 
     @any_thread
@@ -488,7 +497,7 @@ class MachineThread:
         """Take a snapshot now, unless there is one of log index ``at_least`` or later."""
 
         def task() -> None:
-            self._wanted = self._needed = max(self._wanted, at_least)
+            self._wanted_index = self._needed_index = max(self._wanted_index, at_least)
             self._maybe_save()
 
         self.lane.submit(task)
@@ -501,39 +510,42 @@ class MachineThread:
         """
 
         def task() -> None:
-            self._merges_until = self._clock() + seconds / _MERGING_PARTS
+            self._merges_until = self._clock() + seconds / _MERGING_TIME_DIVISOR
             self._ending = True
             replays = not isinstance(self.machine, WitnessMachine)
             # A server without followers takes a snapshot even for a short log. One entry after the
             # last snapshot would keep a whole log segment on disk, which each start reads.
             frees_log = not self.may_have_followers and (self.saved_count or self.saving)
             if self._compaction.leaves_much or frees_log:
-                self._wanted = self.machine.replica.applied_index
+                self._wanted_index = self.machine.replica.applied_index
             if not (self._save_once_more() and replays):
-                self._last.set()
+                self._shutdown_snapshot_done.set()
 
         self.lane.submit(task)
-        if not self._last.wait(seconds):
+        if not self._shutdown_snapshot_done.wait(seconds):
             log.warning("no time for a snapshot: the next start has to apply the log")
 
     @confined_to(MACHINE)
     def _maybe_save(self) -> None:
+        """Begin a snapshot if one is due or wanted, and nothing stands in its way."""
         replica = self.machine.replica
         compaction = self._compaction
-        self._awaits_whole = False
+        self._awaits_transaction_end = False
         compaction.incremental = self.machine.has_graph and compaction.is_enabled
         if not replica.may_be_saved:
             return
-        self._wanted = max(self._wanted, replica.upgrade.migrated_past_index)
+        self._wanted_index = max(self._wanted_index, replica.upgrade.migrated_past_index)
         has_blocks = replica.restore_parts.wants_checkpoint or replica.arrivals.wants_checkpoint
-        if has_blocks or (self._is_owed and not self.saving):
-            self._wanted = self._needed = max(self._wanted, replica.applied_index)
-            if self._is_owed and not compaction.lacks(replica.applied_index):
+        if has_blocks or (self._is_snapshot_forced and not self.saving):
+            self._wanted_index = self._needed_index = max(self._wanted_index, replica.applied_index)
+            if self._is_snapshot_forced and not compaction.lacks(replica.applied_index):
                 self.machine.ask_for_entry(replica.applied_index + 1)
-        wanted = self._wanted <= replica.applied_index and compaction.lacks(self._wanted)
+        wanted = self._wanted_index <= replica.applied_index and compaction.lacks(
+            self._wanted_index
+        )
         if self.saving or not (wanted or self._compaction.due):
             return
-        is_needed = compaction.is_overdue or self.is_short or compaction.lacks(self._needed)
+        is_needed = compaction.is_overdue or self.is_short or compaction.lacks(self._needed_index)
         if self.maintenance.repairer.holds_checkpoint(is_needed=is_needed):
             return
         if not self._snapshots.has_room():
@@ -544,16 +556,16 @@ class MachineThread:
         self._snapshot_did_not_fit = False
         if isinstance(self.machine, WitnessMachine):
             self.saving = True
-            self._is_owed = False
+            self._is_snapshot_forced = False
             self._compaction.begin()
-            self.machine.fetch(max(self._compaction.halfway, self._wanted), self._fetched)
+            self.machine.fetch(max(self._compaction.halfway, self._wanted_index), self._fetched)
             return
         captured = self.machine.replica.capture()
         if captured is None:
-            self._awaits_whole = True
+            self._awaits_transaction_end = True
             return
         self.saving = True
-        self._is_owed = False
+        self._is_snapshot_forced = False
         self._compaction.begin()
         self._dropped_count = replica.databases.dropped_count
         self._spawn("snapshot", partial(self._save, *captured))
@@ -585,9 +597,9 @@ class MachineThread:
     def _given_up(self, wanted: int) -> None:
         """Record that a snapshot has failed, and retry for index ``wanted`` once there is room."""
         self.saving = False
-        self._wanted = wanted
+        self._wanted_index = wanted
         if self._ending:
-            self._last.set()
+            self._shutdown_snapshot_done.set()
 
     def _fetched(self, meta: SnapshotMeta | None) -> None:
         if meta is None:  # Raft has installed another snapshot
@@ -600,6 +612,7 @@ class MachineThread:
         return Throttle(self._clock, self._pause, self._is_urgent)
 
     def _is_urgent(self) -> bool:
+        """Whether a snapshot must be written at full speed, without pauses for queries."""
         # ``frees_space`` means that an erasure or a full disk is waiting.
         is_awaited = self._ending or self._snapshots.blocks.frees_space
         lacks_room = self.is_short or bool(self.machine.room.disk_trouble)
@@ -607,6 +620,7 @@ class MachineThread:
 
     @confined_to(MACHINE)
     def _saved(self, meta: SnapshotMeta) -> None:
+        """Record a finished snapshot, and tell the Raft core how much of the log to keep."""
         self.saving = False
         self._has_image = not meta.is_checkpoint
         self.saved_count += 1
@@ -635,7 +649,7 @@ class MachineThread:
         self.maintenance.saved(meta.index)
         # The snapshot that has just finished may be older than the one that shutdown needs.
         if self._ending and not self._save_once_more():
-            self._last.set()
+            self._shutdown_snapshot_done.set()
 
     def install(self, name: str, mark: SnapshotMark) -> None:
         """Load a snapshot that has arrived from the leader, and take its state."""

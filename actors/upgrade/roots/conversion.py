@@ -40,7 +40,10 @@ def old_roots(graphs: StoredGraphs) -> list[int]:
 def convert_roots(
     snapshots: SnapshotStore, meta: SnapshotMeta, graphs: StoredGraphs
 ) -> StoredGraphs:
-    """Raises ``NoDiskRoom`` and ``CorruptionError``; nothing has changed then."""
+    """Rewrite a checkpoint with all its graphs in the current storage version.
+
+    Raises ``NoDiskRoom`` or ``CorruptionError``, and has then changed nothing.
+    """
     if not (numbers := old_roots(graphs)):
         return graphs
     log.info("converting the graphs of release 0.3.0", graphs=len(numbers))

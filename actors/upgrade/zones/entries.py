@@ -1,4 +1,9 @@
-"""What every server does for the log entries of ``leader.py``, and for arriving graphs."""
+"""Applies the log entries of the time zone migration, on every server.
+
+Releases up to 0.9.0 stored date-times in named zones without their UTC offsets. The leader logs the
+corrections (``leader.py``). This module applies them, and handles old graphs that arrive later, as
+by a restore or a move.
+"""
 
 from contextlib import suppress
 from typing import TYPE_CHECKING

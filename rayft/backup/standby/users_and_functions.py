@@ -178,12 +178,13 @@ class StandbyParts:
         for _ in range(0 if request.is_dry_run else report.passwords_due):
             report = send_access(self._target, request)
         saved = decode_access(request.saved)
-        for user in () if request.is_dry_run else filter(None, map(saved.named, report.waiting)):
-            numbers = {one.database for one in user.privileges}
-            pairs = tuple(pair for pair in request.databases if pair[0].number in numbers)
-            alone = encode_access(Users([user]))
-            creation = structs.replace(request, saved=alone, databases=pairs, mirrors=False)
-            send_access(self._target, creation)
+        if not request.is_dry_run:
+            for user in filter(None, map(saved.named, report.waiting)):
+                numbers = {one.database for one in user.privileges}
+                pairs = tuple(pair for pair in request.databases if pair[0].number in numbers)
+                alone = encode_access(Users([user]))
+                creation = structs.replace(request, saved=alone, databases=pairs, mirrors=False)
+                send_access(self._target, creation)
         return ""
 
     # ----------------------------------------------------------------- functions

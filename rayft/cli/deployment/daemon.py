@@ -455,8 +455,9 @@ def _wait_until_there(
         has_exited = new_daemon is not None and new_daemon.poll() is not None
         gone = (begun or has_exited) and not files.is_kept()
         lines = files.said().splitlines() if begun else []
-        for line in lines[shown:] if new_daemon is not None else ():
-            print(line, flush=True)
+        if new_daemon is not None:
+            for line in lines[shown:]:
+                print(line, flush=True)
         shown = len(lines)
         if any(as_text(line).startswith(REPORTS) for line in lines):
             return _Progress.REFUSED

@@ -155,7 +155,7 @@ def _status(leader: Process) -> ClusterStatus:
         assembly.settings.election_timeout_max_ms,
         assembly.now_ms,
         assembly.machine.unhealthy(),
-        assembly.health.decision,
+        assembly.health.problems,
         has_users=False,
         with_notes=True,
     )
@@ -177,7 +177,7 @@ def serving_leader(world: World) -> Process | None:
 
 
 def cores(world: World) -> str:
-    return "; ".join(f"{p.assembly.core} {p.assembly.health.decision}" for p in world.processes())
+    return "; ".join(f"{p.assembly.core} {p.assembly.health.problems}" for p in world.processes())
 
 
 def timeouts_us(world: World, timeouts: float) -> int:

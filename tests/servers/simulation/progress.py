@@ -73,7 +73,7 @@ def check_progress(world: World) -> None:
         host.start()
 
     def is_well() -> bool:
-        return not any(process.assembly.health.decision for process in world.processes())
+        return not any(process.assembly.health.problems for process in world.processes())
 
     wait(world, 2)
     if not world.scheduler.run(world.scheduler.now_us + timeouts_us(world, RECOVERING), is_well):

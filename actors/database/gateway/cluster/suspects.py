@@ -44,7 +44,7 @@ class Suspects(FIFOCache[int, tuple[Hashable, float]]):
     def record_death(
         self, request: Request, death: Hashable, now: float, began: float = inf
     ) -> None:
-        """Note that a request's server has died, and that nothing of the request was done.
+        """Record that a request's server has died, and that nothing of the request was done.
 
         ``death`` identifies the dead process. Raises ``GraphError`` if another process had died
         while running this statement before the request ``began`` to run. The order matters because

@@ -82,7 +82,10 @@ async def _user_commands(context: CommandContext, action: c.ShowUserCommands) ->
 
 
 async def _current_user(context: CommandContext, action: c.ShowCurrentUser) -> Table:
-    """With YIELD, the column ``id`` tells the user from an earlier one with the same name."""
+    """Execute SHOW CURRENT USER.
+
+    With YIELD, the column ``id`` distinguishes the user from an earlier one with the same name.
+    """
     user = await own_user(context)
     fields, (row,) = _user_rows([user])
     if not context.has_yield:

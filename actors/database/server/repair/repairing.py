@@ -134,7 +134,7 @@ class Repairer:
         return UnderRepair(f"{text}, which is repairing it. Nothing was done; try again.")
 
     def on_unsavable(self, graph: int) -> None:
-        """Note that a checkpoint has failed, because a graph needs a damaged block."""
+        """Record that a checkpoint has failed, because a graph needs a damaged block."""
         self._unsavable.add(owner_of(graph))
 
     def restored(self) -> None:

@@ -148,7 +148,7 @@ def test_stalls_recur_only_if_they_are_apart():
 
 
 @pytest.mark.parametrize(
-    ("trips_ms", "is_loaded", "round_trip_ms", "late_part"),
+    ("trips_ms", "is_loaded", "round_trip_ms", "late_fraction"),
     [
         ([2, 2, 2, 250] * 5, False, 2, 0.2),
         ([2, 2, 2, 250] * 5, True, 2, 0),
@@ -156,8 +156,8 @@ def test_stalls_recur_only_if_they_are_apart():
         ([300] * 30, True, 2, 0),
     ],
 )
-def test_links(trips_ms, is_loaded, round_trip_ms, late_part):
+def test_links(trips_ms, is_loaded, round_trip_ms, late_fraction):
     meter = LinkMeter(THRESHOLDS)
     for number, trip_ms in enumerate([2, 2, 2, 2, *trips_ms, trips_ms[0]]):
         meter.replied(number * 300 - trip_ms, number * 300, 0, is_loaded=is_loaded)
-    assert meter.read(number * 300) == Link(round_trip_ms, 2, late_part)
+    assert meter.read(number * 300) == Link(round_trip_ms, 2, late_fraction)

@@ -102,7 +102,7 @@ def test_a_leader_is_not_blocked_while_it_is_stalled_again_and_again():
         first.assembly.mailbox.post(Stalled(200))
         for other in cluster.others:
             cluster.servers[other].assembly.mailbox.post(PeerBusy(first.id, term, first.id))
-    assert first.leads and not first.assembly.health.decision
+    assert first.leads and not first.assembly.health.problems
 
 
 def test_one_blocked_link_calls_nobody_hung_but_changes_the_advice():
@@ -132,7 +132,7 @@ def test_a_blocked_server_leads_if_no_other_can():
     blocked, behind = (cluster.servers[other] for other in cluster.others)
     cluster.wire.faulty = {(other, blocked.id) for other in (cluster.first.id, behind.id)}
     cluster.pass_time(7)
-    assert blocked.id in blocked.assembly.health.decision
+    assert blocked.id in blocked.assembly.health.problems
     behind.cut = True
     cluster.write("CREATE ()")
     cluster.first.die()

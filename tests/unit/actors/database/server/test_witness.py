@@ -61,7 +61,7 @@ def administer(cluster: LittleCluster, statement: str) -> Reply:
 
 
 def test_a_distant_witness_asks_for_several_chunks_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(threads, "IMAGE_CHUNK_BYTES", 500)
+    monkeypatch.setattr(threads, "SNAPSHOT_PIECE_BYTES", 500)
     monkeypatch.setattr(Pace, "note", lambda pace, _: setattr(pace, "scale", 4))
     asked: list[range] = []
     ask_for = SnapshotFetch._ask_for
