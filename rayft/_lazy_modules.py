@@ -1,6 +1,7 @@
 """Imports the modules of a feature when it is first used, so that a program starts quickly.
 
-A module that leads to features lists them below its imports. Type checkers read the first branch::
+A module that uses optional features lists them below its imports. Type checkers read the first
+branch::
 
     if TYPE_CHECKING:
         from rayft.graph.cypher.codegen import program
@@ -64,8 +65,8 @@ def with_restart_advice(message: str) -> str:
 def import_lazily(name: str) -> ModuleType:
     """Import a module at the first use of its feature. Thread-safe.
 
-    Its packages come first. That waits for a thread of the program that is importing one of them,
-    and takes Python's locks in the same order as such a thread.
+    Its parent packages are imported first. That waits for a thread of the program that is importing
+    one of them, and takes Python's locks in the same order as such a thread.
     """
     with _IMPORTING:
         for _ in range(_DEADLOCKS_MAX):
@@ -79,11 +80,17 @@ def import_lazily(name: str) -> ModuleType:
 
 
 def _import_from_the_top(name: str) -> ModuleType:
-    return [import_module(each) for each in accumulate(name.split("."), "{}.{}".format)][-1]
+    """Import the packages above a module, the outermost first, and then the module itself."""
+    for prefix in accumulate(name.split("."), "{}.{}".format):
+        module = import_module(prefix)
+    return module
 
 
 class LazyModule:
-    """Stands for a module, which is imported when one of its names is first read. Thread-safe."""
+    """A proxy for a module, which imports the module when an attribute is first read.
+
+    Thread-safe.
+    """
 
     __slots__ = ("__dict__", "_name")
 

@@ -1,7 +1,12 @@
-"""Sends a job's reports to its cluster, from a thread of its own (``database/jobs/DESIGN.md``).
+"""Reports the state of a long-running job to its cluster, so that ``rayft status`` shows it.
 
-The job never waits for a report, and no failure of a report reaches it. A report that is lost is
-replaced by the next one.
+Jobs such as a backup or a PostgreSQL follower run in a client's process. A ``JobReporter`` polls
+the job's state from a background thread, and calls a procedure of the cluster when the state has
+changed or a periodic report is due. ``actors/database/jobs/DESIGN.md`` describes the cluster's
+side.
+
+The job does not wait for these reports, except briefly for its last one, and never sees their
+errors. A report that is lost is replaced by the next one.
 """
 
 import threading
@@ -63,7 +68,7 @@ class JobReporter:
         self._thread.join(SUCCESS_SECONDS_MAX if self._must_arrive() else LAST_SECONDS_MAX)
 
     def _must_arrive(self) -> bool:
-        """Whether the loss of the last report would raise a false alarm."""
+        """Whether the cluster would take a successful job for dead if its last report were lost."""
         report = self._describe()
         return self._is_recorded and report is not None and report.state is JobState.DONE
 
@@ -79,8 +84,9 @@ class JobReporter:
         due = 0.0
         while not self._is_ending.is_set():
             report = self._describe()
-            if report is not None and (_gist(report) != last or time.monotonic() >= due):
-                last, is_settled = _gist(report), self._send(report)
+            if report is not None and (_urgent_fields(report) != last or time.monotonic() >= due):
+                last = _urgent_fields(report)
+                is_settled = self._send(report)
                 due = time.monotonic() + (REPORT_SECONDS if is_settled else POLL_SECONDS)
             self._is_ending.wait(POLL_SECONDS)
         deadline = time.monotonic() + SUCCESS_SECONDS_MAX
@@ -104,8 +110,8 @@ class JobReporter:
         return True
 
 
-def _gist(report: JobReport) -> object:
-    """The parts of a report whose change is sent at once."""
+def _urgent_fields(report: JobReport) -> object:
+    """Return the fields of a report whose change makes the reporter send it at once."""
     has_succeeded = report.success_seconds is not None
     texts = report.name, report.detail, report.error
     return report.state, texts, has_succeeded, bool(report.set_aside), report.only_if_known

@@ -1,4 +1,4 @@
-"""What an import, an export, a backup or a restore tells its user, and what it asks.
+"""The interface through which an import, an export, a backup or a restore talks to its user.
 
 A tool neither prints nor prompts. The command gives it a ``Terminal`` (``cli/terminal.py``), and
 the handle a ``ProgramOutput`` (``handle/program_output.py``). Its messages name options through
@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager
 
 
 class ToolOutput(ABC):
-    """The user of a tool. By default, nobody can answer a question."""
+    """Shows a tool's messages and progress, and asks its questions if ``can_ask`` is set."""
 
     shows_values = True  # whether a note may quote a value of the data
     can_ask = False
@@ -22,11 +22,11 @@ class ToolOutput(ABC):
 
     @abstractmethod
     def note(self, text: str) -> None:
-        """Report what accompanies a result."""
+        """Report additional information about a result."""
 
     @abstractmethod
     def warn(self, text: str) -> None:
-        """Report what the user must not overlook."""
+        """Report a warning that the user must not overlook."""
 
     @abstractmethod
     def rows_bar(self, total: int) -> AbstractContextManager[Callable[..., None]]:

@@ -78,6 +78,7 @@ class _Turns:
                 self._waiting[0].get_loop().call_soon(self._admit)
 
     def _admit(self) -> None:
+        """Give the free slots to the tasks that have waited longest."""
         while self._waiting and self.calls < self._calls_max:
             if not (turn := self._waiting.popleft()).cancelled():
                 self.calls += 1
@@ -160,21 +161,21 @@ class ConcurrencyLimit:
 
 
 class Aside:
-    """The thread pool of one handle, and its limit on concurrent calls."""
+    """Runs one handle's blocking calls in its thread pool, within its limit on concurrent calls."""
 
     def __init__(self) -> None:
         self._lane = ConcurrencyLimit(ThreadPool(), CALLS_MAX)
         self._of_blocks: WeakKeyDictionary[object, ConcurrencyLimit] = WeakKeyDictionary()
 
     def lane(self) -> ConcurrencyLimit:
-        """The limit that applies to the calling task's new queries and transactions."""
+        """Return the limit that applies to the calling task's new queries and transactions."""
         if not (blocks := running_blocks()):
             return self._lane
         nested = ConcurrencyLimit(self._lane.threads, NESTED_CALLS_MAX)
         return self._of_blocks.setdefault(blocks[-1].session, nested)
 
     def separate_lane(self) -> ConcurrencyLimit:
-        """A new limit of one call at a time, which does not count towards the handle's limit."""
+        """Create a limit of one call at a time that does not count towards the handle's limit."""
         return ConcurrencyLimit(self._lane.threads, 1)
 
     async def aside[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
@@ -204,6 +205,7 @@ def _awaitable[T](running: Future[T]) -> asyncio.Future[T]:
 
 
 async def _in_thread[T](threads: ThreadPool, work: Callable[[], T], context: Context) -> T:
+    """Run ``work`` in a thread. A cancellation stops its statement and reports the outcome."""
     doing = CancellableWork()
 
     def run() -> T:

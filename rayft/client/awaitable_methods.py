@@ -1,4 +1,9 @@
-"""Derives a method for ``await``, such as ``abackup``, from the blocking one."""
+"""Generates the async version of a blocking method, such as ``abackup`` from ``backup``.
+
+The classes of the handle declare these as ``abackup = awaitable(backup)``. The async version runs
+the blocking method in a worker thread (``asynchronous.py``). It has the same signature as the
+blocking one, so that documentation, editors and mocks show the right arguments.
+"""
 
 from __future__ import annotations
 
@@ -19,35 +24,36 @@ def awaitable[**P, T](
     method: Callable[P, T],
     run: Callable[[Any, Callable[[], Any]], Any] = lambda owner, work: owner._aside.aside(work),
 ) -> Callable[P, Coroutine[Any, Any, T]]:
-    """The twin of a blocking method for ``await``. ``run`` takes its call to a thread."""
+    """Return the async version of ``method``. ``run`` executes each call in a thread."""
     name = method.__name__
 
     async def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         # The method is looked up by name, because a subclass may override it.
         return await run(self, lambda: getattr(self, name)(*args, **kwargs))
 
-    return _twin(method, call)
+    return _with_signature_of(method, call)
 
 
 def awaitable_with_timeout[**P, T](
     method: Callable[P, T], run: Callable[[Any, Callable[[], Any], float], Any]
 ) -> Callable[P, Coroutine[Any, Any, T]]:
-    """The twin of a method whose keyword ``timeout`` must also cover the wait for a thread.
+    """Return the async version of a method whose ``timeout`` includes the wait for a thread.
 
-    ``run`` takes the call to a thread, unless the deadline in its last argument passes first.
+    ``run`` executes the call in a thread, unless the deadline in its last argument passes first.
     """
     name = method.__name__
-    call_by_deadline = _call_by_deadline  # the twin cannot see the globals of this module
+    call_by_deadline = _call_by_deadline  # ``call`` gets another module's globals
 
     async def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         return await call_by_deadline(self, name, run, args, kwargs)
 
-    return _twin(method, call)
+    return _with_signature_of(method, call)
 
 
 def _call_by_deadline(
     owner: Any, name: str, run: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
+    """Call a method through ``run``, and deduct the time in the queue from its ``timeout``."""
     due_at = deadline_after(kwargs.get("timeout"))
 
     def work() -> Any:
@@ -58,18 +64,18 @@ def _call_by_deadline(
     return run(owner, work, due_at)
 
 
-def _twin[**P, T](
+def _with_signature_of[**P, T](
     method: Callable[P, T], call: Callable[..., Any]
 ) -> Callable[P, Coroutine[Any, Any, T]]:
-    """Give the coroutine function ``call`` the signature of ``method``, and a name with an a."""
+    """Give the coroutine function ``call`` the signature of ``method``, and the name ``a<name>``."""
     name = method.__name__
     # The annotations are texts, which ``typing`` resolves in the globals of the method's module.
-    twin = FunctionType(call.__code__, method.__globals__, closure=call.__closure__)
-    update_wrapper(twin, method)
-    # What unwraps a function, such as ``Mock(spec=...)``, would take the twin for a blocking one.
-    del vars(twin)["__wrapped__"]
-    vars(twin)["__signature__"] = inspect.signature(method)
-    twin.__name__ = f"a{name}"
-    twin.__qualname__ = f"{method.__qualname__.removesuffix(name)}a{name}"
-    twin.__doc__ = f"Do what ``{name}`` does, without blocking the event loop."
-    return twin
+    function = FunctionType(call.__code__, method.__globals__, closure=call.__closure__)
+    update_wrapper(function, method)
+    # Tools that unwrap functions, such as ``Mock(spec=...)``, would take it for a blocking one.
+    del vars(function)["__wrapped__"]
+    vars(function)["__signature__"] = inspect.signature(method)
+    function.__name__ = f"a{name}"
+    function.__qualname__ = f"{method.__qualname__.removesuffix(name)}a{name}"
+    function.__doc__ = f"Do what ``{name}`` does, without blocking the event loop."
+    return function

@@ -1,4 +1,7 @@
-"""The part of a handle that runs statements and transactions. The tools need no more.
+"""``BaseHandle``: the methods of a database handle that run statements and transactions.
+
+Users get its subclass ``Database`` (``handle/database.py``), which adds imports, backups, branches
+and so on. The tools that implement those features use only this base class.
 
 A handle talks Bolt to a gateway of the cluster, as drivers do (``query_runner.py``), and finds
 another one when that is gone (``discovery.py``). It remembers the newest log index that it has
@@ -23,7 +26,7 @@ from rayft.client.transaction import Transaction
 
 
 class BaseHandle:
-    """The statements and transactions of a handle. ``Database`` adds all other methods."""
+    """Runs statements and transactions in one database. ``Database`` adds all other methods."""
 
     _pool: ConnectionPool
     _aside: Aside
@@ -41,6 +44,7 @@ class BaseHandle:
         *,
         default: str = "",
     ) -> Self:
+        """Create a handle on a connection pool. ``owned`` is called when the handle is closed."""
         self = cls()
         self._pool = pool
         self._aside = Aside()
@@ -67,6 +71,7 @@ class BaseHandle:
         return other
 
     def _sharing[D: BaseHandle](self, kind: type[D], name: str | None) -> D:
+        """Create a handle of the class ``kind`` that shares this one's connections and threads."""
         self.check_open()
         other = kind()
         other._pool = self._pool
@@ -208,6 +213,7 @@ class BaseHandle:
 
 
 def bookmark_number(bookmark: int | str) -> int:
+    """Return the number in a bookmark such as ``'rayft:v1:815'``. Raises ``ValueError``."""
     if not isinstance(bookmark, str):
         return operator.index(bookmark)
     if (number := number_of(bookmark)) is None:

@@ -1,4 +1,8 @@
-"""Renews bearer tokens: a function supplies a token for each new connection of a handle."""
+"""Renews the bearer tokens with which a handle logs in, such as those of single sign-on.
+
+A program may pass a function as ``auth``. ``BoltConnection`` calls it for each new connection, and
+notes when the token expires. The pool replaces the connection shortly before that time.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ class RenewedToken(dict[str, str]):
 
 
 def token_to_send(token: Mapping[str, str]) -> tuple[dict[str, str], float]:
-    """The token for a new connection, and the Unix time at which to replace that connection."""
+    """Return the token for a new connection, and the Unix time at which to replace it."""
     if not isinstance(token, RenewedToken):
         return dict(token), math.inf
     text = token.fetch()
@@ -30,7 +34,7 @@ def token_to_send(token: Mapping[str, str]) -> tuple[dict[str, str], float]:
 
 
 def _expiry(text: str) -> float:
-    """The claim ``exp`` of a JSON Web Token. The server verifies the token; this only reads it."""
+    """Return the claim ``exp`` of a JSON Web Token, or infinity. Only the server verifies it."""
     try:
         return float(json.loads(base64.urlsafe_b64decode(text.split(".")[1] + "=="))["exp"])
     except ValueError, LookupError, TypeError:

@@ -1,8 +1,8 @@
-"""Refuses the statements of a handle that a program has probably meant for its transaction.
+"""Detects ``db.query(...)`` inside a transaction's ``with`` block, where ``tx.query`` was meant.
 
 A statement of a ``Transaction`` belongs to that transaction, and a statement of a handle commits by
-itself. Nothing here changes that. But in ``with db.transaction(): db.query(...)``, a write would
-survive a rollback, and a read would miss the block's writes. So while the body of a writing block
+itself. So in ``with db.transaction(): db.query(...)``, a write would
+survive a rollback, and a read would miss the block's writes. While the body of a writing block
 runs, one context variable names the block, and ``QueryRunner`` refuses such statements.
 
 Tasks that the body starts inherit the variable, and may outlive the body. A block is therefore
@@ -23,7 +23,7 @@ from rayft.client.errors import QueryError
 
 
 class Writes(Protocol):
-    """What the transaction of a block has written so far."""
+    """The view of a ``TransactionSession`` that tells whether and where it has written."""
 
     database: str | None  # the name under which it was begun
     written_database: str  # the name that the server has given for its writes, if any
@@ -51,7 +51,7 @@ _BLOCKS: Final[ContextVar[tuple[Block, ...]]] = ContextVar("blocks", default=())
 
 
 def running_blocks() -> tuple[Block, ...]:
-    """The blocks whose bodies the calling context is in. The innermost is the last."""
+    """Return the blocks whose bodies the calling context is in, with the innermost last."""
     if not (blocks := _BLOCKS.get()):
         return ()
     return tuple(one for one in blocks if not one.has_ended and one.process == os.getpid())
@@ -74,7 +74,7 @@ def context_of_call() -> Iterator[Context]:
 
 
 def refused_write(what: str) -> QueryError:
-    """The error for ``what``, a call of the handle that may write, inside a block."""
+    """Return the error for a handle's write inside a block. ``what`` names the call."""
     return refusal(
         f"{what} would commit by itself, although it is inside a transaction's block. To write in "
         "the transaction, use the tx of `with db.transaction() as tx`, as in tx.query(...). To "
@@ -83,7 +83,7 @@ def refused_write(what: str) -> QueryError:
 
 
 def refused_read(what: str) -> QueryError:
-    """The error for ``what``, a call of the handle that reads, inside a block that has written."""
+    """Return the error for a handle's read inside a block that has already written."""
     return refusal(
         f"{what} would run outside the transaction of its block, and miss what that has written. "
         "To run a statement in the transaction, use the tx of `with db.transaction() as tx`, as in "

@@ -166,7 +166,10 @@ class BoltConnection:
     def __init__(
         self, endpoint: Endpoint, seconds: float = GREETING_SECONDS_MAX, due_at: float = inf
     ) -> None:
-        """``seconds`` limits each step of the login, and the deadline ``due_at`` all of them."""
+        """Connect and log on.
+
+        ``seconds`` limits each step, and the deadline ``due_at`` the total.
+        """
         seconds = min(seconds, max(due_at - time.monotonic(), 0.0) + GRACE_SECONDS)
         self.endpoint = endpoint
         self.process = os.getpid()
@@ -194,6 +197,7 @@ class BoltConnection:
         self.due_at = inf
 
     def _greet(self, token: dict[str, str], seconds: float) -> None:
+        """Negotiate the Bolt version, and log on with HELLO and LOGON."""
         logon = encode_request(RequestTag.LOGON, _pack(token))
         self._socket.settimeout(seconds)
         try:
@@ -224,7 +228,10 @@ class BoltConnection:
         self._socket.settimeout(hints.get("connection.recv_timeout_seconds", ANSWER_SECONDS_MAX))
 
     def _expected_proof(self) -> bytes:
-        """What the server must show before it gets the secret; empty if it is trusted already."""
+        """Return the proof that the server must send before it gets this client's secret.
+
+        It is empty if the server's certificate is trusted already, or the connection has no TLS.
+        """
         encryption = self.endpoint.encryption
         if encryption in ("verified", "trusted") or not isinstance(self._socket, ssl.SSLSocket):
             return b""
@@ -377,11 +384,11 @@ class BoltConnection:
             raise ConnectionLost(_reason(error), sent=True) from error
 
     def _watched[T](self, call: Callable[[Any], T], argument: Any) -> T:
-        """Send or receive on a connection that has logged on. A subclass may give up sooner."""
+        """Call the socket's ``send`` or ``recv`` after the login. A subclass may give up sooner."""
         return self._timed(call, argument)
 
     def _timed[T](self, call: Callable[[Any], T], argument: Any) -> T:
-        """Send or receive, and raise ``Overdue`` if the server stays silent past ``due_at``."""
+        """Call ``send`` or ``recv``. Raises ``Overdue`` after silence past ``due_at``."""
         if self.due_at == inf:
             return call(argument)
         usual = self._socket.gettimeout()

@@ -1,4 +1,10 @@
-"""Lets a cancelled coroutine stop the blocking call that a worker thread runs for it."""
+"""Lets a cancelled coroutine stop the blocking call that a worker thread runs for it.
+
+``asynchronous.py`` creates a ``CancellableWork`` for each awaited call, and stores it in the
+context variable ``WORK``. Before the worker thread sends a request, it registers its connection
+with ``attach``. On cancellation, the event loop closes the sending side of that connection. The
+gateway then cancels the statement, and the thread wakes up and raises ``GivenUp``.
+"""
 
 from __future__ import annotations
 

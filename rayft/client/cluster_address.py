@@ -94,23 +94,27 @@ def holds_database(path: str) -> bool:
 
 
 def address_variable() -> str:
-    """The name of the environment variable that names the cluster; empty if none does."""
+    """Return the name of the environment variable that names the cluster, or an empty string."""
     return next((name for name in ADDRESS_VARIABLES if os.environ.get(name)), "")
 
 
 def environment_login() -> tuple[str, str] | None:
-    """The user name and password in the environment, if both are there."""
+    """Return the user name and password from the environment, if both are set."""
     name, password = os.environ.get(USERNAME_VARIABLE), os.environ.get(PASSWORD_VARIABLE)
     return (name, password) if name and password is not None else None
 
 
 def default_database() -> str:
-    """The database that the environment names; empty if it names none."""
+    """Return the database that the environment names, or an empty string."""
     return os.environ.get(DATABASE_VARIABLE, "")
 
 
 def unclear_replacement(chosen: str | None, default: str) -> str:
-    """Why not to replace all databases while ``default`` may be meant (or empty)."""
+    """Return why an operation that replaces all databases is ambiguous, or an empty string.
+
+    It is ambiguous if the user has not ``chosen`` a database, but the environment names a
+    ``default`` one, which the user may have meant.
+    """
     if chosen or not default:
         return ""
     return f"{DATABASE_VARIABLE} names the database {default!r}, so it is unclear what to replace"

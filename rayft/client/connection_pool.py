@@ -53,7 +53,7 @@ def check_password(password: object) -> None:
 
 @runtime_checkable
 class DirectoryPlace(Protocol):
-    """The place of a directory from ``rayft.open``, which has no gateways."""
+    """The location of a directory from ``rayft.open``, which is reached without gateways."""
 
     def new_pool(self) -> ConnectionPool: ...
 
@@ -67,7 +67,7 @@ class OpenTransaction(Protocol):
 
 
 class ConnectionPool:
-    """The connections of one handle. Threads may share it."""
+    """The pool of one handle's Bolt connections. Threads may share it."""
 
     connect_seconds_max = CONNECT_SECONDS_MAX
 
@@ -78,8 +78,8 @@ class ConnectionPool:
         self.transactions: WeakSet[OpenTransaction] = WeakSet()  # the open transactions
         self.handle: Callable[[], object] | None = None  # a weak reference to the pool's owner
         self._idle: deque[BoltConnection] = deque()
-        self._learnt: tuple[Endpoint, ...] = ()
-        self._last: Endpoint | None = None
+        self._routing_table: tuple[Endpoint, ...] = ()  # the gateways in the last routing table
+        self._last: Endpoint | None = None  # the gateway of the newest connection
         self._silent: dict[Endpoint, float] = {}  # when each gateway last let a deadline pass
         # The last search for gateways that ran in a thread, and the process of that thread.
         self._lookup: tuple[int, Future[Sequence[Endpoint]] | None] = 0, None
@@ -87,7 +87,7 @@ class ConnectionPool:
         self._portable: tuple[Endpoint | None, Place] | None = None
         self._wanted: tuple[Endpoint, ...] = ()  # the gateways in the zone of the address's policy
         if first is not None:
-            self._met(first)
+            self._record_gateway(first)
             self._idle.append(self._in_wanted_zone(first))
 
     def take(self, seconds: float, due_at: float = inf) -> BoltConnection:
@@ -114,7 +114,7 @@ class ConnectionPool:
     def find_gateways(self) -> None:
         """Fetch the routing table again, since servers come and go. Raises what ``take`` raises."""
         connection = self.take(0.0)
-        self._met(connection)
+        self._record_gateway(connection)
         self.give(connection)
 
     def _take_idle(self) -> BoltConnection | None:
@@ -193,6 +193,7 @@ class ConnectionPool:
             raise RayftError("this handle is closed: connect again")
 
     def _connect(self, deadline: float, due_at: float = inf) -> BoltConnection:
+        """Open a connection to any gateway, retrying with backoff until ``deadline``."""
         wait = RETRY_SECONDS_MIN
         while True:
             reasons: list[str] = []
@@ -211,7 +212,7 @@ class ConnectionPool:
                     reasons.append(f"{endpoint}: {error}")
                 else:
                     connection.due_at = due_at
-                    self._met(connection)
+                    self._record_gateway(connection)
                     connection.due_at = inf
                     return connection
             if time.monotonic() + wait > deadline:
@@ -247,7 +248,7 @@ class ConnectionPool:
         except Exception as error:  # Ray raises nothing more specific
             reasons.append(str(error))
             found = []
-        found = list(dict.fromkeys((*self._wanted, *found, *self._learnt)))
+        found = list(dict.fromkeys((*self._wanted, *found, *self._routing_table)))
         return sorted(found, key=lambda one: (self._silent.get(one, -inf), one != self._last))
 
     def _look_up(self, due_at: float) -> Sequence[Endpoint]:
@@ -262,7 +263,7 @@ class ConnectionPool:
             threading.Thread(target=_fill, args=(lookup, self.place), daemon=True).start()
         return lookup.result(max(due_at - time.monotonic(), _LOOKUP_SECONDS_MIN))
 
-    def _met(self, connection: BoltConnection) -> None:
+    def _record_gateway(self, connection: BoltConnection) -> None:
         """Remember a new connection's endpoint.
 
         For a routed address, also fetch the routing table.
@@ -279,15 +280,15 @@ class ConnectionPool:
         except Refused, ConnectionLost:
             return
         # The readers come first, because they are the nearest.
-        self._learnt = _gateways(table, ("READ", "WRITE", "ROUTE"), endpoint)
+        self._routing_table = _gateways(table, ("READ", "WRITE", "ROUTE"), endpoint)
         self._wanted = _gateways(table, ("READ",), endpoint) if "policy" in table else ()
 
 
 class JobPool(ConnectionPool):
-    """The connections of a command that reports a lost server, and decides itself how to go on.
+    """A connection pool for a command that handles the loss of a server itself.
 
-    It tries each gateway once. It keeps no bookmark of a result, because the command may outlive
-    its cluster, and the cluster that gets the address has another log.
+    It tries each gateway only once. It does not record the bookmarks of results, because the
+    command may outlive its cluster, and a new cluster at the same address has a different log.
     """
 
     connect_seconds_max = GREETING_SECONDS_MAX
@@ -301,6 +302,7 @@ class JobPool(ConnectionPool):
 
 
 def _fill(lookup: Future[Sequence[Endpoint]], place: Place) -> None:
+    """Look up the endpoints of a place, and store them or the error in the future ``lookup``."""
     try:
         lookup.set_result(place.endpoints())
     except Exception as error:  # Ray raises nothing more specific
@@ -308,7 +310,7 @@ def _fill(lookup: Future[Sequence[Endpoint]], place: Place) -> None:
 
 
 def _gateways(table: dict[str, Any], roles: Sequence[str], like: Endpoint) -> tuple[Endpoint, ...]:
-    """The gateways with these roles in a routing table, with the login of the endpoint ``like``."""
+    """Return a routing table's gateways with these roles, each with the login of ``like``."""
     by_role = {entry["role"]: entry["addresses"] for entry in table["servers"]}
     addresses = dict.fromkeys(address for role in roles for address in by_role.get(role, ()))
     return tuple(Endpoint(*parse_address(one), like.token, like.encryption) for one in addresses)

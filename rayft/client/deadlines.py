@@ -1,4 +1,8 @@
-"""Turns the ``timeout`` of a call into a deadline on the monotonic clock."""
+"""Turns the ``timeout`` of a call into a deadline on the monotonic clock.
+
+The handle computes the deadline once, when a call begins, and passes it on as ``due_at``. So the
+waits for a thread, for a connection and for the answer all share the caller's time limit.
+"""
 
 import time
 from math import inf, isnan

@@ -1,4 +1,4 @@
-"""Finding a database: where ``connect`` looks, and in which order.
+"""Finds the database for ``rayft.connect``. The search tries these sources in order:
 
 1. The address that it is given, or the one in RAYFT_ADDRESS.
 2. The program's own database: an embedded one, or the one on the Ray cluster that it is part of.
@@ -49,7 +49,7 @@ class Place(Protocol):
     """The location of a database, which resolves to the endpoints of its gateways."""
 
     def endpoints(self) -> Sequence[Endpoint]:
-        """The database's gateways, as far as they are known now. Some may be down."""
+        """Return the database's gateways, as far as they are known now. Some may be down."""
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ class Fixed:
 
 
 def place_at(address: ClusterAddress, token: Mapping[str, str]) -> Fixed:
-    """The place of the database that has a gateway at an address."""
+    """Return the place of the database that has a gateway at an address."""
     endpoint = Endpoint(address.host, address.port, token, address.encryption)
     return Fixed((endpoint,), address.is_routed, address.policy)
 
@@ -113,7 +113,7 @@ class AnyOf:
 
 
 def secret_endpoint(address: str, secret: str, certificate: str = "") -> Endpoint:
-    """The endpoint of a gateway that accepts ``secret`` in place of a login."""
+    """Return the endpoint of a gateway that accepts ``secret`` in place of a login."""
     token = {"scheme": "rayft", "credentials": secret}
     return Endpoint(*parse_address(address), token, certificate)
 

@@ -1,8 +1,9 @@
-"""Warnings, progress and short tracebacks for the queries that the user's program runs.
+"""Adds warnings, a progress indicator and short tracebacks to the queries of the user's program.
 
-The server's warnings are shown (``display/warned.py``), a long statement shows that it is running
-(``display/running.py``), and the traceback of a refused statement ends in the program's own line.
-Statements that the handle generates, such as those of an import, bypass all of this.
+The public query methods are decorated with ``with_feedback``. It shows the server's warnings
+(``display/warned.py``) and the elapsed time of a long statement (``display/running.py``), and ends
+the traceback of a refused statement in the program's own line. Statements that the handle
+generates, such as those of an import, bypass all of this.
 """
 
 from __future__ import annotations
@@ -65,6 +66,7 @@ def with_feedback[F: Callable[..., Any]](method: F) -> F:
 
 
 def _has_own_label(text: str) -> bool:
+    """Whether a statement names one of the labels of Rayft's bookkeeping nodes."""
     return _OWN_LABEL in text and any(
         before == ":" and name.startswith(_OWN_LABEL) for before, name in pairwise(_tokens(text))
     )
@@ -92,6 +94,7 @@ def _explain(error: Exception, text: str, more: tuple[Any, ...], options: list[s
 
 
 def _add(error: Exception, remedy: str) -> None:
+    """Add a remedy to an error: to the message of a missing parameter, and else as a note."""
     if isinstance(error, QueryError) and error.code.endswith(".ParameterMissing"):
         error.message = f"{error.message.rstrip('.')}. {remedy}"
         error.args = (error.message,)

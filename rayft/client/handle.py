@@ -1,4 +1,9 @@
-"""Restores a pickled handle. Pickles name this module and its function, so neither may move."""
+"""Unpickles a handle, for example in a Ray task that got one as an argument.
+
+``Database.__reduce__`` pickles the database's location, the bookmark and the handle's options.
+``_reconnected`` builds a new handle from those. Stored pickles refer to this module and this
+function by name, so neither may be renamed.
+"""
 
 from __future__ import annotations
 

@@ -156,71 +156,72 @@ class RowStream:
         self._count = count
         self._qid = qid
         self._ended = ended
-        self._kept: deque[bytes] = deque()
+        self._buffered: deque[bytes] = deque()
         self._received = 0  # the number of rows received so far
         self._incomplete = ""  # why the rest of the rows cannot be received
-        self._ask_no_more(False)
+        self._set_pull_outstanding(True)
         self.done = False
 
     @property
     def answers(self) -> int:
         """The number of answers that the server still owes for this result."""
-        return int(self._asked)
+        return int(self._is_pull_outstanding)
 
     @property
     def is_exhausted(self) -> bool:
         """Whether ``next`` has returned all rows."""
-        return self.done and not self._kept
+        return self.done and not self._buffered
 
     @property
     def has_arrived(self) -> bool:
         """Whether ``next`` can return buffered rows without waiting for the server."""
-        return bool(self._kept)
+        return bool(self._buffered)
 
-    def _ask_no_more(self, received: bool) -> None:
-        """Record whether the last PULL is fully answered (``received``) or still outstanding."""
-        self._asked = not received
+    def _set_pull_outstanding(self, is_outstanding: bool) -> None:
+        """Record whether the server has yet to finish its answer to the last PULL."""
+        self._is_pull_outstanding = is_outstanding
         # The results of a transaction share its connection. So outstanding rows must be received
         # before the next request is sent.
         if self._qid >= 0:
-            self.connection.before_sending = None if received else self._settle
+            self.connection.before_sending = self._receive_outstanding if is_outstanding else None
 
     def ask_for_many(self) -> None:
         """Make the later requests large, for a reader that takes all rows by columns."""
         if not self.done and self._count > 0:
             self._count = BULK_ROWS
 
-    def _settle(self) -> None:
-        while self._asked:
+    def _receive_outstanding(self) -> None:
+        """Receive all outstanding rows, so that the connection can send another request."""
+        while self._is_pull_outstanding:
             self._receive()
 
     def keep(self, rows: int) -> None:
         """Receive and buffer up to ``rows`` of the requested rows before the program reads them."""
-        while self._asked and self._received < rows:
+        while self._is_pull_outstanding and self._received < rows:
             self._receive()
 
     def next(self) -> list[bytes]:
         """Return the next RECORD messages or COLUMNS message; an empty list at the end."""
-        while not self._kept:
+        while not self._buffered:
             if self._incomplete:
                 raise ResultError(self._incomplete)
             if self.done:
                 break
-            if not self._asked:
+            if not self._is_pull_outstanding:
                 self.connection.pull(self._count, self._qid)
-                self._ask_no_more(False)
+                self._set_pull_outstanding(True)
             self._receive()
-        kept = self._kept
-        if kept and is_columns(kept[0]):
-            return [kept.popleft()]
+        buffered = self._buffered
+        if buffered and is_columns(buffered[0]):
+            return [buffered.popleft()]
         rows: list[bytes] = []
-        while kept and len(rows) < BATCH_ROWS_MAX and not is_columns(kept[0]):
-            rows.append(kept.popleft())
+        while buffered and len(rows) < BATCH_ROWS_MAX and not is_columns(buffered[0]):
+            rows.append(buffered.popleft())
         return rows
 
     def discard(self) -> None:
         """Send DISCARD for the rows that were not requested yet. Called before a commit."""
-        self._settle()
+        self._receive_outstanding()
         if not self.done:
             self.connection.discard(self._qid)
             self.summary = with_notifications(self.connection.succeeded())
@@ -236,24 +237,25 @@ class RowStream:
             self.connection.abort()
 
     def _receive(self) -> None:
+        """Receive the next message: buffer its rows, or handle the summary that ends a PULL."""
         try:
             body = self.connection.next_message()
             if has_rows(body):
-                self._kept.append(body)
+                self._buffered.append(body)
                 if is_columns(body):
                     self._received += row_count(body)
                     return
                 others = self.connection.rows_at_hand(BATCH_ROWS_MAX - 1)
-                self._kept += others
+                self._buffered += others
                 self._received += 1 + len(others)
                 return
-            self._ask_no_more(True)
+            self._set_pull_outstanding(False)
             summary = self.connection.answer(body)
         except BaseException as error:
             self._incomplete = f"the rest of this result is lost: {str(error) or repr(error)}"
             if not isinstance(error, Refused):  # bytes may be lost, and answers are outstanding
                 self.connection.abort()
-            self._ask_no_more(True)
+            self._set_pull_outstanding(False)
             self._end()
             raise
         if not summary.get("has_more"):
@@ -261,6 +263,7 @@ class RowStream:
             self._end()
 
     def _end(self) -> None:
+        """Mark the result as done, and call ``ended`` once."""
         if not self.done:
             self.done = True
             self._ended(self)
@@ -279,8 +282,8 @@ class HeldRows(RowStream):
         self.dialect = dialect
         self.summary = summary
         self._incomplete = ""
-        self._asked = False
-        self._kept = deque(Deframer(RESULTS.message_bytes_max).receive(records))
+        self._is_pull_outstanding = False
+        self._buffered = deque(Deframer(RESULTS.message_bytes_max).receive(records))
 
 
 class Result:
@@ -317,7 +320,10 @@ class Result:
         lock: AbstractContextManager[Any],
     ) -> Result:
         self = cls()
-        self.fields, self._rows, self._runner, self._failure = fields, rows, runner, failure
+        self.fields = fields
+        self._rows = rows
+        self._runner = runner
+        self._failure = failure
         self._lock = lock
         self._index = {name: i for i, name in enumerate(fields)}
         self._hook = graph_hook(rows.dialect)
@@ -381,6 +387,7 @@ class Result:
         return [unpack(body, 2, RESULTS, hook)[0] for body in bodies]
 
     def _next_bodies(self) -> list[bytes]:
+        """Return the next undecoded messages with rows, or an empty list at the end."""
         if self._cancelled:
             raise ResultError(
                 "rows of this result are lost: reading it was cancelled or interrupted"
@@ -465,6 +472,7 @@ class Result:
         return self._gathered().exact_table()
 
     def _gathered(self) -> arrow_tables.ArrowColumns:
+        """Return the unread rows as Arrow columns, which are cached for later conversions."""
         with self._lock:
             if self._columns is None:
                 self._warn_if_read()
@@ -493,8 +501,7 @@ class Result:
     def _arrow_batches(
         self, rows: float = inf, types: Sequence[Any] = ()
     ) -> Iterator[arrow_tables.ArrowColumns]:
-        """Collect the unread rows as Arrow columns, yielding after each ``rows`` rows and at the
-        end.
+        """Collect the unread rows as Arrow columns, and yield them after each ``rows`` rows.
 
         The caller must take or drop the rows after each yield. For ``types``, see ``ArrowColumns``.
         """

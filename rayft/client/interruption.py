@@ -1,4 +1,4 @@
-"""What happens to a statement when its caller is interrupted, or its coroutine is cancelled.
+"""Stops a write whose caller was interrupted or cancelled, and finds out if it was committed.
 
 The exception must not reach the caller while the statement can still change data unnoticed. So the
 handle closes the connection, which makes the gateway cancel the statement, and then asks for the

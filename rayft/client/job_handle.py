@@ -1,7 +1,9 @@
-"""The handle of a job that commits in batches: an import, a refresh, a subscriber or ``write``.
+"""Runs the statements of a job that commits in batches, such as an import or ``Database.write``.
 
-Each batch has an idempotency key, so it takes effect once, however often it is sent. The job's
-commits carry its metadata, by which the past shows them as one.
+Imports, refreshes and PostgreSQL followers wrap their handle in a ``JobHandle``, which retries each
+batch after a transient error. A batch has an idempotency key, so it takes effect once, however
+often it is sent. All commits of a job carry the job's id in their metadata, so that the database's
+history can show them as one entry.
 """
 
 from collections.abc import Callable, Mapping
@@ -34,7 +36,7 @@ class JobHandle:
     Statements without an idempotency key still run, so that an import can delete its records.
     """
 
-    part = ""  # the part of the graph that the load fills
+    part = ""  # the name of the source that the load writes (the option ``--part``)
 
     def __init__(self, db: BaseHandle, operation: str = "import") -> None:
         """Raises ``QueryError`` in a transaction's block, since each batch commits by itself."""
@@ -45,7 +47,7 @@ class JobHandle:
         self._work = WORK.get()
         WORK.set(None)
         self.warnings: list[str] = []  # the server's warnings about the imported rows
-        self.before: str | None = None  # the state before the load's first write
+        self.before: str | None = None  # the bookmark before the load's first write
         self.token = token_hex(8)  # identifies the load in its progress records
 
     def begin_job(self, load: Mapping[str, Any], token: str = "") -> None:
@@ -59,7 +61,7 @@ class JobHandle:
 
     @property
     def after(self) -> str | None:
-        """The state after the load's writes so far; None if no load has begun."""
+        """The bookmark after the load's writes so far, or None if no load has begun."""
         return self.before and bookmark_of(self._runner.bookmark)
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
@@ -102,6 +104,7 @@ class JobHandle:
         retried(attempt, PATIENCE_SECONDS, may_pass)
 
     def _begin(self, *, is_batch: bool) -> None:
+        """Record that the job may write. Refuse a new batch if its coroutine was cancelled."""
         if self._work is not None:
             self._work.may_have_written = True
             if is_batch and self._work.given_up:
@@ -113,6 +116,7 @@ class JobHandle:
         return rows
 
     def _note(self, summary: Mapping[str, Any]) -> None:
+        """Report the warnings in a result's summary, and keep them for the job's own summary."""
         notes = warnings_of_rows(summary)
         warn_of({"notifications": notes}, None)
         for line in (f"warning: {note['description']}" for note in notes):
@@ -121,11 +125,11 @@ class JobHandle:
 
 
 def may_pass(error: QueryError | NotReachable) -> bool:
-    """Whether an error is the cluster's, and not the statement's."""
+    """Whether an error is a transient failure of the cluster, and not a fault of the statement."""
     return isinstance(error, NotReachable) or error.retryable or error.outcome == "unknown"
 
 
 def warnings_of_rows(summary: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """The notifications about the user's data, without those about the import's own statements."""
+    """Return the notifications about the user's data, not those about the job's statements."""
     notes = summary.get("notifications") or ()
     return [n for n in notes if n.get("neo4j_code", n.get("code", "")).endswith(VECTOR_NOT_INDEXED)]

@@ -1,4 +1,8 @@
-"""The transaction metadata that a handle sends: the user's own, and that of an import."""
+"""Validates the metadata that a user attaches to transactions, as with ``with_metadata``.
+
+The handle checks the metadata when it is given, because a gateway would drop it if it were too
+large. Keys that begin with ``rayft.`` are reserved for the handle's own options.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,7 @@ _BYTES_MAX: Final = METADATA_BYTES_MAX - 512
 
 
 def checked_metadata(metadata: Mapping[str, Any]) -> dict[str, Any]:
-    """A copy of a user's metadata in plain values. Raises ``TypeError`` or ``ValueError``."""
+    """Return a copy of the metadata in plain values. Raises ``TypeError`` or ``ValueError``."""
     if not (isinstance(metadata, Mapping) and all(type(key) is str for key in metadata)):
         raise TypeError("metadata must be a mapping whose keys are strings")
     if reserved := [key for key in metadata if key.startswith("rayft.")]:

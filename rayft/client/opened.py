@@ -1,4 +1,12 @@
-"""The connection pool for a database that runs in the handle's own process (``in_process/``)."""
+"""The connection pools of ``rayft.open``, whose database runs without a cluster.
+
+``OpenedPool`` keeps a database open in the handle's own process (``actors/launch/in_process/``). It
+speaks Bolt to that database over socket pairs, so the rest of the client works as it does with a
+cluster. Small reads skip the connection and call the engine directly (``read_directly``).
+
+``DirectoryPool`` is the base class that it shares with ``SharedPool`` (``shared.py``), the pool for
+a directory that several processes use.
+"""
 
 from __future__ import annotations
 
@@ -98,8 +106,13 @@ class DirectoryConnection(BoltConnection):
 
 
 def _direct_rows(result: DirectResult, bookmark: int) -> HeldRows:
-    """The rows of a direct read, with the summary that a server would have sent."""
-    rows = ROWS if result.records else NO_ROWS if result.fields else OMITTED
+    """Return the rows of a direct read, with the summary that a server would have sent."""
+    if result.records:
+        rows = ROWS
+    elif result.fields:
+        rows = NO_ROWS
+    else:
+        rows = OMITTED
     summary = {
         "type": "r",
         "db": result.database,
@@ -130,7 +143,7 @@ class DirectoryPool(ConnectionPool):
         self.give(self.take(GREETING_SECONDS_MAX))
 
     def own_server(self) -> InProcessDatabase | None:
-        """The database, while it is open in this process."""
+        """Return the database if it is open in this process, and otherwise None."""
         raise NotImplementedError
 
     def read_directly(
@@ -146,7 +159,8 @@ class DirectoryPool(ConnectionPool):
         if result is None:
             return None
         if result.log_index > bookmark:
-            self.seen.add(bookmark := result.log_index)
+            bookmark = result.log_index
+            self.seen.add(bookmark)
         return list(result.fields), _direct_rows(result, bookmark)
 
     def give(self, connection: BoltConnection) -> None:
@@ -173,7 +187,8 @@ class DirectoryPool(ConnectionPool):
             connection = self.new_connection(endpoint, seconds, due_at)
         except Refused as error:
             raise refused(error, endpoint) from None
-        connection.read_only, self._greeted = self.read_only, connection
+        connection.read_only = self.read_only
+        self._greeted = connection
         return connection
 
     def is_in_use(self) -> bool:
@@ -238,6 +253,10 @@ class OpenedPool(DirectoryPool):
         return self._database if self._database.is_serving else None
 
     def _served_place(self, action: str) -> Place:
+        """Return the location of the port from ``serve``.
+
+        Raises ``NotReachable`` if there is none.
+        """
         gateway = self._database.gateway
         if not gateway.port:
             raise NotReachable(_OTHER_PROCESS.format(process=self._database.process, action=action))
@@ -310,7 +329,7 @@ def listen(port: int, current: int, open_port: Callable[[int], int]) -> str:
 
 
 def listen_at(database: InProcessDatabase, port: int, options: ConnectionOptions) -> str:
-    """Open the own port of a database of this process, as ``listen`` does."""
+    """Open the Bolt port of a database in this process, as ``listen`` does."""
     gateway = database.gateway
     address = listen(port, gateway.port, partial(gateway.listen, options=options))
     check_same_password(address, gateway.port_options.password, options.password)

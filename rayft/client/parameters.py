@@ -1,4 +1,4 @@
-"""Encodes query parameters as PackStream.
+"""Encodes the parameters of a query as PackStream, the binary format of Bolt.
 
 Values of types that PackStream lacks are first converted by ``frames/python_values.py``.
 """

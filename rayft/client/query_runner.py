@@ -6,7 +6,7 @@ resent through another gateway, and still takes effect only once. A statement th
 (statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is sent again only if it
 never left this process.
 
-A ``timeout`` is the caller's deadline. It covers the wait for a turn and for a connection, and all
+A ``timeout`` is the caller's deadline. It covers the wait for a thread and a connection, and all
 attempts. The server gets the time that is left, and its answer is awaited a little longer.
 
 ``interruption.py`` says what happens after Ctrl-C, and when a coroutine is cancelled.
@@ -62,7 +62,7 @@ SNAPSHOT_KEY = "rayft.snapshot"  # see actors/database/gateway/session/options.p
 
 _NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
 _TOO_LARGE = "Neo.ClientError.General.LimitReached"
-_TURNED_AWAY = (codes.DATABASE_UNAVAILABLE, codes.NO_THREADS_AVAILABLE)
+_UNAVAILABLE_CODES = (codes.DATABASE_UNAVAILABLE, codes.NO_THREADS_AVAILABLE)
 _LEVELS = (False, True, *READ_LEVELS)
 _ISOLATION_KEY = "rayft.isolation"
 _STALENESS_KEY = "rayft.max_staleness_ms"
@@ -85,14 +85,14 @@ class QueryOptions(NamedTuple):
     due_at: float = inf  # when ``timeout`` ends, on the monotonic clock; see ``started``
 
     def started(self) -> QueryOptions:
-        """Return these options with their timeout running, unless it runs already."""
+        """Return these options with the deadline set from ``timeout``, unless it is set already."""
         if self.timeout and self.due_at == inf:
             return self._replace(due_at=deadline_after(self.timeout))
         return self
 
     @property
     def timeout_ms(self) -> int:
-        """The milliseconds that are left of a running timeout, and at least 1; 0 without one."""
+        """The milliseconds left until the deadline, and at least 1; 0 without a deadline."""
         return 0 if self.due_at == inf else max(1, ceil((self.due_at - time.monotonic()) * 1000))
 
     @property
@@ -120,7 +120,7 @@ class QueryRunner:
         metadata: Mapping[str, Any] | None = None,
     ) -> None:
         self.pool = pool
-        # A block of one runner checks the statements of all that have the same family.
+        # Inside a transaction's block, the statements of all runners of its family are checked.
         self.family: object = pool
         self.database = database
         self.impersonated = impersonated  # the name that the requests impersonate, if any
@@ -181,6 +181,7 @@ class QueryRunner:
         return other
 
     def _is_in_block(self) -> bool:
+        """Whether the caller is inside the block of a writing transaction of this handle."""
         blocks = running_blocks()
         return bool(blocks) and any(one.owner is self.family for one in blocks)
 
@@ -213,7 +214,7 @@ class QueryRunner:
                 raise refused_read(what)
 
     def _real_name(self, options: QueryOptions | None) -> str:
-        """Ask for the name of this runner's database, which may be an alias or the home."""
+        """Ask the server for the database's name, since this runner may use an alias or none."""
         asking = QueryOptions("local", due_at=options.due_at if options else inf)
         return str(self._run("CALL db.ping()", {}, asking, None).consume().get("db", ""))
 
@@ -224,7 +225,7 @@ class QueryRunner:
         options: QueryOptions,
         command: Command | None,
     ) -> Result:
-        """Run a statement without the checks of blocks. ``command`` is None if it is a query."""
+        """Run a statement without checking for blocks. ``command`` is None for a Cypher query."""
         if command is None and options.is_plain and not self.impersonated:
             timeout_ms = options.timeout_ms
             if read := self.pool.read_directly(text, parameters, self.database, timeout_ms):
@@ -244,16 +245,22 @@ class QueryRunner:
         options: QueryOptions,
         command: Command | None,
     ) -> Result:
-        """Send a statement to a gateway, and again to another one if that is safe."""
+        """Send a statement to a gateway, and resend it after a lost connection if that is safe.
+
+        Resending is safe if the statement only reads, has an idempotency key, or was never sent.
+        Once an attempt at a write may have been executed, a failure to get an answer is reported as
+        an unknown outcome.
+        """
         is_command = is_changing_command(command) and not options.only_reads
-        repeats = options.only_reads or options.transaction_id is not None or is_inquiry(command)
+        may_resend = options.only_reads or options.transaction_id is not None or is_inquiry(command)
         own_key = ""
-        if not (repeats or is_command) and takes_key(text, command):
-            repeats = True
+        if not (may_resend or is_command) and takes_key(text, command):
+            may_resend = True
             own_key = self.new_name()
             options = options._replace(transaction_id=own_key)
         deadline = reconnect_deadline(options)
-        since, used = self.bookmark, None  # the last connection that the query was given to
+        since = self.bookmark
+        last_connection = None  # the last connection that the query was given to
         sent = False  # whether the query may have been executed
         try:
             for _ in attempts(deadline, options):
@@ -269,27 +276,30 @@ class QueryRunner:
                 except BaseException:
                     self.give(connection)
                     raise
-                used = connection
+                last_connection = connection
                 try:
                     result = self._run_on(connection, text, values, options)
                 except ConnectionLost as error:
                     check_not_given_up()
                     sent = sent or error.sent
-                    if not self.drop(connection, error) or (sent and not repeats):
+                    if not self.drop(connection, error) or (sent and not may_resend):
                         raise _unanswered(text, options, error) from None
                     continue
                 except QueryError as error:
-                    if sent and not options.only_reads and error.code in _TURNED_AWAY:
+                    if sent and not options.only_reads and error.code in _UNAVAILABLE_CODES:
                         _await_another_server(error, deadline)
                         continue
                     # The time of this attempt may have run out before its key was looked up.
                     is_late = error.code == codes.TRANSACTION_TIMED_OUT
                     if sent and is_late and not _is_read(text, options):
                         raise QueryError(codes.COMMIT_OUTCOME_UNKNOWN, _RESENT_TOO_LATE) from None
-                    if not (own_key and not sent and error.code == _TOO_LARGE and calls_gds(text)):
+                    may_drop_key = bool(own_key) and not sent
+                    if not (may_drop_key and error.code == _TOO_LARGE and calls_gds(text)):
                         raise
-                    # Without a key, the result may be written in several transactions.
-                    repeats, own_key = False, ""
+                    # The result of a graph algorithm is too large for one transaction. Without a
+                    # key, the server may write it in several.
+                    may_resend = False
+                    own_key = ""
                     options = options._replace(transaction_id=None)
                     continue
                 if sent and result.fields and result.summary.get("repeated"):
@@ -298,8 +308,8 @@ class QueryRunner:
         except RayftError:
             raise
         except BaseException as interrupt:
-            if used is not None:
-                self._interrupted(interrupt, used, text, options, own_key, since)
+            if last_connection is not None:
+                self._interrupted(interrupt, last_connection, text, options, own_key, since)
             raise
         if sent and not _is_read(text, options):
             raise unknown_outcome(NotReachable(KEEPS_BREAKING))
@@ -355,7 +365,8 @@ class QueryRunner:
     def give(self, connection: BoltConnection) -> None:
         """Return a connection to the pool. Later interrupts and cancellations leave it alone."""
         detach(connection)
-        connection.user, connection.due_at = 0, inf
+        connection.user = 0
+        connection.due_at = inf
         self.pool.give(connection)
 
     def _run_on(
@@ -371,7 +382,7 @@ class QueryRunner:
             connection.reset(answers)
             self.give(connection)
             raise QueryError(error.code, error.message) from None
-        rows = RowStream(connection, -1, -1, self._ended)
+        rows = RowStream(connection, count=-1, qid=-1, ended=self._ended)
         try:
             rows.keep(options.first_rows)
         except Refused as error:
@@ -422,14 +433,17 @@ class QueryRunner:
     def new_name(self) -> str:
         """Generate an idempotency key, for a write whose caller has not supplied one."""
         if self._process != os.getpid():  # a forked process needs its own prefix
-            self._prefix, self._process = f"handle-{secrets.token_hex(8)}-", os.getpid()
+            self._prefix = f"handle-{secrets.token_hex(8)}-"
+            self._process = os.getpid()
         return f"{self._prefix}{next(self._names)}"
 
     def outcome(self, name: str, since: int | None, due_at: float = inf) -> Result:
         """Run SHOW TRANSACTION OUTCOME for an idempotency key."""
-        text, values = "SHOW TRANSACTION OUTCOME $name", {"name": name}
+        text = "SHOW TRANSACTION OUTCOME $name"
+        values = {"name": name}
         if since is not None:
-            text, values["since"] = f"{text} SINCE $since", bookmark_of(since)
+            text += " SINCE $since"
+            values["since"] = bookmark_of(since)
         return self._run(text, values, QueryOptions(due_at=due_at), classify(text))
 
 
@@ -448,7 +462,7 @@ _NO_KEYWORDS = (
 
 
 def reconnect_deadline(options: QueryOptions) -> float:
-    """The time until which a request tries to reach a database that is lost."""
+    """Return the time until which a request tries to reach a database that is lost."""
     return time.monotonic() + RECONNECT_SECONDS_MAX if options.due_at == inf else options.due_at
 
 
@@ -457,23 +471,28 @@ def attempts(deadline: float, options: QueryOptions) -> Iterator[None]:
 
     Unless that is the caller's own deadline, there are at least ``LOSSES_MIN`` attempts.
     """
+    attempts_min = LOSSES_MIN if options.due_at == inf else 1
     for losses in itertools.count():
         if losses >= LOSSES_MIN:
             time.sleep(RESEND_PAUSE_SECONDS)
-        if losses >= (LOSSES_MIN if options.due_at == inf else 1) and time.monotonic() > deadline:
+        if losses >= attempts_min and time.monotonic() > deadline:
             return
         yield
 
 
 def _await_another_server(error: QueryError, deadline: float) -> None:
-    """Pause after a refusal by a server that cannot say what has become of an earlier attempt."""
+    """Pause before resending a write that a server has refused as unavailable or overloaded.
+
+    That refusal says nothing about an earlier attempt, so after the deadline the outcome is
+    unknown.
+    """
     if time.monotonic() > deadline:
         raise unknown_outcome(error) from None
     time.sleep(RESEND_PAUSE_SECONDS)
 
 
 def unknown_outcome(error: Exception) -> QueryError:
-    """The error for a write that was sent, and whose answer is missing because of ``error``."""
+    """Return the error for a write that was sent, but got no answer because of ``error``."""
     # The error's own outcome describes the attempt to reconnect, not the request.
     reason = ErrorText.from_error(error).reason
     cause = "The timeout has passed" if isinstance(error, Overdue) else "The database was lost"
@@ -489,7 +508,7 @@ def _is_read(text: str, options: QueryOptions) -> bool:
 
 
 def _unanswered(text: str, options: QueryOptions, error: Exception) -> QueryError:
-    """The error for a statement that was sent, and is given up because of ``error``."""
+    """Return the error for a read or a write that was sent, and is given up after ``error``."""
     if not _is_read(text, options):
         return unknown_outcome(error)
     if time.monotonic() >= options.due_at:

@@ -1,4 +1,8 @@
-"""Repeats work after errors that pass, such as a conflict or the loss of the leader."""
+"""Retries work after transient errors, such as a write conflict or the loss of the leader.
+
+Transaction functions (``execute_write``), imports and reads of arrays share this loop, which waits
+with exponential backoff and jitter.
+"""
 
 import random
 import time
@@ -15,7 +19,10 @@ def retried[T](
     seconds: float = RETRY_SECONDS_MAX,
     may_pass: Callable[[QueryError], bool] = attrgetter("retryable"),
 ) -> T:
-    """Call ``attempt`` until it returns, for up to ``seconds``, while its errors ``may_pass``."""
+    """Call ``attempt`` until it returns, for up to ``seconds``.
+
+    A ``QueryError`` is raised at once unless ``may_pass`` says that it is transient.
+    """
     pauses = retry_pauses(time.monotonic() + seconds)
     while True:
         try:
@@ -27,7 +34,7 @@ def retried[T](
 
 
 def retry_pauses(deadline: float) -> Iterator[float]:
-    """Seconds to wait before each new attempt: exponential backoff with jitter."""
+    """Yield the seconds to wait before each retry, until the deadline."""
     pause = 0.01
     while time.monotonic() + pause <= deadline:
         yield pause * random.uniform(0.5, 1.5)  # noqa: S311  # no secret

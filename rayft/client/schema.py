@@ -1,4 +1,8 @@
-"""``Schema``: a database's schema, which prints as text and is drawn as a graph in notebooks."""
+"""Reads a database's schema for ``Database.schema``, and renders it.
+
+``read_schema`` runs a few statements and builds a ``Schema`` from their rows. A ``Schema`` prints
+as text, and appears in a notebook as a diagram with tables.
+"""
 
 from __future__ import annotations
 
@@ -105,11 +109,13 @@ def _pattern(type_: str, ends: list[tuple[str, str]]) -> str:
 
 
 def _facts(group: Mapping[str, Any]) -> tuple[int, str]:
+    """Return the count and the list of properties of a label or a relationship type."""
     keys = [f"{cypher_name(key)}: {' | '.join(of)}" for key, of in group["properties"].items()]
     return group["count"], ", ".join(keys)
 
 
 def _rule(rule: Mapping[str, Any]) -> list[str]:
+    """Return the table row for an index or a constraint."""
     names, keys = (map(cypher_name, rule[part] or ()) for part in ("labelsOrTypes", "properties"))
     return [rule["name"], rule["type"], f":{'|'.join(names)}({', '.join(keys)})"]
 
@@ -148,6 +154,7 @@ def _add_property(group: dict[str, Any] | None, key: str | None, kinds: list[str
 
 
 def _listed(read: Read, statement: str) -> list[dict[str, Any]]:
+    """Return a statement's rows, or none if the user lacks the privilege to run it."""
     try:
         return [record.data() for record in read(statement)]
     except QueryError as error:

@@ -1,4 +1,8 @@
-"""Splits a script into its statements, and checks where its transactions begin and end."""
+"""Splits a Cypher script into its statements, and checks where its transactions begin and end.
+
+The ``run_script`` methods call this before they run anything. So a script with an unmatched BEGIN
+or COMMIT, or with a command of the shell, is refused as a whole.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,7 @@ def script_steps(script: str, *, in_transaction: bool = False) -> list[tuple[str
 
 
 def _steps(script: str) -> Iterator[tuple[str, ScriptStatement]]:
-    begun = 0
+    begun = 0  # the line on which the open transaction began, or 0
     for statement in split_script([script.removeprefix("\ufeff")]):
         word = _WORDS.get(" ".join(statement.text[:40].lower().split()), "")
         if not (word or statement.is_command):  # a comment may stand beside the keyword
@@ -50,11 +54,14 @@ def _steps(script: str) -> Iterator[tuple[str, ScriptStatement]]:
                 f"{statement.text.split()[0]} is a command of the shell (rayft shell), not a "
                 "Cypher statement",
             )
-        if word and (word == "begin") == bool(begun):
-            state = "a transaction is open already" if begun else "no transaction is open"
-            raise _refused(statement.line, state)
-        if word:
-            begun = statement.line if word == "begin" else 0
+        if word == "begin":
+            if begun:
+                raise _refused(statement.line, "a transaction is open already")
+            begun = statement.line
+        elif word:
+            if not begun:
+                raise _refused(statement.line, "no transaction is open")
+            begun = 0
         yield word, statement
     if begun:
         raise _refused(begun, "the transaction that begins here is never committed")

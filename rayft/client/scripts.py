@@ -1,4 +1,8 @@
-"""Runs a script of several statements on a handle, for ``Database.run_script``."""
+"""Runs a script of several statements on a handle, for ``Database.run_script``.
+
+Statements between BEGIN and COMMIT share a transaction, and each other statement commits by itself.
+The script stops at the first error, which gets a note that names the line.
+"""
 
 from __future__ import annotations
 
@@ -49,6 +53,7 @@ def _query(on: Transaction | QueryRunner, text: str, parameters: Mapping[str, An
 
 
 def _where(line: int, begun: int) -> str:
+    """Return the note that says where a script has stopped, and what of it is done."""
     before = f"its transaction, which begins in line {begun}," if begun else "it"
     return (
         f"The script stopped at the statement in line {line}. What comes before {before} is done, "

@@ -1,4 +1,9 @@
-"""Tracks the newest bookmark that a handle's connections have seen in each Raft group."""
+"""Tracks the newest bookmark that a handle's connections have seen in each Raft group.
+
+A bookmark names a position in a group's log. The connection pool records the bookmark of each
+result here, and sends the newest ones with each request. So a handle reads its own writes,
+whichever server answers.
+"""
 
 from __future__ import annotations
 

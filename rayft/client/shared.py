@@ -1,4 +1,8 @@
-"""The connections of a handle to a directory that processes share (``directory_sharing.py``).
+"""The connection pool for a directory that several processes open with ``shared=True``.
+
+One process serves the directory, and announces its Unix socket in a file there
+(``actors/launch/in_process/directory_sharing.py``). The other processes, its guests, connect to
+that socket.
 
 If the handle needs a connection and no process serves the directory, the handle's own process tries
 to become the server, or starts a background server. Queries treat such a take-over as a lost
@@ -237,6 +241,7 @@ class SharedPool(DirectoryPool):
         return self.place
 
     def _server(self) -> int:
+        """Return the id of the process that is announced as the directory's server, or 0."""
         found = announcement(self.root)
         return 0 if found is None else found.process
 
@@ -339,6 +344,7 @@ class SharedPool(DirectoryPool):
                 )
 
     def _become_server(self) -> InProcessDatabase:
+        """Open the directory in this process, which then serves it to the others."""
         if was_reinstalled() and self._release not in _releases_on_disk():
             raise NotReachable(
                 f"Rayft {self._release} was upgraded or removed while this program was running, so "
@@ -380,7 +386,7 @@ def _other_arguments(
 
 
 def _known(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Leave out the settings that only another release has."""
+    """Return the settings without those that only another release has."""
     return {key: value for key, value in settings.items() if hasattr(DEFAULT_QUERIES, key)}
 
 
@@ -414,6 +420,7 @@ def _connected(announced: Announcement) -> socket.socket:
 
 
 def _identity(root: Path) -> str:
+    """Return the id of the database in a directory, or ``"?"`` if there is none."""
     try:
         found = DataDirectory.inspect(root / f"server_{SERVER_ID}", SERVER_ID)
     except DirectoryRefused:

@@ -1,4 +1,10 @@
-"""What a client can tell about a statement before a server has seen it."""
+"""Classifies a statement on the client, before any server has seen it.
+
+``QueryRunner`` and ``TransactionSession`` use these functions to decide whether a statement is
+allowed, whether it may be resent after a lost connection, and whether it may have changed data. A
+``Command`` is a statement other than a plain Cypher query, such as SHOW SERVERS. It is recognized
+by ``classify``, which returns None for a query.
+"""
 
 from __future__ import annotations
 
@@ -62,13 +68,13 @@ _KEYWORDS: Final = ("BEGIN", "COMMIT", "ROLLBACK")
 
 
 def transaction_keyword(command: Command | None) -> str:
-    """BEGIN, COMMIT or ROLLBACK; empty for any other statement."""
+    """Return BEGIN, COMMIT or ROLLBACK, or an empty string for any other statement."""
     action = command and command.action
     return action.keyword if isinstance(action, TransactionControl) else ""
 
 
 def attempted_keyword(command: Command | None) -> str:
-    """What ``transaction_keyword`` returns, but also for spellings such as BEGIN TRANSACTION."""
+    """Like ``transaction_keyword``, but also for spellings such as BEGIN TRANSACTION."""
     if command is not None and isinstance(command.action, Invalid) and command.name in _KEYWORDS:
         return command.name
     return transaction_keyword(command)

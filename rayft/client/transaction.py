@@ -1,4 +1,10 @@
-"""An explicit transaction, as ``Database.transaction`` returns it."""
+"""``Transaction``: the explicit transaction that ``Database.transaction`` returns.
+
+This is the public interface, with its ``with`` block and its async methods. It begins lazily: the
+first statement, or entering the block, creates a ``TransactionSession``
+(``transaction_session.py``), which holds the connection and speaks Bolt. While the block of a
+writing transaction runs, it is registered in ``blocks.py``.
+"""
 
 from __future__ import annotations
 
@@ -256,6 +262,7 @@ class Transaction:
             self._has_ended = True
 
     def _prepare_with(self) -> None:
+        """Refuse a nested ``with`` block, and reset an ended transaction for a new block."""
         if self._is_in_with:
             raise RayftError("This transaction is inside a with block already. Blocks do not nest.")
         if self._has_ended:  # each block is a transaction of its own
@@ -264,7 +271,7 @@ class Transaction:
             self._options = self._options._replace(due_at=inf)
 
     def _enter_body(self, session: TransactionSession) -> None:
-        """Mark the caller's own context, which a thread of ``_aside`` could not do."""
+        """Register the running block in the caller's context. A worker thread could not do that."""
         self._is_in_with = True
         session.needs_commit = False
         if not session.only_reads:
@@ -313,7 +320,10 @@ class Transaction:
             raise
 
     async def _wait_for_admission(self, due_at: float) -> None:
-        """Wait until the handle has room for a new transaction. A managed one has waited."""
+        """Wait until the handle's concurrency limit has room for a new transaction.
+
+        A managed transaction has already waited, and is admitted at once.
+        """
         self._options = self._options.started()
         lane = self._runner.asynchronous.lane()
         async with lane.turn(at_once=self._is_managed, due_at=min(due_at, self._options.due_at)):

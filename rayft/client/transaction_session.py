@@ -1,6 +1,7 @@
-"""An open transaction on its connection, for ``Transaction``.
+"""The Bolt side of an explicit transaction: BEGIN, the statements, and COMMIT or ROLLBACK.
 
-A transaction is tied to its connection. If that breaks before COMMIT, nothing of it was done; if it
+The public ``Transaction`` creates one ``TransactionSession``, which keeps a connection of the pool
+until it ends. If that connection breaks before COMMIT, nothing of the transaction was done. If it
 breaks during COMMIT, the outcome is looked up by the transaction's idempotency key.
 """
 
@@ -98,6 +99,7 @@ class TransactionSession:
         runner.pool.transactions.add(self)
 
     def _begin(self, options: QueryOptions, waiting: QueryOptions) -> None:
+        """Take a connection and send BEGIN, retrying until the deadline in ``waiting``."""
         runner = self._runner
         deadline = reconnect_deadline(waiting)
         for _ in attempts(deadline, waiting):
@@ -154,7 +156,7 @@ class TransactionSession:
 
         ``due_at`` is the deadline of this one statement.
         """
-        with self._turn(due_at):
+        with self._locked_for_statement(due_at):
             if self.has_ended:
                 raise RayftError(ENDED)
             self._check()
@@ -181,8 +183,8 @@ class TransactionSession:
                 detach(self._connection)
 
     @contextmanager
-    def _turn(self, due_at: float) -> Iterator[None]:
-        """Wait for the statements of other threads, and keep to one statement's deadline."""
+    def _locked_for_statement(self, due_at: float) -> Iterator[None]:
+        """Lock the connection for one statement, and apply that statement's deadline to it."""
         if due_at >= self._due_at:
             with self._lock:
                 yield
@@ -240,7 +242,8 @@ class TransactionSession:
             self.written_database = str(written.summary.get("db", ""))
             self._has_written = True
         self._open = {one: statement for one, statement in results.items() if not one.done}
-        self._reading += [rows] * only_reads
+        if only_reads:
+            self._reading.append(rows)
         self._check_reading()
         return Result._made(head["fields"], rows, self._lane, self._fail, self._lock)
 
@@ -258,6 +261,7 @@ class TransactionSession:
         raise error
 
     def _check(self) -> None:
+        """Raise ``QueryError`` if an earlier statement of the transaction has failed."""
         if (error := self.failed) is not None:
             cause = error.message
             if self.needs_commit and not self.has_ended:
@@ -341,9 +345,9 @@ class TransactionSession:
                 raise _not_committed(error) from None
             if not may_ask:
                 raise unknown_outcome(error) from None
-            self._settle(error)
+            self._resolve_outcome(error)
 
-    def _settle(self, lost: ConnectionLost) -> None:
+    def _resolve_outcome(self, lost: ConnectionLost) -> None:
         """Ask whether the transaction was committed, after the answer to COMMIT was lost."""
         try:
             record = self._runner.outcome(self._name, self._since, self._due_at).single()
@@ -362,7 +366,7 @@ def _has_written(rows: RowStream) -> bool:
 
 
 def _not_committed(error: ConnectionLost) -> QueryError:
-    """The error for a transaction that is certainly rolled back, since its connection is gone."""
+    """Return the error for a transaction that was rolled back by the loss of its connection."""
     if isinstance(error, Overdue):
         return timed_out("the transaction is rolled back")
     return QueryError(codes.LEADER_SWITCH, f"{_LOST} ({error})")

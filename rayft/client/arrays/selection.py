@@ -1,4 +1,9 @@
-"""Calls ``rayft.arrays.*`` for some labels, types and features, and joins the pages of arrays."""
+"""Reads a selection of the graph as NumPy arrays, for ``subgraph`` and the samplers.
+
+The procedures ``rayft.arrays.*`` return each array in pages: rows with the array's name, its dtype,
+its shape and a slice of its data. A ``Selection`` calls a procedure with its labels, types and
+features, groups the pages by name, and joins them into a ``Subgraph``.
+"""
 
 from __future__ import annotations
 

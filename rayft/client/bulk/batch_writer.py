@@ -1,4 +1,9 @@
-"""Runs a statement for the rows of a frame, in batches."""
+"""Runs a statement for each row of a data frame, for ``Database.write`` and ``Transaction.write``.
+
+The statement gets the prefix ``UNWIND $rayft_rows AS row``, and the frame is sent in batches of
+limited size. The caller supplies the function that runs one batch, and so decides whether each
+batch commits by itself.
+"""
 
 from __future__ import annotations
 

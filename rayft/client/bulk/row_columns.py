@@ -1,5 +1,8 @@
 """Checks that the rows of ``Database.write`` have the columns that its statement reads.
 
+``ReadColumns`` parses the statement, and walks its syntax tree to collect each use of ``row``, also
+through aliases. ``check`` compares those with the frame's columns before anything is written.
+
 Cypher reads null for a missing key, and setting a property to null removes it. So a misspelled
 column would destroy data. A statement shows by ``coalesce`` or ``IS NULL`` that it expects nulls.
 Such a column may be missing, unless another one looks like a misspelling of it. So may a column
@@ -21,7 +24,7 @@ from rayft.graph.errors import GraphError
 type _Path = tuple[str, ...]
 type _Scope = dict[str, _Path]  # the variables that hold the row, or a part of it
 
-# Two steps of a path that are no keys: to each item of a list, and to a list of such values.
+# Special steps in a path: "each item of this list", and "a list of these values", as by collect().
 _EACH: Final = "[]"
 _LISTED: Final = "[...]"
 _SLICE_ROWS: Final = 5_000  # the rows that are examined at a time
@@ -78,7 +81,7 @@ class ReadColumns:
         return (column,) not in self._tested and any(path[0] == column for path in self._required)
 
     def _path(self, node: Any, scope: _Scope) -> _Path | None:
-        """The part of the row that an expression is; None for any other expression."""
+        """Return the path within the row that an expression reads, or None."""
         key: object
         match node:
             case s.Variable(name):
@@ -98,12 +101,13 @@ class ReadColumns:
         return *start, key
 
     def _with_items(self, variable: str, source: Any, outer: _Scope, inner: _Scope) -> _Scope:
-        """Add to ``inner`` a variable that runs through the list ``source``."""
+        """Return the scope ``inner`` plus a variable that iterates over the list ``source``."""
         if not (path := self._path(source, outer)):
             return inner
         return inner | {variable: path[:-1] if path[-1] == _LISTED else (*path, _EACH)}
 
     def _visit(self, node: Any, scope: _Scope) -> None:
+        """Record the paths that a syntax node reads, as required or as optional."""
         if path := self._path(node, scope):
             if not (isinstance(node, s.Variable) or path[-1] == _LISTED):
                 self._note_read(path)
@@ -147,7 +151,10 @@ class ReadColumns:
                     self._visit(getattr(node, field.name), scope if is_outer else inner)
 
     def _note_read(self, path: _Path) -> None:
-        (self._optional if self._is_creating else self._required).add(path)
+        if self._is_creating:
+            self._optional.add(path)
+        else:
+            self._required.add(path)
 
     def _visit_new(self, node: Any, scope: _Scope) -> None:
         """Visit the values that a new entity gets."""
@@ -214,7 +221,7 @@ def _names_in(node: Any) -> Iterator[str]:
 
 
 def _bound_by(node: Any) -> Collection[str]:
-    """The variables that a node of a syntax tree binds for its own parts."""
+    """Return the variables that a node of a syntax tree binds for its children."""
     match node:
         case s.Reduce():
             return node.accumulator, node.variable
@@ -226,7 +233,7 @@ def _bound_by(node: Any) -> Collection[str]:
 
 
 def _look_alike(name: str, others: Sequence[str]) -> str | None:
-    """The first of ``others`` that differs from ``name`` only in case, separators or a typo."""
+    """Return the first of ``others`` that equals ``name`` but for case, separators or a typo."""
     bare = {_bare(other): other for other in reversed(others)}
     own = _bare(name)
     if own in bare:
@@ -276,7 +283,7 @@ def _cells(frame: Frame, name: str) -> Iterator[Any]:
 
 
 def _keys_instead(frame: Frame, path: _Path) -> list[str]:
-    """The keys of the maps that should have the last key of ``path``; none if any map has it."""
+    """Return the keys of the maps that lack the last key of ``path``; none if any map has it."""
     keys: set[Any] = set()
     for value in _cells(frame, path[0]):
         for holder in _values_at(value, path[1:-1]):

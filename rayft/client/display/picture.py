@@ -39,7 +39,7 @@ _label_numbers: dict[str, int] = {}
 
 
 def graph_picture(entities: Sequence[Node | Relationship], *, is_part: bool) -> str:
-    """The HTML of an iframe that draws these entities; empty if there is no node among them.
+    """Return the HTML of an iframe that draws these entities; empty if they include no node.
 
     ``is_part`` says that the result has more entities than these.
     """
@@ -56,7 +56,7 @@ def graph_picture(entities: Sequence[Node | Relationship], *, is_part: bool) -> 
 
 
 def schema_picture(counts: Mapping[str, int], links: Sequence[tuple[str, str, str]]) -> str:
-    """An iframe that draws each label as a node, and each (start, type, end) as an arrow."""
+    """Return an iframe that draws each label as a node, and each (start, type, end) as an arrow."""
     if not counts:
         return ""
     frequent = dict(sorted(counts.items(), key=lambda item: -item[1])[:_NODES_MAX])

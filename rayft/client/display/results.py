@@ -52,8 +52,11 @@ class Preview:
         if "plan" in self.summary:
             return ""
         count = f"{self.unread:,}{'' if self.is_counted else '+'} row{'s' * (self.unread != 1)}"
-        first = f"the first {_TABLE_ROWS_MAX} of " * (self.unread > _TABLE_ROWS_MAX)
-        parts = [first + count] * self.has_table + [f"{self.read:,} read before"] * bool(self.read)
+        if self.unread > _TABLE_ROWS_MAX:
+            count = f"the first {_TABLE_ROWS_MAX} of {count}"
+        parts = [count] if self.has_table else []
+        if self.read:
+            parts.append(f"{self.read:,} read before")
         return ", ".join(parts + changes(self.summary)) or "done"
 
 

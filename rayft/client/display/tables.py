@@ -98,8 +98,9 @@ def _longest_word(text: str) -> int:
 
 
 def _fitted(wanted: Sequence[int], needed: Sequence[int], room: int) -> list[int]:
-    """Column widths between ``needed`` and ``wanted`` that fit ``room``; the widest shrink
-    first.
+    """Return column widths between ``needed`` and ``wanted`` that fit into ``room``.
+
+    The widest columns shrink first.
     """
 
     def capped(cap: int) -> list[int]:
