@@ -67,7 +67,7 @@ def _call_by_deadline(
 def _with_signature_of[**P, T](
     method: Callable[P, T], call: Callable[..., Any]
 ) -> Callable[P, Coroutine[Any, Any, T]]:
-    """Give the coroutine function ``call`` the signature of ``method``, and the name ``a<name>``."""
+    """Give the coroutine function ``call`` the signature of ``method``, and its async name."""
     name = method.__name__
     # The annotations are texts, which ``typing`` resolves in the globals of the method's module.
     function = FunctionType(call.__code__, method.__globals__, closure=call.__closure__)

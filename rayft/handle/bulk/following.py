@@ -85,17 +85,16 @@ class FollowThread:
             stored = wait_for_position(
                 self._db, marker.position, slot, timeout, check, is_confirmed
             )
-        return _set_aside(stored) if self._warns else stored.set_aside
+        return _warn_of_dead_letters(stored) if self._warns else stored.dead_letter_count
 
 
-def _set_aside(stored: StoredPosition) -> int:
+def _warn_of_dead_letters(stored: StoredPosition) -> int:
     """Warn of what the graph lacks although it has reached a position, and return its number."""
-    if stored.set_aside:
-        heading = (
-            f"the graph lacks {stored.set_aside:,} rows, references or tables that are set aside:"
-        )
-        warnings.warn("\n  ".join([heading, *stored.set_aside_names]), stacklevel=4)
-    return stored.set_aside
+    if stored.dead_letter_count:
+        count = stored.dead_letter_count
+        heading = f"the graph lacks {count:,} rows, references or tables that are set aside:"
+        warnings.warn("\n  ".join([heading, *stored.dead_letter_names]), stacklevel=4)
+    return stored.dead_letter_count
 
 
 def _report(line: str) -> None:
@@ -138,4 +137,4 @@ def wait_for_lsn(db: Database, lsn: str, slot: str, timeout: float) -> int:
         stored = wait_for_position(db, position, slot, timeout, check_not_given_up)
     except FileProblem as problem:
         raise FrameError(str(problem)) from None
-    return _set_aside(stored)
+    return _warn_of_dead_letters(stored)

@@ -1,6 +1,11 @@
-"""``AppliedMapping``: what a subscriber has written to the graph, from which tables and columns.
+"""``AppliedMapping``: a record of which tables and columns a subscriber has written to the graph.
 
-It is stored with the position. It has names, but no SQL, and does not decide what is read.
+The subscriber stores this record in the graph, with its position. After a schema migration in
+PostgreSQL, it compares the record with a new plan, and so finds what it must rename or remove in
+the graph (``migration.py``). Tables are identified by OID and columns by number, since those
+survive a rename.
+
+The record has names but no SQL, and does not decide what is read from the source.
 """
 
 import zlib
@@ -28,7 +33,7 @@ class Scope(NamedTuple):
 
 
 class _Record(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Later releases may add fields, which have defaults."""
+    """The base class of the stored records. Later releases may add fields with defaults."""
 
 
 class Step(_Record, frozen=True):
@@ -41,11 +46,13 @@ class Step(_Record, frozen=True):
 
 
 class AppliedColumn(_Record, frozen=True):
+    """A column of a source table, and the property that stores it."""
+
     name: str  # empty for a dropped column whose property a constraint still requires
     number: int = 0  # ``attnum``
     source_type: str = ""  # empty if the column is not read
     property: str = ""  # empty if it is not stored
-    type: str = ""  # in the mapping, before the graph type has had its say
+    type: str = ""  # in the mapping, before it was adapted to the graph type
     owner: str = ""  # the label of the implied nodes that have the property, if any
     fallbacks: tuple[str, ...] = ()  # the properties for a foreign key that finds no node
     # The type in the mapping file, and ``source_type`` when the file was first seen with it.
@@ -56,6 +63,8 @@ class AppliedColumn(_Record, frozen=True):
 
 
 class AppliedReference(_Record, frozen=True):
+    """A foreign key, and the nodes to which it leads."""
+
     columns: tuple[str, ...]
     label: str
     key: tuple[str, ...]
@@ -89,7 +98,7 @@ class AppliedTable(_Record, frozen=True):
 
     @property
     def key_properties(self) -> tuple[str, ...]:
-        """The stored part of the key."""
+        """The properties that store the columns of the key."""
         return tuple(filter(None, (self.column(name).property for name in self.key)))
 
     def column(self, name: str) -> AppliedColumn:
@@ -99,12 +108,15 @@ class AppliedTable(_Record, frozen=True):
         """Yield the relationships that the table fills, each with its foreign key, if any."""
         if self.type:
             yield (), self.scope
-        for one in () if self.type else self.references:
+            return
+        for one in self.references:
             ends = self.scope.name, one.label
             yield one.columns, Scope(one.type, ends[::-1] if one.reverse else ends)
 
 
 class AppliedMapping(_Record, frozen=True):
+    """The mappings of all followed tables, and the migration steps that are left."""
+
     source: str = ""  # ``Replication.database_id``; OIDs mean nothing in another database
     tables: tuple[AppliedTable, ...] = ()
     steps: tuple[Step, ...] = ()  # what is left to do until the graph has these names
@@ -118,7 +130,7 @@ class AppliedMapping(_Record, frozen=True):
 
     @classmethod
     def decode(cls, data: bytes) -> AppliedMapping:
-        """Raises ``FileProblem``."""
+        """Decode a stored mapping. Raises ``FileProblem`` if it is damaged."""
         try:
             text = zlib.decompressobj().decompress(data, _DECODED_BYTES_MAX)
             return msgspec.json.decode(text, type=cls)

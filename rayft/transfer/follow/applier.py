@@ -1,4 +1,11 @@
-"""Turns the net changes of some transactions into the ``Difference`` that a refresh would write."""
+"""Computes the writes to the graph that a batch of changed PostgreSQL rows needs.
+
+``ChangeStream`` calls ``Applier.difference`` for each batch. That converts the changed rows
+(``followed_table.py``), turns the unfit ones into dead letters (``screening.py``), and looks up the
+affected nodes and relationships (``node_changes.py``, ``relationship_changes.py``,
+``relinking.py``). The result is a ``Difference``, the same structure that a refresh writes. This
+module only reads the graph.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,6 +20,7 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.read_dependencies import Confirmation, bounds_of
 from rayft.graph.values.vector import IntArray
+from rayft.transfer.follow.dead_letters import DeadLetters, Refusal
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows, FollowedTable, changed_rows
 from rayft.transfer.follow.net_changes import NetChanges
@@ -20,7 +28,6 @@ from rayft.transfer.follow.node_changes import NodeChanges
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
 from rayft.transfer.follow.relinking import Relinking
 from rayft.transfer.follow.screening import RowScreen, refusal_for
-from rayft.transfer.follow.set_aside import Refusal, SetAside
 from rayft.transfer.follow.source_tables import Member, SourceColumn
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.refresh.constraint_check import check_constraints
@@ -36,7 +43,8 @@ from rayft.transfer.refresh.stored import check_readable
 # The most rows of a source transaction that become one transaction of the graph.
 TRANSACTION_ROWS_MAX = 100_000
 
-# How often rows are set aside for a constraint, after which others may break it, before a refresh.
+# Leaving out a row that breaks a constraint can make another row break it. After this many rounds,
+# the subscriber refreshes instead.
 _CHECKS_MAX: Final = 5
 
 _ALL_NODES: Final = "MATCH (n:{}) WITH id(n) AS id LIMIT $limit RETURN collect(id)"
@@ -44,7 +52,10 @@ _ALL_RELATIONSHIPS: Final = "MATCH ()-[r:{}]->() RETURN count(r)"
 
 
 class Applier:
-    """Maps the changes of tables. Each table comes with the members that store its rows."""
+    """Maps the changes of the followed tables to changes of the graph.
+
+    Each table comes with its members: the partitions or child tables that store its rows.
+    """
 
     def __init__(self, tables: Sequence[tuple[MappedTable, Sequence[Member]]]) -> None:
         self._tables = tables
@@ -53,10 +64,10 @@ class Applier:
         self.screens = {mapped: RowScreen(mapped, members) for mapped, members in tables}
         self._label_uses = Counter(label for one, _ in tables for label in one.mapping.labels)
         self.members = {member.oid: member for _, members in tables for member in members}
-        self.set_aside = SetAside()
+        self.dead_letters = DeadLetters()
 
     def patterns(self) -> list[str]:
-        """Name the nodes and relationships that the tables fill."""
+        """Return the Cypher patterns of the nodes and relationships that the tables fill."""
         labels = (mapped.mapping.labels[0] for mapped, _ in self._tables if mapped.mapping.labels)
         return [*(f"(:{label})" for label in labels), *map(str, self._links)]
 
@@ -74,7 +85,7 @@ class Applier:
     def difference(
         self, graph: JobHandle, source: Any, changes: NetChanges, *, is_checked: bool
     ) -> Difference:
-        """Find the writes that the changes need, and note in ``set_aside`` what they leave out.
+        """Find the writes that the changes need, and record the dead letters.
 
         ``is_checked`` also leaves out the rows that break a constraint, which takes further round
         trips. Raises ``RefreshNeeded``.
@@ -82,12 +93,13 @@ class Applier:
         found = changed_rows(source, self._followed, changes)
         refused = [self.screens[rows.table.mapped].refused_changes(rows) for rows in found]
         for _ in range(_CHECKS_MAX):
-            self.set_aside.roll_back()
-            for mapped, members in self._tables if changes.truncated else ():
-                if changes.truncated.intersection(member.oid for member in members):
-                    self.set_aside.remove_rows(self.screens[mapped].names)
+            self.dead_letters.roll_back()
+            if changes.truncated:
+                for mapped, members in self._tables:
+                    if changes.truncated.intersection(member.oid for member in members):
+                        self.dead_letters.remove_rows(self.screens[mapped].names)
             kept = [
-                self.screens[rows.table.mapped].sorted_out(rows, bad, self.set_aside)
+                self.screens[rows.table.mapped].screen_changes(rows, bad, self.dead_letters)
                 for rows, bad in zip(found, refused, strict=True)
             ]
             difference, ids = self._difference(graph, kept, changes)
@@ -127,7 +139,7 @@ class Applier:
     def _difference(
         self, graph: JobHandle, found: Sequence[ChangedRows], changes: NetChanges
     ) -> tuple[Difference, list[IntArray]]:
-        """Also returns, for each table, the node or relationship of each change."""
+        """Return the writes, and for each table the entity that each change affects."""
         of_nodes = [rows for rows in found if not rows.table.mapping.ends]
         nodes = NodeChanges(graph)
         relationships = RelationshipChanges(graph, nodes)
@@ -137,10 +149,13 @@ class Applier:
         relationships.add_references(of_nodes, node_ids)
         relationship_ids = relationships.add_tables([r for r in found if r.table.mapping.ends])
         links = {link: self.screens[mapped].names for link, mapped in self._links.items()}
-        relinking = Relinking(graph, nodes, relationships, self.set_aside, links)
+        relinking = Relinking(graph, nodes, relationships, self.dead_letters, links)
         relinking.run(of_nodes, node_ids, TRANSACTION_ROWS_MAX)
-        by_kind = iter(node_ids), iter(relationship_ids)
-        entities = [next(by_kind[bool(rows.table.mapping.ends)]) for rows in found]
+        node_arrays = iter(node_ids)
+        relationship_arrays = iter(relationship_ids)
+        entities = [
+            next(relationship_arrays if rows.table.mapping.ends else node_arrays) for rows in found
+        ]
 
         gained = {label: np.array(ids) for label, ids in nodes.gained_labels.items()}
         difference = Difference(
@@ -160,6 +175,7 @@ class Applier:
         nodes: NodeChanges,
         relationships: RelationshipChanges,
     ) -> None:
+        """Mark the entities of truncated tables as deleted, or raise ``RefreshNeeded``."""
         for mapped, members in self._tables:
             mapping, oids = mapped.mapping, {member.oid for member in members}
             if truncated.isdisjoint(oids):
@@ -192,7 +208,10 @@ def _followed_tables(mapped: MappedTable, members: Sequence[Member]) -> Iterator
 def _confirmations(
     difference: Difference, references: Mapping[str, list[int]]
 ) -> Iterator[Confirmation]:
-    """Name the stored entities of the changed rows, also for the values that need no write."""
+    """Yield a confirmation that the source still has the changed rows' stored entities.
+
+    It also covers the values that need no write.
+    """
     groups = [*difference.rows(of_nodes=True), *difference.rows(of_nodes=False)]
     for rows in groups:
         if bounds := bounds_of(distinct(rows.ids[rows.ids < NEW])):

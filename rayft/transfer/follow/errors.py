@@ -1,12 +1,15 @@
-"""The events that end a subscriber's session without ending the subscriber."""
+"""The exceptions that end a subscriber's session without ending the subscriber.
+
+``FollowJob`` (``job.py``) catches them, and starts a new session.
+"""
 
 
 class Interrupted(Exception):
-    """A connection or a transaction was lost. The graph's position says where to go on."""
+    """A connection or a transaction was lost. The next session resumes at the stored position."""
 
 
 class CopyAbandoned(Interrupted):
-    """A migration has got in the way of reading the tables. That is no failure."""
+    """A schema migration has interrupted the copy of the tables. This is not an error."""
 
 
 class RefreshNeeded(Exception):

@@ -1,8 +1,10 @@
-"""Finds what a migration would show to roles that a denial hides it from. This has no effects.
+"""Detects when following a schema migration would reveal data that a DENY privilege hides.
 
-A renamed table or column simply keeps its name in the graph (``precedents.py``). Here is the rest:
-another one takes that name, a column becomes a relationship or the other way round, or a condition
-loses the property that it tests.
+Privileges refer to labels, types and properties by name. A renamed table or column is safe, because
+it keeps its name in the graph (``precedents.py``). This module finds the other cases: another table
+or column takes that name, a column becomes a relationship or the other way round, or the condition
+of a privilege loses the property that it tests. The session then stops before it writes. These
+functions have no side effects.
 """
 
 from collections.abc import Iterator, Sequence
@@ -37,6 +39,7 @@ def exposures(successions: Sequence[Succession], guards: Guards) -> Iterator[str
 def _moves(
     old: AppliedTable, new: AppliedTable, columns: dict[str, str], guards: Guards
 ) -> Iterator[str]:
+    """Yield a message for each place whose hidden data would move to a visible place."""
     pairs = [(_rows(old), _rows(new))]
     if not guards.expose(*pairs[0]):
         for name, successor in columns.items():
@@ -55,6 +58,7 @@ def _moves(
 def _lost_tests(
     old: AppliedTable, new: AppliedTable, columns: dict[str, str], guards: Guards
 ) -> Iterator[str]:
+    """Yield a message for each property that a denial tests, and that would change."""
     for before in old.columns:
         place = _rows(old)._replace(key=before.property)
         after = new.column(columns.get(before.name, ""))

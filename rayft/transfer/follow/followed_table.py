@@ -1,9 +1,9 @@
-"""``FollowedTable``: a mapped table, and the conversion of its changed rows.
+"""Converts the changed rows in the replication stream to the form that a refresh reads.
 
 The stream has each value as PostgreSQL's own text. A refresh reads values through SQL expressions
 instead (``sources/postgresql.py``). So the changed rows are sent back to the source, which applies
-those expressions and computes generated columns. That query reads no table. Its result takes the
-same way as the rows of a refresh.
+those expressions and computes generated columns. That query reads no table. Its result is mapped in
+the same way as the rows of a refresh.
 """
 
 from __future__ import annotations
@@ -37,12 +37,12 @@ class SelectedChange(NamedTuple):
     old: Sequence[Any] | None
     new: Sequence[Any] | None
     unsent: frozenset[str] = frozenset()  # the columns that an update has not sent again
-    is_retry: bool = False  # whether the old row was set aside, and so may have no node
+    is_retry: bool = False  # whether the old row was a dead letter, and so may have no node
 
 
 @dataclass(frozen=True, slots=True)
 class ChangedRows:
-    """The net changes of a table, as two small tables with its mapping."""
+    """The net changes of one table, as two small mapped tables of old and new rows."""
 
     table: FollowedTable
     changes: Sequence[SelectedChange]
@@ -89,7 +89,7 @@ class FollowedTable:
         self._query = f"{start} FROM jsonb_array_elements(%s::jsonb) AS r) AS sent) AS q"
 
     def select(self, connection: Any, found: Sequence[NetChange]) -> Any:
-        """Ask for what a refresh would read of the old rows, then the new. Returns a cursor."""
+        """Send the query that converts the old rows and then the new ones. Returns a cursor."""
         rows = [change.old for change in found if change.old is not None]
         rows += [change.new for change in found if change.new is not None]
         inputs = [set(column.inputs) for column in self._generated]
@@ -109,7 +109,7 @@ class FollowedTable:
         ]
 
     def converted(self, changes: Sequence[SelectedChange]) -> ChangedRows:
-        """Raises ``RefreshNeeded`` if a value is needed that was not sent."""
+        """Build ``ChangedRows``. Raises ``RefreshNeeded`` if a needed value was not sent."""
         old = [number for number, change in enumerate(changes) if change.old is not None]
         new = [number for number, change in enumerate(changes) if change.new is not None]
         selected: list[Any] = [*(changes[n].old for n in old), *(changes[n].new for n in new)]

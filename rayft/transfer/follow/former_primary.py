@@ -1,4 +1,4 @@
-"""Removes the slot that a switchover has left on the former primary.
+"""Drops the replication slot that a PostgreSQL switchover has left on the former primary.
 
 That server is a standby now. Nothing advances its slot, so it keeps all log, and from PostgreSQL 17
 on the slot's name also keeps it from copying the new primary's slot.
@@ -38,7 +38,10 @@ def switchover_warning(address: SourceAddress, slot: str) -> str:
 
 
 class SlotSweeper:
-    """Visits the hosts of an address from time to time, in a thread, since some may be down."""
+    """Drops the stale slot from each standby in an address, from time to time.
+
+    It connects in a background thread, since some hosts may be down.
+    """
 
     def __init__(self, address: SourceAddress, slot: str) -> None:
         query = "&".join(filter(None, [address.query, "target_session_attrs=standby"]))
@@ -52,7 +55,9 @@ class SlotSweeper:
         """Begin a sweep if one is due. ``position`` is that of the slot on the primary."""
         now = time.monotonic()
         if self._hosts and now - self._swept_at > _SWEEP_SECONDS and not self._thread.is_alive():
-            earlier, self._position, self._swept_at = self._position or position, position, now
+            earlier = self._position or position
+            self._position = position
+            self._swept_at = now
             self._thread = threading.Thread(
                 target=self._sweep, args=(earlier,), name="rayft-follow-sweep", daemon=True
             )

@@ -1,4 +1,9 @@
-"""Reads which names a graph uses, and which its schema and its privileges hold fast."""
+"""Reads the labels that a graph uses, and the names that its constraints depend on.
+
+The planner (``planning.py``) needs these when a table or column is renamed in PostgreSQL. A name
+that a constraint or a privilege refers to must stay as it is in the graph, and a new table must not
+take a label that the graph uses for its own data.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
@@ -15,7 +20,10 @@ _IS_CLOSED: Final = "SHOW CURRENT GRAPH TYPE YIELD closed"
 
 @dataclass(frozen=True, slots=True)
 class GraphNames:
-    """Uniqueness alone declares a name only in a closed schema."""
+    """The labels, types and properties that a graph uses or declares.
+
+    A uniqueness constraint alone counts as a declaration only in a closed schema.
+    """
 
     labels: set[str] = field(default_factory=set)  # those that nodes have
     declared: set[str] = field(default_factory=set)  # labels and types
@@ -46,6 +54,6 @@ def read_graph_names(graph: JobHandle) -> GraphNames:
 
 
 def schema_version(graph: JobHandle) -> int:
-    """A hash that changes with the graph's constraints. It is valid within this process."""
+    """Return a hash of the graph's constraints, which is valid only within this process."""
     rules = frozenset(replace(one, name="", is_dependent=False) for one in all_constraints(graph))
     return hash((rules, str(rows_if_allowed(graph, _IS_CLOSED))))

@@ -1,4 +1,4 @@
-"""Decides whether the source's log is still the one from which the graph has its rows.
+"""Checks that PostgreSQL's write-ahead log is still the one that the graph was built from.
 
 A position alone cannot tell. A server that was restored from a disk snapshot has the same identity
 and timeline, and writes other transactions to the same positions. A promoted standby has another
@@ -24,6 +24,8 @@ from rayft.transfer.follow.pgoutput import (
 
 
 class History(NamedTuple):
+    """Identifies a source's log by its database and its PostgreSQL timeline."""
+
     source: str  # the system identifier, which standbys share, and the name of the database
     timeline: str
 
@@ -37,11 +39,12 @@ class History(NamedTuple):
 
 
 def commit_mark(position: int, committed_at: float = 0.0) -> str:
+    """Return the text that identifies a commit by its position and its time."""
     return f"{position} {committed_at:.6f}"
 
 
 class Replay:
-    """Reads the stream from the slot's position up to that of the graph."""
+    """Reads the stream from the slot's position to the graph's, to compare the last commit."""
 
     def __init__(self, slot_position: int, position: int, last_commit: str) -> None:
         self._position = position
@@ -53,7 +56,7 @@ class Replay:
         self.is_over = slot_position >= position
 
     def add(self, message: Message | None) -> None:
-        """Take the next message. One that ends the replay is not a part of it."""
+        """Process the next message. The message that ends the replay is not a part of it."""
         if isinstance(message, Begin):
             self._begin, self._has_changes = message, False
             self.is_over = message.position >= self._position

@@ -1,4 +1,6 @@
-"""``FollowJob``: the loop that imports a source, and then applies its changes.
+"""``FollowJob``: the main loop of a subscriber, which keeps a graph equal to PostgreSQL tables.
+
+``rayft import --follow`` and ``Database.follow`` each run one job in a thread.
 
 The job is a series of *sessions*. Each connects, reads the graph's position, refreshes the graph if
 the slot cannot continue from there, and streams. Every failure ends the session, so the job
@@ -23,15 +25,15 @@ from rayft.transfer.follow.publication import drop_publication, withdraw_unsafe
 from rayft.transfer.follow.replication import Replication, is_up, source_errors
 from rayft.transfer.follow.reporting import reported
 from rayft.transfer.follow.server_settings import server_problems, server_warnings
-from rayft.transfer.follow.session import JobMemory, Session
+from rayft.transfer.follow.session import JobContext, Session
 from rayft.transfer.follow.slots import check_slot_name, second_slot_name, slot_name
 from rayft.transfer.refresh.difference import RefreshOptions
 
 _RETRY_SECONDS: Final = 0.5
 # How long a slot may be locked by a subscriber of which this graph knows nothing.
-_STRANGER_SECONDS_MAX: Final = 10.0
+_FOREIGN_LOCK_SECONDS_MAX: Final = 10.0
 # How long a subscriber of another address has to show that it is running, by claiming the position.
-_RIVAL_SECONDS: Final = 10.0
+_RECLAIM_SECONDS: Final = 10.0
 
 
 class _Stopped(BaseException):
@@ -64,12 +66,14 @@ class FollowJob:
         self.address = request.address()
         check_slot_name(slot)
         options.validate()
-        self._target, self._slot, self._may_rename = target, slot, not slot
+        self._target = target
+        self._slot = slot
+        self._may_rename = not slot  # a name that the user has chosen is never changed
         self._connect_deadline = time.monotonic() + connect_timeout
         self._has_connected = False
         self._is_stopping = threading.Event()
         self.progress = FollowProgress(slot, report, shows_values=shows_values)
-        self._memory = JobMemory(request, options, self.address, self.progress)
+        self._memory = JobContext(request, options, self.address, self.progress)
 
     def stop(self) -> None:
         """Make ``run`` return soon."""
@@ -84,7 +88,7 @@ class FollowJob:
         self._check_stop()
 
     def run(self) -> None:
-        """Follow until ``stop``. Raises what a refresh raises, if the cause will not pass."""
+        """Follow until ``stop``. Raises what a refresh raises, unless it is transient."""
         with reported(self._target, self._memory):
             self._sessions()
 
@@ -128,14 +132,14 @@ class FollowJob:
             self._lock(source, graph)
             withdraw_unsafe(source.sql, self._slot)
             stored = graph.claim(str(self.address))
-            if stored.address != str(self.address) and self._has_rival(graph):
-                self._leave_name(source, stored.address)
+            if stored.address != str(self.address) and self._is_reclaimed(graph):
+                self._switch_slot_name(source, stored.address)
                 return
             session = Session(self._memory, source, graph, stored)
             session.run(lambda: self.progress.report_once([self.slot_warning()]))
 
     def _connect(self) -> Replication:
-        """Connect to the source. Only the first time may a failure be final."""
+        """Connect to the source. A failure is final only if the job has never connected."""
         may_wait = not self._has_connected and time.monotonic() < self._connect_deadline
         was_down = may_wait and not is_up(self.address)
         try:
@@ -165,14 +169,16 @@ class FollowJob:
 
     def _lock(self, source: Replication, graph: FencedGraph) -> None:
         """Wait until no other subscriber has the slot."""
-        deadline = time.monotonic() + _STRANGER_SECONDS_MAX
+        deadline = time.monotonic() + _FOREIGN_LOCK_SECONDS_MAX
         while not source.lock():
             self._pause()  # the previous session of this job may still be ending
             if source.lock():
                 return
             if stored := stored_positions(graph).get(self._slot):
                 self._memory.refresh_reason, self._memory.has_slot = "", False
-                self.progress.set_aside(stored.set_aside, tuple(stored.set_aside_names))
+                self.progress.set_dead_letters(
+                    stored.dead_letter_count, tuple(stored.dead_letter_names)
+                )
                 self.progress.enter("waiting", f"another subscriber has the slot {self._slot}")
             elif time.monotonic() > deadline:
                 raise FileProblem(
@@ -180,27 +186,31 @@ class FollowJob:
                     f"its own, with {option('slot', 'NAME')}"
                 )
 
-    def _has_rival(self, graph: FencedGraph) -> bool:
-        """Whether another subscriber takes the position back.
+    def _is_reclaimed(self, graph: FencedGraph) -> bool:
+        """Whether another running subscriber claims the graph's position back from this one.
 
-        This job has the slot's lock, so that one follows another server. No identifier can tell
-        that from a source that has moved, because copies of a server have the same one.
+        This job holds the slot's lock, so such a subscriber must follow another server. Waiting for
+        it is the only way to tell that from a source that has moved to a new address, because
+        copies of a server have the same identifier.
         """
-        deadline = time.monotonic() + _RIVAL_SECONDS
+        deadline = time.monotonic() + _RECLAIM_SECONDS
         while graph.has_claim():
             if time.monotonic() > deadline:
                 return False
             self._pause()
         return True
 
-    def _leave_name(self, source: Replication, rival: str) -> None:
+    def _switch_slot_name(self, source: Replication, other_source: str) -> None:
+        """Switch to a second slot name, because another source's subscriber uses this one."""
         if not self._may_rename:
             raise FileProblem(
-                f"this graph follows {rival} through a slot that is also called {self._slot}. "
+                f"this graph follows {other_source} through a slot that is also called {self._slot}. "
                 f"Give each source its own name, with {option('slot', 'NAME')}"
             )
         source.drop_slot()
         drop_publication(source.sql, self._slot)
         self._may_rename, self._memory.has_slot = False, False
         self._set_slot(second_slot_name(self._slot, self.address))
-        self.progress.report(f"note: the graph also follows {rival}, so this slot is {self._slot}")
+        self.progress.report(
+            f"note: the graph also follows {other_source}, so this slot is {self._slot}"
+        )

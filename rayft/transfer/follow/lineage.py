@@ -1,8 +1,10 @@
-"""Finds what has become of the tables and columns of an applied mapping. This has no effects.
+"""Matches the tables and columns of the last applied mapping with today's PostgreSQL catalog.
 
-A table is traced by its OID, and a column by its number. One that is gone is succeeded by whatever
-has its name now, because migrations often build a copy and then swap it in. So is one that has been
-kept beside its copy.
+After a schema migration, the planner must know which table of today is which table of before: its
+*successor*. A table is traced by its OID, and a column by its number, so renames are recognized. If
+one is gone, its successor is whatever has its name now, because migrations often build a copy and
+swap it in. The same holds for a table that was kept beside its copy (``table_copies.py``). This
+module has no side effects.
 """
 
 from collections.abc import Container, Sequence
@@ -32,14 +34,16 @@ class Lineage:
         olds = {old.oid: old for old in earlier.tables}
         self._successors = {oid: by_oid[oid] for oid in olds if oid in by_oid}
         for oid, old in olds.items():
-            if oid in by_oid or (heir := by_name.get(old.qualified_name)) is None:
+            if oid in by_oid or (replacement := by_name.get(old.qualified_name)) is None:
                 continue
-            if self._successors.get(heir.oid) is heir:  # it had another name, and its own nodes
+            if (
+                self._successors.get(replacement.oid) is replacement
+            ):  # it had another name, and its own nodes
                 columns = {column.name for column in old.columns if column.name}
-                if 2 * len(columns.intersection(heir.column_names)) <= len(columns):
+                if 2 * len(columns.intersection(replacement.column_names)) <= len(columns):
                     continue
-                del self._successors[heir.oid]
-            self._successors[oid] = heir
+                del self._successors[replacement.oid]
+            self._successors[oid] = replacement
         self._predecessors: dict[Relation, list[AppliedTable]] = {}
         for old in earlier.tables:
             if successor := self.successor(old):
@@ -49,7 +53,7 @@ class Lineage:
         return self._successors.get(old.oid)
 
     def predecessors(self, relation: Relation) -> list[AppliedTable]:
-        """The earlier mappings of a table. A mapping file may have several."""
+        """Return the earlier mappings of a table. A mapping file may have several."""
         return self._predecessors.get(relation, [])
 
     def same_columns(self, old: AppliedTable) -> dict[str, str]:

@@ -1,8 +1,11 @@
-"""Derives how a graph must change from one applied mapping to the next. This has no effects.
+"""Plans the renames and removals in the graph that follow from a schema migration in PostgreSQL.
 
-A refresh makes the labels, types and properties of the new mapping equal to the tables, and knows
-no others. The steps here come before it. They rename whatever lives on under another name, so that
-it keeps what the graph has added, and remove whatever only the earlier mapping has written.
+``plan_migration`` compares each table's earlier ``AppliedTable`` with its new one, and returns a
+list of steps, which ``steps.py`` carries out. This module has no side effects.
+
+The steps run before a refresh, which knows only the labels, types and properties of the new
+mapping. They rename whatever continues under another name, so that it keeps the data that users
+have added in the graph. They remove whatever only the earlier mapping has written.
 """
 
 from collections import Counter
@@ -16,7 +19,7 @@ from rayft.transfer.constraints import key_constraint_name
 from rayft.transfer.follow.applied import AppliedColumn, AppliedTable, Scope, Step
 from rayft.transfer.refresh.difference import FormerKey
 
-_SPARE: Final = "RayftRenamed"  # the name of one of several things that exchange their names
+_SPARE: Final = "RayftRenamed"  # a temporary name, while several things swap their names
 
 
 class Succession(NamedTuple):
@@ -35,6 +38,8 @@ class Succession(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Migration:
+    """The steps that adapt the graph to a new mapping, and that mapping's records."""
+
     steps: tuple[Step, ...]
     tables: list[AppliedTable]  # the new ones, with what they must remember of the old
     labels: dict[str, str]  # maps the labels that change to their new names
@@ -45,7 +50,11 @@ class Migration:
 def plan_migration(
     successions: Sequence[Succession], required: Container[tuple[str, str]]
 ) -> Migration:
-    """``required`` has the (label or type, property) pairs that no entity may lose."""
+    """Plan the steps from the old mappings to the new ones.
+
+    ``required`` has the (label or type, property) pairs that constraints require, which are
+    therefore neither renamed nor removed.
+    """
     olds = [one.old for one in successions if one.old]
     news = [one.new for one in successions if one.new]
     pairs = [one for one in successions if one.keeps_kind]
@@ -79,7 +88,8 @@ def plan_migration(
             steps += [*own, *_lost_labels(old, new, news)]
             notes += (_still_required(new, column.property) for column in left)
             new = replace(new, columns=(*new.columns, *left), former_key=_former_key(one, renamed))
-        tables += [new] if new else []
+        if new:
+            tables.append(new)
     return Migration(tuple(steps), tables, labels, [*_outdated_constraints(successions)], notes)
 
 
@@ -135,7 +145,7 @@ def _paired_links(one: Succession) -> Iterator[tuple[Scope, Scope]]:
 def _properties(table: AppliedTable, *, with_fallbacks: bool) -> Iterator[tuple[Scope, str]]:
     for column in table.columns:
         scope = Scope(column.owner) if column.owner else table.scope
-        names = [column.property, *column.fallbacks * with_fallbacks]
+        names = [column.property, *column.fallbacks] if with_fallbacks else [column.property]
         yield from ((scope, name) for name in names if name)
 
 
@@ -181,7 +191,10 @@ def _still_required(table: AppliedTable, name: str) -> str:
 
 
 def _former_key(one: Succession, renamed: dict[str, str]) -> FormerKey | None:
-    """The properties by which rows find their entities, if their key may not do that."""
+    """Return the properties that match rows with their entities after a change of key.
+
+    Returns None if the key is unchanged, or no such properties exist.
+    """
     old, new = one.old, one.new
     assert old and new
     steady = {

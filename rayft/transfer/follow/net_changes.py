@@ -1,4 +1,6 @@
-"""Folds a sequence of row changes into one change for each row.
+"""Folds a sequence of inserts, updates and deletes into one net change for each row.
+
+The subscriber does this for each batch of transactions, so that it writes each entity once.
 
 A row is traced by its replica identity, so a row whose key changes stays the same row. With
 ``REPLICA IDENTITY FULL``, several rows may be equal, and any of them stands for the others.

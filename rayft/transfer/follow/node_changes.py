@@ -1,8 +1,11 @@
-"""Finds what the changed rows of node tables mean for the graph. Nothing here writes.
+"""Finds the nodes that a batch of changed rows creates, updates and deletes.
+
+``Applier`` makes one ``NodeChanges`` for each batch. It only reads the graph, and collects the
+writes for later.
 
 Old rows are looked up in the graph as it is. Everything that new rows refer to is looked up in the
-graph as it will be afterwards. New nodes have provisional ids, as in a refresh. Each step handles
-all tables before the next one begins, so that the tables share its round trip.
+graph as it will be after the batch. New nodes have provisional ids from ``NEW`` on, as in a
+refresh. Each step handles all tables before the next one begins, so that they share its round trip.
 """
 
 from collections import defaultdict
@@ -49,7 +52,7 @@ def node_key(keys: Keys) -> NodeKey:
 
 
 def checked(batches: Iterable[Batch]) -> Iterator[Batch]:
-    """Yield the batches that have rows. A bad row that is left here needs a refresh to judge it."""
+    """Yield the batches that have rows. Raises ``RefreshNeeded`` if one has a bad row."""
     for batch in batches:
         for row in batch.skipped:
             raise RefreshNeeded(f"a row of {row.origin.file} cannot be imported")
@@ -152,7 +155,7 @@ class NodeChanges:
         return found
 
     def _match_inserted(self, matched: Sequence[MatchedRows]) -> None:
-        """As in a refresh, an inserted row takes the node that has its key."""
+        """Match each inserted row with the stored node that has its key, as a refresh does."""
         keyed = [(rows, np.flatnonzero(rows.ids < 0)) for rows in matched if rows.batch.match_by]
         answers = self.find_stored([rows.batch.keys[0].take(inserted) for rows, inserted in keyed])
         for ((batch, ids, changes), inserted), found in zip(keyed, answers, strict=True):
@@ -185,7 +188,10 @@ class NodeChanges:
         self._new_keys.clear()
 
     def _share(self, matched: MatchedRows, rows: RefreshRows, numbers: IntArray) -> None:
-        """Add rows of shared nodes. Only a refresh changes their keys, or tells links apart."""
+        """Add the rows of nodes that other sources have written, too.
+
+        Raises ``RefreshNeeded`` if their keys change, or their relationships are ambiguous.
+        """
         batch, _, changes = matched
         key = batch.match_by or ()
         is_rekeyed = np.any([rows.differs[name][numbers] for name in key], axis=0)
@@ -206,7 +212,7 @@ class NodeChanges:
             self._add_rows([MatchedRows(replace(batch, keys=()), ids, None)])
 
     def find_stored(self, columns: Sequence[Keys]) -> list[IntArray]:
-        """Look nodes up in the graph as it is."""
+        """Look nodes up by their keys, in the graph as it is before the batch."""
         found = self._existing.nodes_with_each(columns)
         for keys, ids in zip(columns, found, strict=True):
             if (ids == SEVERAL).any():
@@ -214,7 +220,7 @@ class NodeChanges:
         return found
 
     def find(self, columns: Sequence[Keys]) -> list[IntArray]:
-        """Look nodes up in the graph as it will be."""
+        """Look nodes up by their keys, in the graph as it will be after the batch."""
         found, others = [], []
         for keys in columns:
             written = self.new_keys(node_key(keys))
@@ -244,6 +250,6 @@ class NodeChanges:
         return {row[0]: row[1] for row in rows}
 
     def rekeyed(self, key: NodeKey) -> list[int]:
-        """The stored nodes whose value of ``key`` changes."""
+        """Return the stored nodes whose value of ``key`` changes."""
         ids = [rows.ids[rows.changed_in(key[1])] for rows in self._rows_with(key)]
         return [node for some in ids for node in some.tolist()]

@@ -1,9 +1,11 @@
-"""Reads the user's flags or mapping file in terms of today's catalog. This has no effects.
+"""Translates the names in the user's flags or mapping file to today's PostgreSQL catalog.
 
-They may name a table or column that a migration has renamed or dropped. A name that exists means
-what it says. Otherwise it stands for the successor of what it meant, so a column that is ignored
-stays ignored under a new name. A name that has never meant anything is left to the import, which
-refuses it.
+A subscriber keeps running with the same flags while migrations rename or drop the tables and
+columns that they name. The planner therefore passes them through ``OutdatedNames`` first.
+
+A name that still exists is left as it is. Another name stands for whatever its table or column is
+called now (``lineage.py``), so a column that is ignored stays ignored after a rename. A name that
+never existed is left to the import, which refuses it. This module has no side effects.
 """
 
 from collections.abc import Sequence
@@ -59,7 +61,7 @@ class OutdatedNames:
         return name in self.dropped
 
     def table(self, name: str) -> str:
-        """Today's name of a table; empty if it was dropped."""
+        """Return today's name of a table, or an empty string if it was dropped."""
         if name.endswith(".*") or self._find(name):
             return name
         old = next(
@@ -72,7 +74,7 @@ class OutdatedNames:
         return "" if self._is_dropped(name, was_known=old is not None) else name
 
     def _successor(self, old: AppliedTable, name: str) -> str | None:
-        """What a column has become; empty if it was dropped, and None if it was not known."""
+        """Return today's name of a column; empty if it was dropped, None if unknown."""
         known = column_among("", [*old.aliases, *(column.name for column in old.columns)], name)
         if not known:
             return None
@@ -87,6 +89,7 @@ class OutdatedNames:
     # ----------------------------------------------------------------- flags
 
     def options(self, options: MappingOptions) -> MappingOptions:
+        """Return the mapping flags with today's names of tables and columns."""
         kinds = (text.rpartition("=") for text in options.kind)
         kind = tuple(f"{table}={value}" for name, _, value in kinds if (table := self.table(name)))
         options = replace(
@@ -105,7 +108,7 @@ class OutdatedNames:
         return replace(options, **flags)  # type: ignore[arg-type]
 
     def _flag(self, text: str, chosen: Sequence[Relation]) -> list[str]:
-        """The values that stand for ``COLUMN=VALUE``, ``COLUMN,COLUMN`` or ``TABLE.none`` today."""
+        """Translate one value, such as ``COLUMN=VALUE``, ``COLUMN,COLUMN`` or ``TABLE.none``."""
         columns, equals, value = text.partition("=")
         if columns.endswith(".none"):
             table = self.table(columns.removesuffix(".none"))
@@ -217,7 +220,7 @@ def _reference(reference: ReferenceEntry, names: dict[str, str]) -> ReferenceEnt
 
 
 def _stored(entry: TableEntry, name: str, stored: str) -> ColumnEntry:
-    """A column's entry with the property ``stored``."""
+    """Return a column's entry, with ``stored`` as its property."""
     column = entry.columns.get(name, NATIVE)
     if isinstance(column, str):
         column = ColumnEntry(NATIVE if column == IGNORE else column)

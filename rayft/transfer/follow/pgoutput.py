@@ -49,7 +49,7 @@ class TableLayout(NamedTuple):
 
 
 class RowChange(NamedTuple):
-    """An insert has no old row, and a delete has no new one.
+    """An insert, update or delete. An insert has no old row, and a delete has no new one.
 
     The old row has the columns of the replica identity. The new row lacks the large (TOAST) values
     that an update has left unchanged.

@@ -1,8 +1,13 @@
-"""Plans what a subscriber does with a source's tables, from the user's request and its last plan.
+"""Plans how a subscriber maps PostgreSQL's tables to the graph.
 
-The first plan is that of any import. A later one is what a fresh import would plan, except that
-guesses stay (``precedents.py``), and that nothing is refused which a migration may have caused: a
-question gets its most cautious answer, and a table that cannot be followed is set aside.
+A session calls ``Planner.plan`` before each refresh, and to check whether a change of the catalog
+matters. The resulting ``FollowPlan`` has the mapping of each table, the steps that migrate the
+graph from the previous mapping, and a digest by which plans are compared.
+
+The first plan is that of any import. A later one is what a fresh import would plan, with two
+exceptions. Earlier guesses are kept (``precedents.py``). And nothing that a migration may have
+caused stops the subscriber: an open question gets its most cautious answer, and a table that cannot
+be followed becomes a dead letter.
 """
 
 import hashlib
@@ -98,13 +103,15 @@ class FollowRequest:
 
 @dataclass(frozen=True, slots=True)
 class FollowPlan:
+    """The mapping of the followed tables, and the migration from the previous one."""
+
     plan: ImportPlan  # adapted to the graph type
     tables: list[tuple[MappedTable, Sequence[Member]]]  # each with the members that store its rows
     applied: AppliedMapping  # with the steps from the earlier one
     migration: Migration  # its ``tables`` has a record for each of the plan's
     digest: str  # of everything that decides what a changed row means for the graph
     watch: CatalogWatch
-    left_out: list[str]  # each table or column that is set aside, and why
+    left_out: list[str]  # each table or column that is not followed, and why
     catalog_notes: list[str] = field(default_factory=list)  # those that do not depend on rows
     exposures: list[str] = field(default_factory=list)  # the hidden data that the plan would show
 
@@ -145,7 +152,10 @@ class Planner:
             precedents.set_precedents(self._lineage, chosen, self._names, self._options)
 
     def plan(self) -> FollowPlan:
-        """Read the source. Raises ``FileProblem``, and ``Interrupted`` while it has no tables."""
+        """Read the source, and make the plan.
+
+        Raises ``FileProblem``, or ``Interrupted`` while the source has no followed table.
+        """
         files, snapshot = self._open(), self._snapshot
         if files.paths or not all(isinstance(one.table, SqlTable) for one in files.tables):
             raise FileProblem(ONLY_POSTGRESQL)
@@ -158,7 +168,7 @@ class Planner:
         plan = plan.declared_part(self._graph)
         self._notes += self._saved.notes if self._saved else ()
         self._omissions = omissions_of(files, Proposal(), options)
-        for table, _ in pairs:  # rows with a null end are set aside one by one
+        for table, _ in pairs:  # each row with a null end becomes a dead letter
             self._omissions.pop(name := f"{table.name}:incomplete", None)
             table.may_lack_ends = not {name, "*"}.isdisjoint(options.leave_out)
         declared = plan.tables
@@ -173,7 +183,7 @@ class Planner:
         return self._with_migration(plan, tables, [records[mapped] for mapped in plan.tables])
 
     def _lenient(self, options: MappingOptions) -> MappingOptions:
-        """Only the first import stops at an omission. A later one is set aside."""
+        """Allow omissions after the first import, which reports them as dead letters."""
         return options if self._snapshot.is_strict else replace(options, leave_out=("*",))
 
     def _open(self) -> Files:
@@ -191,6 +201,7 @@ class Planner:
         return request.open(saved, self._options, stores_nested(self._graph), self._snapshot)
 
     def _propose(self, files: Files) -> Proposal:
+        """Propose a mapping. After the first import, questions get their last answer."""
         unfit = self._snapshot.unfit
         for relation in unfit:  # other tables go on referring to its nodes
             for old in self._lineage.predecessors(relation):
@@ -220,6 +231,7 @@ class Planner:
     def _adapted(
         self, pairs: list[tuple[SqlTable, TableMapping]]
     ) -> Iterator[tuple[SqlTable, TableMapping]]:
+        """Adapt proposed or saved mappings to the names and types of the previous plan."""
         lineage = self._lineage
         if not self._saved:
             pairs = precedents.with_declared_names(lineage, pairs, self._names)
@@ -239,6 +251,7 @@ class Planner:
     def _followable(
         self, mapped: Sequence[MappedTable]
     ) -> list[tuple[MappedTable, Sequence[Member]]]:
+        """Return the tables whose changes can be applied, and mark the others as unfit."""
         snapshot = self._snapshot
         tables: list[tuple[MappedTable, Sequence[Member]]]
         tables = [(one, snapshot.members[sql_table(one).relation.oid]) for one in mapped]
@@ -294,16 +307,16 @@ class Planner:
     def _successions(
         self, mapped: Sequence[MappedTable], records: Sequence[AppliedTable]
     ) -> tuple[list[Succession], list[AppliedTable]]:
-        """Pair the earlier mappings with the new. Also returns those that are set aside."""
+        """Pair the earlier mappings with the new. Also returns those of unfit tables."""
         lineage, found, frozen = self._lineage, [], []
         left = [old for old in lineage.earlier.tables if old.scope.name]
-        heirs = {sql_table(one).relation for one in mapped}
+        replacements = {sql_table(one).relation for one in mapped}
         for one, new in zip(mapped, records, strict=True):
             olds = [old for old in lineage.predecessors(sql_table(one).relation) if old in left]
             olds.sort(key=lambda old: (old.scope != new.scope, bool(old.type) != bool(new.type)))
             # Another table may take over the label or type of one that is no longer mapped.
             olds = olds or [
-                o for o in left if o.scope == new.scope and lineage.successor(o) not in heirs
+                o for o in left if o.scope == new.scope and lineage.successor(o) not in replacements
             ]
             if not olds:
                 found.append(Succession(None, new, {}))
@@ -317,7 +330,7 @@ class Planner:
             )
         for old in left:
             relation = lineage.successor(old)
-            if relation is None or relation in heirs or self._has_ended(old, relation):
+            if relation is None or relation in replacements or self._has_ended(old, relation):
                 found.append(Succession(old, None, {}))
             elif relation in self._snapshot.unfit or not relation.is_lockable:
                 self._snapshot.unfit.setdefault(

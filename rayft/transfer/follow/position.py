@@ -1,8 +1,9 @@
-"""A subscriber's position in the source's log, which is a node of the graph.
+"""Stores a subscriber's position in PostgreSQL's log in the graph, and fences its writes.
 
-Every transaction of a subscriber begins by replacing the *token* of that node, and only if the node
-still has the token of the subscriber's previous transaction. So the position is committed with the
-changes. A subscriber that another one has replaced, or whose graph was restored, can write nothing.
+The position is a property of a ``RayftImport`` node. Every transaction of a subscriber begins by
+replacing the fencing token on that node, and goes on only if the node still has the token of the
+subscriber's previous transaction. So the position is committed with the changes. A subscriber that
+another one has replaced, or whose graph was restored, can write nothing.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -35,9 +36,9 @@ _KEYS: Final = {
     "last_commit": "done",
     "applied": "made",
     "owns": "owns",
-    "rows_set_aside": "found",
-    "set_aside": "count",
-    "set_aside_names": "reason",
+    "dead_letter_rows": "found",
+    "dead_letter_count": "count",
+    "dead_letter_names": "reason",
 }
 _CLAIM: Final = f"""
 MERGE {_NODE}
@@ -60,6 +61,8 @@ _ID_BYTES: Final = 80
 
 @dataclass(frozen=True, slots=True)
 class StoredPosition:
+    """The properties of the node that stores a subscriber's position."""
+
     position: int = 0  # 0 until a refresh has ended
     digest: str = ""  # identifies the mapping and the tables' definitions
     history: str = ""  # identifies the source's log; empty before the first import has ended
@@ -67,9 +70,9 @@ class StoredPosition:
     last_commit: str = ""  # see ``history.py``
     applied: bytes = b""  # the encoded ``AppliedMapping``
     owns: Sequence[str] = ()  # the patterns of the nodes and relationships that the tables fill
-    rows_set_aside: int = 0  # with references, but without tables
-    set_aside: int = 0
-    set_aside_names: Sequence[str] = ()
+    dead_letter_rows: int = 0  # with references, but without tables
+    dead_letter_count: int = 0
+    dead_letter_names: Sequence[str] = ()
 
 
 def _stored(properties: Mapping[str, Any]) -> StoredPosition:
@@ -78,7 +81,7 @@ def _stored(properties: Mapping[str, Any]) -> StoredPosition:
 
 
 def stored_positions(graph: JobHandle | BaseHandle) -> dict[str, StoredPosition]:
-    """The position of each slot that a graph follows, with its address, patterns and counts."""
+    """Return the stored position of each slot that a graph follows."""
     return {slot: _stored(properties) for slot, properties in graph.run(_ALL, {})}
 
 
@@ -87,10 +90,12 @@ def forget_position(graph: JobHandle, slot: str) -> None:
 
 
 class FencedGraph(JobHandle):
-    """The graph, for a subscriber. A failure that may pass is raised as ``Interrupted``.
+    """A subscriber's handle to the graph, whose writes check the fencing token.
 
-    ``run`` takes a statement with an idempotency key for a write, which needs a ``writing`` block.
-    Other statements do not see that block's uncommitted writes.
+    A transient failure is raised as ``Interrupted``.
+
+    ``run`` treats a statement as a write if it has an idempotency key. A write needs a ``writing``
+    block. Other statements do not see that block's uncommitted writes.
     """
 
     def __init__(self, target: JobHandle, slot: str, check_stop: Callable[[], None]) -> None:
@@ -105,7 +110,7 @@ class FencedGraph(JobHandle):
         self._is_atomic = True
 
     def claim(self, address: str) -> StoredPosition:
-        """Shut out all earlier subscribers of the slot, and return the position that they left."""
+        """Fence off all earlier subscribers of the slot, and return their last position."""
         self._committed_token = uuid4().hex
         parameters = {"slot": self._slot, "token": self._committed_token, "address": address}
         stored = _stored(self.run(_CLAIM, parameters)[0][0])
@@ -120,15 +125,15 @@ class FencedGraph(JobHandle):
         return self.run(_HOLDS, {"slot": self._slot, "token": self._committed_token}) == [[True]]
 
     def forget(self) -> None:
-        with passing_failures():
+        with transient_failures():
             forget_position(self._target, self._slot)
 
     def check_claim(self) -> None:
-        """Raise ``Interrupted`` if the next write would be shut out."""
+        """Raise ``Interrupted`` if the graph no longer has this subscriber's token."""
         if not self.has_claim():
             raise Interrupted(_REPLACED)
 
-    def refuse_rivals(self, owned: Sequence[str]) -> None:
+    def check_not_followed(self, owned: Sequence[str]) -> None:
         """Raise ``FileProblem`` if another slot is followed into one of these labels or types."""
         for slot, stored in stored_positions(self).items():
             if slot != self._slot and (shared := set(owned).intersection(stored.owns)):
@@ -141,13 +146,14 @@ class FencedGraph(JobHandle):
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         self.check_stop()
-        with passing_failures():
+        with transient_failures():
             if not name:
                 if self._reader is None:
                     return self._target.run(text, parameters)
                 return [row.values() for row in self._reader._run(text, parameters)]
             if self._bytes > _REFRESH_BYTES_MAX and not self._is_atomic:
-                self._transaction, self._bytes = None, 0
+                self._transaction = None
+                self._bytes = 0
                 self._stack.close()
                 self._committed_token = self._token
             self._bytes += sum(map(_size, parameters.values()))
@@ -165,7 +171,7 @@ class FencedGraph(JobHandle):
         That is not the transaction of the writes, where they could conflict with other writers.
         """
         try:
-            with passing_failures(), self._target.db.independent().transaction() as self._reader:
+            with transient_failures(), self._target.db.independent().transaction() as self._reader:
                 yield
         finally:
             self._reader = None
@@ -175,16 +181,17 @@ class FencedGraph(JobHandle):
         """Put the writes of a block into one transaction, or into several if they are large."""
         self._transaction, self._bytes, self._is_atomic = None, 0, is_atomic
         self._token = self._committed_token
-        with passing_failures(), self._stack:
+        with transient_failures(), self._stack:
             yield
         self._committed_token = self._token
 
     def store(self, **values: Any) -> None:
         """Set fields of the ``StoredPosition``, within a ``writing`` block."""
-        with passing_failures():
+        with transient_failures():
             self._fence({_KEYS[name]: value for name, value in values.items()})
 
     def _fence(self, values: dict[str, Any]) -> Transaction:
+        """Replace the token and store ``values``, in the open transaction or a new one."""
         if self._transaction is None:
             self._transaction = self._stack.enter_context(
                 self._target.db.independent().transaction()
@@ -202,8 +209,8 @@ def _size(parameter: Any) -> int:
 
 
 @contextmanager
-def passing_failures() -> Iterator[None]:
-    """Raise a failure of the graph that a later attempt may not have as ``Interrupted``."""
+def transient_failures() -> Iterator[None]:
+    """Convert the transient errors of the graph within a block to ``Interrupted``."""
     try:
         yield
     except (NotReachable, QueryError) as error:

@@ -1,6 +1,12 @@
-"""Lets an applied mapping guide the next proposal, and records that as the next applied mapping.
+"""Carries the decisions of a subscriber's previous mapping over to its next one.
 
-Nothing here has effects beyond the relations and mappings that it is given.
+A fresh import guesses labels, keys, foreign keys and types from the catalog and the rows. If a
+subscriber guessed anew at each refresh, the graph could change shape without a migration. So the
+planner first gives each table a *precedent*: the earlier decisions, which the proposal then keeps
+(``set_precedents``). The ``with_*`` functions restore earlier names and types in a mapping.
+``applied_table`` records the outcome for the next plan.
+
+These functions change nothing but the relations and mappings that they are given.
 """
 
 import hashlib
@@ -47,7 +53,7 @@ def _flagged(relation: Relation, texts: Sequence[str]) -> dict[str, str]:
 
 
 def shape_of(relation: Relation, options: MappingOptions) -> str:
-    """A digest of what decides a table's kind and key, apart from names and rows."""
+    """Return a digest of what decides a table's kind and key, apart from names and rows."""
     numbers = dict(zip(relation.column_names, relation.column_numbers, strict=True))
     keys = [relation.primary_key, *relation.unique_keys, relation.referred_columns]
     keys += [key.columns for key in relation.foreign_keys]
@@ -104,7 +110,8 @@ def _precedent(
     columns = lineage.columns(old)
     for column in old.columns:
         if name := columns.get(column.name):
-            relation.kept_columns.update([name] * column.is_kept)
+            if column.is_kept:
+                relation.kept_columns.add(name)
             relation.former_types[name] = column.former_type
     by_label = {one.labels[0]: one for one in lineage.earlier.tables if one.labels}
     foreign_keys, references = [], []
@@ -254,7 +261,11 @@ def applied_table(
     saved: TableMapping | None,
     options: MappingOptions,
 ) -> AppliedTable:
-    """Record a table. ``unfitted`` is its mapping before the graph type, ``saved`` the file's."""
+    """Record a table's mapping as an ``AppliedTable``.
+
+    ``unfitted`` is the mapping before it was adapted to the graph type, and ``saved`` is the one in
+    the mapping file, if any.
+    """
     table = sql_table(mapped)
     mapping = mapped.mapping
     relation, source_types = table.relation, _source_types(table)

@@ -1,4 +1,8 @@
-"""``FollowProgress``: keeps a subscriber's status and lag, and tells the user what happens."""
+"""Keeps a subscriber's status and lag, and reports each change of state to the user.
+
+The job's thread calls ``FollowProgress``, which replaces an immutable ``FollowStatus`` each time.
+So other threads can read the status without a lock.
+"""
 
 import threading
 import time
@@ -15,7 +19,10 @@ _REMEMBERED_LINES_MAX: Final = 10_000  # beyond this, a line may be reported a s
 
 
 class FollowProgress:
-    """Only the job's thread changes this. Others may call ``status`` or await ``has_begun``."""
+    """The current status of a subscriber.
+
+    Only the job's thread changes it. Other threads may call ``status``, or wait for ``has_begun``.
+    """
 
     def __init__(self, slot: str, report: Callable[[str], None], *, shows_values: bool) -> None:
         self.report = report
@@ -60,7 +67,7 @@ class FollowProgress:
             self.report(f"waiting: the refresh waits for {blockers}")
         self._status = replace(self._status, waits_for=blockers)
 
-    def set_aside(self, count: int, names: tuple[str, ...]) -> None:
+    def set_dead_letters(self, count: int, names: tuple[str, ...]) -> None:
         before = self._status
         self._status = replace(before, set_aside=count, set_aside_names=names)
         for name in names:
@@ -73,7 +80,7 @@ class FollowProgress:
         self._status = replace(self._status, refreshes=self._status.refreshes + 1)
 
     def advance(self, position: int, transactions: int = 0) -> None:
-        """Note that the graph has reached ``position``, by applying so many transactions."""
+        """Record that the graph has reached ``position`` by this many more transactions."""
         since = self.behind_since if transactions else None
         self._status = replace(
             self._status,

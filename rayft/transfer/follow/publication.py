@@ -1,4 +1,4 @@
-"""Keeps the publication that names the followed tables.
+"""Creates and maintains the PostgreSQL publication, which lists the tables to replicate.
 
 PostgreSQL refuses the updates and deletes of a published table whose replica identity cannot be
 published. So only tables with such an identity are added, and one that loses it is withdrawn.
@@ -69,9 +69,10 @@ class Publication:
     published: set[int]  # the tables whose changes it has
 
     def problems(self, members: Sequence[Member]) -> Iterator[str]:
-        """Yield what keeps this user from adding a table, which has these members."""
-        is_published = all(one.oid in self.published for one in members if one.has_rows)
-        for one in () if is_published else _entries(members):
+        """Yield the reasons why this user may not publish a table with these members."""
+        if all(one.oid in self.published for one in members if one.has_rows):
+            return
+        for one in _entries(members):
             if one.oid not in self.listed and not (self.is_own and one.is_owned):
                 yield (
                     f"this user may not publish {one.name}. Run as a superuser or as its owner: "
@@ -107,7 +108,8 @@ def publish(connection: Any, publication: Publication, members: Sequence[Member]
     remedy = f"{alter} SET TABLE {tables}"
     if not publication.exists:
         create = f'CREATE PUBLICATION "{publication.name}"'
-        options = f" WITH ({_GENERATED})" * (connection.info.server_version >= _GENERATED_VERSION)
+        publishes_generated = connection.info.server_version >= _GENERATED_VERSION
+        options = f" WITH ({_GENERATED})" if publishes_generated else ""
         remedy = f"{create}{tables and ' FOR TABLE '}{tables}{options}"
         _run(connection, create + options, remedy)
     if not publication.has_all_actions:
@@ -135,7 +137,7 @@ def publish(connection: Any, publication: Publication, members: Sequence[Member]
 
 
 def _entries(members: Sequence[Member]) -> list[Member]:
-    """The tables to list in a publication.
+    """Return the tables to list in a publication.
 
     Listing a partitioned table also publishes its future partitions. That is safe only if they get
     a primary key from it, because they do not inherit ``REPLICA IDENTITY FULL``.

@@ -1,8 +1,12 @@
-"""``TableRefresh``: makes the graph equal to a snapshot, except for the rows that it sets aside.
+"""``TableRefresh``: makes the graph equal to a snapshot of the followed tables.
 
-It is the refresh of ``refresh/``, repeated without the rows that the last attempt found to be bad.
-Most are found before anything is written. If the servers refuse the writes all the same, as a
-trigger may, the rows are written in ever smaller parts until the refused ones are found.
+A session uses it for the first import, and whenever the stream cannot continue. It runs the
+comparison of ``transfer/refresh/``, and repeats it without the rows that the last attempt found to
+be bad. Those rows become dead letters.
+
+Most bad rows are found before anything is written. If the servers still refuse the writes, as a
+trigger may, the rows are written in batches, and each refused batch is bisected until its bad rows
+are found.
 """
 
 from collections import defaultdict
@@ -20,12 +24,12 @@ from rayft.transfer.checked_writes import confirm
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.existing import Existing
 from rayft.transfer.follow.applier import Applier
+from rayft.transfer.follow.dead_letters import Place, Refusal
 from rayft.transfer.follow.followed_table import sql_table
 from rayft.transfer.follow.node_changes import NodeChanges
 from rayft.transfer.follow.position import FencedGraph
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
 from rayft.transfer.follow.screening import refusal_for
-from rayft.transfer.follow.set_aside import Place, Refusal
 from rayft.transfer.importer import OF_ROWS
 from rayft.transfer.loads import ImportStopped, first_reason
 from rayft.transfer.mapping.mapped_table import MappedTable
@@ -45,9 +49,9 @@ from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
 
 _OF_ROWS: Final = (*OF_ROWS, "Neo.ClientError.Transaction.TransactionHookFailed")
-_COMPARISONS_MAX: Final = 10  # a row that is set aside keeps its values, which others may need
-_ATTEMPTS_MAX: Final = 4  # nodes are written in parts first, and then relationships
-_PART_ROWS: Final = 2_000
+_COMPARISONS_MAX: Final = 10  # a dead letter's entity keeps its values, which others may need
+_ATTEMPTS_MAX: Final = 4  # nodes are written in batches first, and then relationships
+_BATCH_ROWS: Final = 2_000
 _REFUSED_ROWS_MAX: Final = 1_000  # beyond this, the servers refuse more than single rows
 _PARTLY: Final = Refusal("another row has other values for the node it refers to", is_written=True)
 
@@ -57,7 +61,11 @@ def _is_of_rows(error: Exception) -> bool:
 
 
 class TableRefresh:
-    """``former_keys`` is as in ``Following``. ``check`` is called often, and may raise."""
+    """One refresh of the followed tables: call ``compare``, and then ``write``.
+
+    ``former_keys`` is as in ``Following``. ``check`` is called often, and may raise to stop the
+    refresh.
+    """
 
     def __init__(
         self,
@@ -79,7 +87,10 @@ class TableRefresh:
         self._comparison: TableComparison
 
     def compare(self, options: RefreshOptions) -> Difference:
-        """Raises ``FileProblem`` if too much would be removed. Nothing is written."""
+        """Find the difference between the tables and the graph, without writing.
+
+        Raises ``FileProblem`` if too much would be removed.
+        """
         with before_writing():
             for _ in range(_COMPARISONS_MAX):
                 difference = self._compare_once()
@@ -94,7 +105,7 @@ class TableRefresh:
     def write(
         self, difference: Difference, options: RefreshOptions, stored: Mapping[str, Any]
     ) -> RefreshSummary:
-        """Write what ``compare`` has found, and at last these fields of the ``StoredPosition``."""
+        """Write a difference, and finally the fields ``stored`` of the ``StoredPosition``."""
         attempts = 0
         while True:
             try:
@@ -103,7 +114,7 @@ class TableRefresh:
             except (GraphError, QueryError) as error:
                 attempts += 1
                 goes_on = _is_of_rows(error) and attempts < _ATTEMPTS_MAX
-                if not (goes_on and self._write_in_parts(self.compare(options))):
+                if not (goes_on and self._write_in_batches(self.compare(options))):
                     raise ImportStopped(
                         f"{first_reason(error)}. The refresh stopped, and its earlier writes stay. "
                         "Remove the cause and start the subscriber again."
@@ -171,36 +182,36 @@ class TableRefresh:
         return sum(map(len, self._refused.values())) > count
 
     def _write(self, difference: Difference, stored: Mapping[str, Any]) -> None:
-        graph, set_aside = self._graph, self._applier.set_aside
-        set_aside.roll_back()
-        self._note_set_aside()
+        graph, dead_letters = self._graph, self._applier.dead_letters
+        dead_letters.roll_back()
+        self._record_dead_letters()
         with graph.writing(is_atomic=False):
             confirm(graph, difference.confirmations, "confirm")
             writer = DifferenceWriter(graph, difference)
             writer.write_nodes()
             writer.write_relationships()
             writer.remove()
-            set_aside.prepare(stored["position"], writer.in_graph)
-            graph.store(**stored, **set_aside.stored_changes())
-        set_aside.commit()
-        set_aside.ignore_free_values(graph)
+            dead_letters.prepare(stored["position"], writer.in_graph)
+            graph.store(**stored, **dead_letters.stored_changes())
+        dead_letters.commit()
+        dead_letters.ignore_free_values(graph)
 
-    def _note_set_aside(self) -> None:
-        set_aside, following = self._applier.set_aside, self._following
+    def _record_dead_letters(self) -> None:
+        dead_letters, following = self._applier.dead_letters, self._following
         for mapped, screen in self._applier.screens.items():
             origin = mapped.table.origin
             lines = (row.origin.line for row in following.bad_rows if row.origin.file == origin)
             if refused := dict.fromkeys(lines, _PARTLY) | self._refused[origin]:
                 rows = sql_table(mapped).with_lines(refused)
                 for line, name in screen.names.of_table(rows).items():
-                    set_aside.add(Place(screen.names, name), refused[line])
+                    dead_letters.add(Place(screen.names, name), refused[line])
             types = {link.type for link in mapped.mapping.links()}
             for batch in following.unlinked:
                 is_own = batch.file == origin and batch.names[0][0] in types
                 if is_own and bool(mapped.mapping.ends) == (batch.own_end is None):
-                    set_aside.add_unlinked(screen.names, batch)
+                    dead_letters.add_unlinked(screen.names, batch)
 
-    def _write_in_parts(self, difference: Difference) -> bool:
+    def _write_in_batches(self, difference: Difference) -> bool:
         """Write the new and changed nodes, or else relationships, and refuse those that fail.
 
         Returns whether there were any.
@@ -210,8 +221,8 @@ class TableRefresh:
             refused: dict[int, Refusal] = {}
             for rows in groups:
                 numbers = _written(rows)
-                for start in range(0, len(numbers), _PART_ROWS):
-                    part = rows.take(numbers[start : start + _PART_ROWS])
+                for start in range(0, len(numbers), _BATCH_ROWS):
+                    part = rows.take(numbers[start : start + _BATCH_ROWS])
                     self._write_halves(difference, part, refused)
             origins = self._comparison.origins([*refused], of_nodes=of_nodes)
             for entity, origin in origins.items():
@@ -223,6 +234,7 @@ class TableRefresh:
     def _write_halves(
         self, whole: Difference, rows: RefreshRows, refused: dict[int, Refusal]
     ) -> None:
+        """Write some rows. If the servers refuse them, bisect them to find the bad ones."""
         if len(refused) > _REFUSED_ROWS_MAX:
             return
         count = sum(changes.row_count for changes in whole.labels.values())
@@ -241,8 +253,9 @@ class TableRefresh:
                 raise
             if len(rows.ids) == 1:
                 refused[rows.ids.item()] = Refusal(first_reason(error))
-            for half in np.array_split(np.arange(len(rows.ids)), 2) if len(rows.ids) > 1 else ():
-                self._write_halves(whole, rows.take(half), refused)
+            elif len(rows.ids) > 1:
+                for half in np.array_split(np.arange(len(rows.ids)), 2):
+                    self._write_halves(whole, rows.take(half), refused)
 
 
 def _written(rows: RefreshRows) -> IntArray:

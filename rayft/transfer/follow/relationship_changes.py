@@ -1,4 +1,9 @@
-"""Finds what changed rows mean for the graph's relationships. Nothing here writes.
+"""Finds the relationships that a batch of changed rows creates, updates and deletes.
+
+``Applier`` makes one ``RelationshipChanges`` for each batch, after its ``NodeChanges``. It only
+reads the graph. Relationships come from the foreign keys of node tables (``add_references``), and
+from tables whose rows are relationships (``add_tables``). Each marks the stored relationships of
+its rows as deleted, and then keeps those that a new row still matches.
 
 A relationship stays if its row still refers to the same two nodes, even if their keys have changed.
 """

@@ -1,8 +1,12 @@
-"""Finds what a batch means for the relationships of rows that it does not change. Nothing writes.
+"""Updates the relationships of unchanged rows when the node that they refer to comes or goes.
 
-Such a row refers to another node than before if the source does not enforce its foreign key, or if
-a key passes from row to row. Its relationship then follows the key, or is set aside until a node
-has that key. Meanwhile a node has its foreign key as a property, as after a fresh import.
+This happens if the source does not enforce a foreign key, or if a key passes from one row to
+another. The relationship then moves to the node that has the key now. If there is none, it becomes
+a dead letter until a node gets that key. Meanwhile the referring node stores its foreign key as a
+property, as after a fresh import.
+
+``Applier`` runs this last for each batch. It only reads the graph, and adds to the batch's
+``RelationshipChanges``.
 """
 
 from collections import defaultdict
@@ -15,17 +19,17 @@ import numpy as np
 from rayft.client.job_handle import JobHandle
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.entity_batches import Keys, NodeIdentity, key_text
+from rayft.transfer.follow.dead_letters import (
+    DeadLetters,
+    Place,
+    Unlinked,
+    reference_place,
+)
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows
 from rayft.transfer.follow.node_changes import NodeChanges
 from rayft.transfer.follow.relationship_changes import RelationshipChanges
 from rayft.transfer.follow.row_names import RowNames
-from rayft.transfer.follow.set_aside import (
-    Place,
-    SetAside,
-    Unlinked,
-    reference_place,
-)
 from rayft.transfer.mapping.model import Link
 from rayft.transfer.refresh.difference import NEW, RefreshRows
 from rayft.transfer.refresh.stored import read_rows
@@ -38,15 +42,17 @@ class _Loose(NamedTuple):
 
     place: Place
     entry: Unlinked
-    values: Sequence[Any] | None = None  # the key that it has just lost; None if it was set aside
+    values: Sequence[Any] | None = None  # the key that it has just lost; None for a dead letter
 
 
 @dataclass
 class Relinking:
+    """Finds, for one batch, the relationships that have lost or gained an end node."""
+
     _database: JobHandle
     _nodes: NodeChanges
     _relationships: RelationshipChanges
-    _set_aside: SetAside
+    _dead_letters: DeadLetters
     _links: Mapping[Link, RowNames]  # the table that fills each link
 
     def run(self, tables: Sequence[ChangedRows], nodes: Sequence[IntArray], rows_max: int) -> None:
@@ -54,13 +60,13 @@ class Relinking:
 
         Raises ``RefreshNeeded``.
         """
-        set_aside = self._set_aside
+        dead_letters = self._dead_letters
         for link, names in self._links.items():
-            if None in link.ends and set_aside.has_any(names):
+            if None in link.ends and dead_letters.has_any(names):
                 pairs = zip(tables, nodes, strict=True)
                 changed = [ids[r.new_changes] for r, ids in pairs if r.table.mapped is names.mapped]
                 for node in (*self._nodes.deleted, *(n for ids in changed for n in ids.tolist())):
-                    set_aside.take(reference_place(names, link, node))
+                    dead_letters.take(reference_place(names, link, node))
         loose = [*self._arrived(), *self._orphans(rows_max)]
         if len(loose) > rows_max:
             raise RefreshNeeded(f"more than {rows_max:,} rows refer to a key that has arrived")
@@ -71,17 +77,18 @@ class Relinking:
             self._look_up(link, some)
         tables_by_mapping = {names.mapped: names for names in self._links.values()}
         for mapped, batch in self._relationships.unlinked:
-            set_aside.add_unlinked(tables_by_mapping[mapped], batch)
+            dead_letters.add_unlinked(tables_by_mapping[mapped], batch)
 
     def _arrived(self) -> Iterator[_Loose]:
-        set_aside = self._set_aside
-        for key in set_aside.awaited():
-            for place in set_aside.waiting_for(key, self._nodes.new_keys(key)):
-                for one in set_aside.take(place):
+        """Take and yield the dead letters whose missing node this batch supplies."""
+        dead_letters = self._dead_letters
+        for key in dead_letters.awaited():
+            for place in dead_letters.waiting_for(key, self._nodes.new_keys(key)):
+                for one in dead_letters.take(place):
                     if isinstance(one, Unlinked):
                         yield _Loose(place, one)
                     else:
-                        set_aside.add(place, one)
+                        dead_letters.add(place, one)
 
     def _orphans(self, rows_max: int) -> Iterator[_Loose]:
         """Delete and yield the relationships whose rows refer to a key that is gone."""
@@ -94,7 +101,7 @@ class Relinking:
                     continue
                 rekeyed = nodes.rekeyed((reference.label, reference.key))
                 lost = [*deleted.get(reference.label, ()), *rekeyed]
-                if lost and reference.label in self._set_aside.ambiguous_labels:
+                if lost and reference.label in self._dead_letters.ambiguous_labels:
                     raise RefreshNeeded(f"a key of :{reference.label} may be unique again")
                 for one, ends in relationships.at_nodes(link, end, lost).items():
                     goes_with_row = not link.ends[1 - end] and ends[1 - end] in nodes.deleted
@@ -134,7 +141,7 @@ class Relinking:
         return [row[1:] for row in rows]
 
     def _look_up(self, link: Link, loose: Sequence[_Loose]) -> None:
-        """Create the relationships whose ends exist, and set the others aside."""
+        """Create the relationships whose ends exist, and make dead letters of the others."""
         mapping, ends = self._links[link].mapped.mapping, []
         for end, reference in enumerate(link.ends):
             if reference is None:
@@ -146,7 +153,7 @@ class Relinking:
             ends += self._nodes.find([keys])
         is_linked = np.minimum(*ends) >= 0
         for row in np.flatnonzero(~is_linked).tolist():
-            self._set_aside.add(
+            self._dead_letters.add(
                 loose[row].place, replace(loose[row].entry, end=int(ends[0][row] >= 0))
             )
         linked = [loose[row].entry.properties or {} for row in np.flatnonzero(is_linked).tolist()]
@@ -162,10 +169,13 @@ class Relinking:
 
     def _store_keys(self, link: Link, changed: Sequence[_Loose]) -> None:
         """Store the foreign keys that have lost their node, and remove those that have found it."""
-        mapped, reference = self._links[link].mapped, next(filter(None, link.ends))
+        if not changed:
+            return
+        mapped = self._links[link].mapped
+        reference = next(filter(None, link.ends))
         others = {n for one in mapped.mapping.references if one != reference for n in one.columns}
         ids = np.array([one.place.row for one in changed], np.int64)
-        for key, name in mapped.stored_fallbacks(reference).items() if changed else ():
+        for key, name in mapped.stored_fallbacks(reference).items():
             place = reference.columns.index(name)
             cells = [one.values[place] if one.values else None for one in changed]
             values, wrong = mapped.mapping.column(name).vector(cells)

@@ -30,7 +30,7 @@ logging.getLogger("psycopg").addHandler(logging.NullHandler())
 
 FAILOVER_VERSION: Final = 170_000  # the first one whose standbys can copy a slot
 _SILENCE_SECONDS_MAX: Final = 60.0
-_WAITING_SECONDS: Final = 0.5  # how often a statement that waits is looked after
+_WAITING_SECONDS: Final = 0.5  # how often the blockers of a waiting statement are read
 _STATUS_SECONDS: Final = 5.0  # the longest pause between two status updates
 _CLOCK_SECONDS: Final = 60.0  # how long a comparison of the two hosts' clocks is used
 _SETTINGS: Final = {
@@ -56,9 +56,9 @@ _WAITERS: Final = """
 SELECT pid FROM pg_locks
 WHERE NOT granted AND locktype = 'relation' AND %s = ANY(pg_blocking_pids(pid))
 """
-# The classes of SQLSTATE that pass: a lost connection, a deadlock, exhausted resources, an object
+# The transient classes of SQLSTATE: a lost connection, a deadlock, exhausted resources, an object
 # in use, a lock timeout, and a shutdown.
-_PASSING: Final = ("08", "40", "53", "55006", "55P03", "57")
+_TRANSIENT_STATES: Final = ("08", "40", "53", "55006", "55P03", "57")
 
 
 def _driver() -> Any:
@@ -67,19 +67,19 @@ def _driver() -> Any:
 
 @contextmanager
 def source_errors(address: SourceAddress) -> Iterator[None]:
-    """Turn the driver's errors into ``Interrupted`` if they may pass, or else ``FileProblem``."""
+    """Convert the driver's transient errors to ``Interrupted``, and others to ``FileProblem``."""
     driver = _driver()
     try:
         yield
     except driver.Error as error:
         reason = " ".join(address.without_secrets(str(error)).split())
         is_lost = error.sqlstate is None and isinstance(error, driver.OperationalError)
-        passes = is_lost or (error.sqlstate or "").startswith(_PASSING)
+        passes = is_lost or (error.sqlstate or "").startswith(_TRANSIENT_STATES)
         raise (Interrupted if passes else FileProblem)(f"{address}: {reason}") from None
 
 
 def primary_of(address: SourceAddress) -> SourceAddress:
-    """Let an address with several hosts lead to the one that is the primary."""
+    """Return an address that connects to the primary, if it lists several hosts."""
     if "," not in address.host or "target_session_attrs" in address.parameters:
         return address
     parameters = filter(None, [address.query, "target_session_attrs=primary"])
@@ -133,7 +133,10 @@ def _is_pooled(connection: Any, address: SourceAddress) -> bool:
 
 
 class Replication:
-    """The slot ``slot`` of a source. Methods raise the driver's errors; see ``source_errors``."""
+    """The connections to a source, and the operations on its replication slot.
+
+    Methods raise the driver's errors; see ``source_errors``.
+    """
 
     def __init__(self, address: SourceAddress, slot: str) -> None:
         self.address = primary_of(address)
@@ -156,10 +159,10 @@ class Replication:
         self._sender = connected(self.address, replication="database")
         self._sender_process = self._sender.execute("SELECT pg_backend_pid()").fetchone()[0]
 
-    def patiently[T](
+    def run_cancellable[T](
         self, work: Callable[[], T], on_wait: Callable[[str], None], *, on_sender: bool = False
     ) -> T:
-        """Run statements that may wait for other sessions, and tell ``on_wait`` for which.
+        """Run statements that may wait for locks, and tell ``on_wait`` who holds those.
 
         If ``on_wait`` raises, the statements are cancelled.
         """
@@ -206,7 +209,7 @@ class Replication:
         return History(f"{system} {database}", str(timeline))
 
     def database_id(self) -> str:
-        """A name for the database that changes if it is made anew, but not in a failover."""
+        """Return an id that changes if the database is recreated, but not in a failover."""
         query = "SELECT oid FROM pg_database WHERE datname = current_database()"
         return f"{self.identify().source} {self.sql.execute(query).fetchone()[0]}"
 
@@ -214,7 +217,7 @@ class Replication:
         return lsn_number(self.sql.execute("SELECT pg_current_wal_flush_lsn()::text").fetchone()[0])
 
     def slot_position(self) -> int | None:
-        """The position from which the slot has all changes, or None if the slot is lost."""
+        """Return the position from which the slot has all changes, or None if it is lost."""
         found = self._find_slot()
         return lsn_number(found[2]) if found and found[2] else None
 
@@ -248,7 +251,9 @@ class Replication:
         can_fail_over = self.sql.info.server_version >= FAILOVER_VERSION
         options = "(SNAPSHOT 'export', FAILOVER true)" if can_fail_over else "EXPORT_SNAPSHOT"
         command = f'CREATE_REPLICATION_SLOT "{self.slot}" LOGICAL pgoutput {options}'
-        cursor = self.patiently(lambda: self._sender.execute(command), on_wait, on_sender=True)
+        cursor = self.run_cancellable(
+            lambda: self._sender.execute(command), on_wait, on_sender=True
+        )
         _, position, snapshot, _ = cursor.fetchone()
         return lsn_number(position), snapshot
 
@@ -292,7 +297,7 @@ class Replication:
         field = _driver().pq.DiagnosticField
         state = ((result and result.error_field(field.SQLSTATE)) or b"08").decode()
         message = (result and result.error_field(field.MESSAGE_PRIMARY)) or b"the stream has ended"
-        kind = Interrupted if state.startswith(_PASSING) else RefreshNeeded
+        kind = Interrupted if state.startswith(_TRANSIENT_STATES) else RefreshNeeded
         return kind(f"{self.address}: {message.decode(errors='replace')}")
 
     def confirm(self, position: int) -> None:
@@ -301,6 +306,7 @@ class Replication:
         self.report()
 
     def report(self, *, wants_reply: bool = False) -> None:
+        """Send a status update with the confirmed position to the source."""
         link = self._sender.pgconn
         link.put_copy_data(status_update(self._confirmed, time.time(), wants_reply=wants_reply))
         link.flush()

@@ -1,6 +1,8 @@
-"""Makes a subscriber a job that its graph's cluster shows (``database/jobs/DESIGN.md``).
+"""Reports a subscriber to its graph's cluster as a job, which ``rayft status`` then shows.
 
-A report counts what is set aside, but does not name it, because names quote the source's keys.
+This module translates a ``FollowStatus`` to a ``JobReport``, which a ``JobReporter`` sends
+(``actors/database/jobs/DESIGN.md``). A report counts the dead letters but does not name them,
+because their names quote the source's keys.
 """
 
 from collections.abc import Iterator
@@ -12,7 +14,7 @@ from rayft.actors.database.databases.directory import SEPARATOR
 from rayft.actors.database.jobs.reports import SECONDS_MAX, JobKind, JobReport, JobState
 from rayft.client.job_handle import JobHandle
 from rayft.job_reporter import FORGET_JOB, LIST_JOBS, JobReporter
-from rayft.transfer.follow.session import JobMemory
+from rayft.transfer.follow.session import JobContext
 from rayft.transfer.follow.status import FollowStatus
 
 # A subscriber that has reconnected for this long is failing. A first import becomes a job after
@@ -21,9 +23,9 @@ PATIENCE_SECONDS: Final = 10.0
 
 
 class _Reports:
-    """Translates a subscriber's status."""
+    """Translates a subscriber's status to job reports."""
 
-    def __init__(self, memory: JobMemory) -> None:
+    def __init__(self, memory: JobContext) -> None:
         self._memory = memory
         self._is_active = False  # whether this process, and no other subscriber, does the work
         self.has_failed = False
@@ -62,7 +64,7 @@ class _Reports:
 
 
 @contextmanager
-def reported(graph: JobHandle, memory: JobMemory) -> Iterator[None]:
+def reported(graph: JobHandle, memory: JobContext) -> Iterator[None]:
     """Report the subscriber that runs within the ``with`` block, and how it ends."""
     reports = _Reports(memory)
     with JobReporter(graph.db, reports.describe, memory.progress.report):

@@ -1,4 +1,8 @@
-"""``RowNames``: names a table's rows alike in a snapshot, in the stream and in the graph."""
+"""Gives each source row a name that is the same in a snapshot, in the stream and in the graph.
+
+Dead letters are stored under these names. So when the stream changes a row that an earlier refresh
+could not apply, the subscriber finds its dead letter. Messages show the names, too.
+"""
 
 import hashlib
 from collections.abc import Mapping, Sequence
@@ -15,7 +19,10 @@ _TEXT_CHARS_MAX: Final = 100  # a longer value is named by its start and a hash
 
 
 class RowNames:
-    """A row's name is the text of its key, or else of the mapped part of its replica identity."""
+    """Names the rows of one table.
+
+    A name is the text of the row's key, or else of the mapped columns of its replica identity.
+    """
 
     def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
         self.mapped, mapping = mapped, mapped.mapping

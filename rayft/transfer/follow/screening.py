@@ -1,16 +1,20 @@
-"""``RowScreen``: finds the rows of a table that the graph cannot take, and sorts them out.
+"""Finds the source rows that the graph cannot store, and turns them into dead letters.
 
-The node or relationship of a row that is set aside stays as it was, with what the graph has added.
+A row is refused if it is too large, if a value does not fit its mapped type, or if its key is null.
+Both the refresh and the stream pass their rows through a table's ``RowScreen``. When a later change
+makes such a row fit, the screen removes its dead letter and lets the row pass.
+
+While a row is a dead letter, its node or relationship stays as it was.
 """
 
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 
 from rayft.graph.storage.base.value_codec import encode_value
+from rayft.transfer.follow.dead_letters import DeadLetters, Entry, Place, Refusal
 from rayft.transfer.follow.errors import RefreshNeeded
 from rayft.transfer.follow.followed_table import ChangedRows, SelectedChange, sql_table
 from rayft.transfer.follow.row_names import RowName, RowNames
-from rayft.transfer.follow.set_aside import Entry, Place, Refusal, SetAside
 from rayft.transfer.follow.source_tables import Member
 from rayft.transfer.importer import ROW_BYTES_MAX
 from rayft.transfer.mapping.mapped_table import MappedTable, nullable_ends
@@ -40,6 +44,8 @@ def _always_fits(column: ImportColumn, source: SourceType) -> bool:
 
 
 class RowScreen:
+    """Checks the rows of one mapped table."""
+
     def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
         table = sql_table(mapped)
         mapping = mapped.mapping
@@ -64,24 +70,30 @@ class RowScreen:
                 name = max(sizes, key=sizes.__getitem__)
                 reason = f"{name} has {sizes[name]:,} bytes, and a row may have {ROW_BYTES_MAX:,}"
                 found[line] = Refusal(reason, name)
-        for block in table.blocks() if table.exact_decimals else ():
-            for name in table.exact_decimals:
-                refusal = Refusal(f"a Float would round the value of {name}", name)
-                cells = block.columns[table.header.index(name)]
-                for row in (n for n, cell in enumerate(cells) if type(cell) is Decimal):
-                    found.setdefault(block.lines.item(row), refusal)
+        if table.exact_decimals:
+            for block in table.blocks():
+                for name in table.exact_decimals:
+                    refusal = Refusal(f"a Float would round the value of {name}", name)
+                    cells = block.columns[table.header.index(name)]
+                    for row in (n for n, cell in enumerate(cells) if type(cell) is Decimal):
+                        found.setdefault(block.lines.item(row), refusal)
         for line, refusal in self._misfits(table):
             found.setdefault(line, refusal)
         return found
 
     def _large_values(self, table: SqlTable) -> dict[int, dict[str, int]]:
-        """The bytes of the large values by line and column. A list has more than its text."""
+        """Return the sizes of the large values, by line and column.
+
+        A list is measured in its encoded form, which can be larger than its text.
+        """
         found = {
             line: {name: size for name, size in cells.items() if name in self._used}
             for line, cells in table.large_cells.items()
         }
         lists = [line for line, sizes in found.items() if not self._lists.isdisjoint(sizes)]
-        for block in table.with_lines(lists).blocks() if lists else ():
+        if not lists:
+            return found
+        for block in table.with_lines(lists).blocks():
             for row, line in enumerate(block.lines.tolist()):
                 for name in self._lists.intersection(found[line]):
                     value = block.columns[table.header.index(name)][row]
@@ -90,7 +102,9 @@ class RowScreen:
 
     def _misfits(self, table: Table) -> Iterator[tuple[int, Refusal]]:
         has_ends = bool(self._mapping.ends)  # a null end removes the row's relationship
-        for block in table.blocks() if self._doubtful or self._nullable_key else ():
+        if not (self._doubtful or self._nullable_key):
+            return
+        for block in table.blocks():
             for name in dict.fromkeys([*self._doubtful, *self._nullable_key]):
                 column = self._mapping.column(name)
                 cells = column.cleaned(block.columns[table.header.index(name)])
@@ -107,28 +121,28 @@ class RowScreen:
         found = self.refusals(rows.new.table)
         return {rows.new_changes.item(line - 1): refusal for line, refusal in found.items()}
 
-    def sorted_out(
-        self, rows: ChangedRows, refused: dict[int, Refusal], set_aside: SetAside
+    def screen_changes(
+        self, rows: ChangedRows, refused: dict[int, Refusal], dead_letters: DeadLetters
     ) -> ChangedRows:
-        """Update ``set_aside`` for some changes, and return them as the graph is to see them.
+        """Update the dead letters for some changes, and return the changes to apply.
 
         Raises ``RefreshNeeded``.
         """
         names = self.names
-        if not (refused or set_aside.has_any(names)):
+        if not (refused or dead_letters.has_any(names)):
             return rows
         old, new = (
             {numbers.item(line - 1): name for line, name in names.of_table(some.table).items()}
             for some, numbers in ((rows.old, rows.old_changes), (rows.new, rows.new_changes))
         )
         for name in (*old.values(), *new.values()):
-            entries = set_aside.at(Place(names, name))
+            entries = dead_letters.at(Place(names, name))
             # The entry may be that of another row with this key.
             is_unclear = names.has_key and rows.table.may_repeat_keys and None not in name
             if any(is_unclear or (isinstance(e, Refusal) and e.needs_refresh) for e in entries):
                 raise RefreshNeeded(f"{names.shown(name)} was set aside, and has changed")
         earlier = {
-            number: set_aside.take(Place(names, name), only_one=self._may_repeat(name))
+            number: dead_letters.take(Place(names, name), only_one=self._may_repeat(name))
             for number, name in old.items()
         }
         changes = list(rows.changes)
@@ -140,7 +154,7 @@ class RowScreen:
                 refusal = refusal or self._lasting(rows, change, left_out)
                 change = self._retried(rows, change, old[number], left_out)
             if refusal:
-                set_aside.add(Place(names, new[number]), refusal)
+                dead_letters.add(Place(names, new[number]), refusal)
             if refusal and not refusal.is_written:
                 stays = old.get(number) == new[number] and not names.is_whole_row
                 change = SelectedChange(None if stays else change.old, None)
@@ -153,7 +167,7 @@ class RowScreen:
     def _lasting(
         self, rows: ChangedRows, change: SelectedChange, entries: Sequence[Entry]
     ) -> Refusal | None:
-        """The earlier refusal of a row, if an update has left the value to blame as it was."""
+        """Return a row's earlier refusal, if an update has left the bad value unchanged."""
         if change.new is None or not change.unsent:
             return None
         for one in entries:
@@ -164,7 +178,7 @@ class RowScreen:
     def _retried(
         self, rows: ChangedRows, change: SelectedChange, name: RowName, entries: Sequence[Entry]
     ) -> SelectedChange:
-        """Reduce an old row that was set aside to what finds its entity, if it can have one."""
+        """Reduce a dead letter's old row to the columns that find its entity, if any."""
         columns = self.names.columns
         has_bad_name = any(isinstance(one, Refusal) and one.column in columns for one in entries)
         if self._may_repeat(name) or has_bad_name or change.old is None:

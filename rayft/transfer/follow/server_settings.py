@@ -1,4 +1,6 @@
-"""Checks a source's settings and privileges, and names the remedies.
+"""Checks that a PostgreSQL server's settings and the user's privileges allow logical replication.
+
+A subscriber runs these checks whenever it connects. Each problem comes with its remedy.
 
 Hosted services refuse ``ALTER SYSTEM`` and ``ALTER ROLE ... REPLICATION``. Their remedies are those
 of their manuals.

@@ -1,6 +1,10 @@
-"""``Session``: what a subscriber does while it has its connections, the slot's lock and its claim.
+"""``Session``: one connected period of a subscriber, from its start to its first failure.
 
-It continues from the graph's position if it can, refreshes the graph otherwise, and streams.
+``FollowJob`` creates a session once it has connected to PostgreSQL, locked the replication slot,
+and claimed the graph's stored position. If the slot can resume at that position and the plan is
+unchanged, the session streams from there (``_continued``). Otherwise it replaces the slot, and
+refreshes the graph from the new slot's snapshot first (``_refreshed``). It then applies changes
+until an exception ends it.
 """
 
 import time
@@ -42,12 +46,12 @@ _READINGS_MAX: Final = 3  # how often in a row the source's tables may be unread
 # How long copies give way to other sessions. Then one holds its locks to its end, so that a table
 # which is truncated every minute does not put a long copy off for ever.
 _GIVING_WAY_SECONDS_MAX: Final = 600.0
-_CHECK_SECONDS: Final = 1.0  # how often a refresh looks after its claim and its publication
+_CHECK_SECONDS: Final = 1.0  # how often a refresh checks its claim and its publication
 
 
 @dataclass(slots=True)
-class JobMemory:
-    """What the sessions of one job share."""
+class JobContext:
+    """The state that a job keeps from one session to the next."""
 
     request: FollowRequest
     options: RefreshOptions
@@ -62,8 +66,10 @@ class JobMemory:
 
 
 class Session:
+    """Resumes or refreshes the graph, and then streams changes into it."""
+
     def __init__(
-        self, memory: JobMemory, source: Replication, graph: FencedGraph, stored: StoredPosition
+        self, memory: JobContext, source: Replication, graph: FencedGraph, stored: StoredPosition
     ) -> None:
         self._memory, self._progress = memory, memory.progress
         self._source, self._graph, self._stored = source, graph, stored
@@ -78,14 +84,14 @@ class Session:
         self._checked_at = time.monotonic()
 
     def run(self, on_following: Callable[[], None]) -> None:
-        """Stream until something is raised."""
+        """Bring the graph up to date, and stream changes until an exception is raised."""
         stream = self._continued() or self._refreshed()
         assert self._memory.followed is not None
         applier = self._memory.followed.applier
         applier.check_privileges(self._graph)
         if not stream.is_draining:
             on_following()
-            self._progress.set_aside(*applier.set_aside.summary())
+            self._progress.set_dead_letters(*applier.dead_letters.summary())
             self._progress.advance(stream.position)
             self._progress.enter("following")
         sweeper = SlotSweeper(self._memory.address, self._source.slot)
@@ -96,6 +102,7 @@ class Session:
                 sweeper.step(stream.position)
 
     def _check(self) -> None:
+        """Raise if the job is stopped or fenced off, and unpublish tables that became unsafe."""
         self._graph.check_stop()
         if time.monotonic() > self._checked_at + _CHECK_SECONDS:
             self._checked_at = time.monotonic()
@@ -127,7 +134,7 @@ class Session:
         ) as snapshot:
             plan = Planner(memory.request, graph, snapshot, self._database, self._applied).plan()
             applier = Applier(plan.tables)
-            applier.set_aside.tables = plan.left_out
+            applier.dead_letters.tables = plan.left_out
             yield plan, FollowedPlan(applier, plan.digest, plan.watch, schema), snapshot.position
 
     def _outline(self, digest: str) -> FollowedPlan | None:
@@ -144,11 +151,12 @@ class Session:
         return None
 
     def _is_current(self) -> bool:
+        """Plan again without rows, and return whether the plan is unchanged."""
         followed = self._memory.followed
         assert followed is not None
         if outline := self._outline(followed.digest):
             followed.watch, followed.schema = outline.watch, outline.schema
-            followed.applier.set_aside.tables = outline.applier.set_aside.tables
+            followed.applier.dead_letters.tables = outline.applier.dead_letters.tables
         return outline is not None
 
     def _stream(self, position: int) -> ChangeStream:
@@ -161,7 +169,7 @@ class Session:
     # ----------------------------------------------------------------- continuing
 
     def _gap(self, slot_position: int | None) -> str:
-        """Why the slot cannot continue from the graph's position; empty if it may."""
+        """Return why the slot cannot resume at the graph's position, or an empty string."""
         stored = self._stored
         if not stored.history:
             return "this is the first import"
@@ -171,9 +179,12 @@ class Session:
             return "an earlier refresh did not end"
         if slot_position is None:
             return "the slot was lost"
-        return "the graph is older than the slot" * (slot_position > stored.position)
+        if slot_position > stored.position:
+            return "the graph is older than the slot"
+        return ""
 
     def _continued(self) -> ChangeStream | None:
+        """Resume the stream at the graph's position. Returns None if a refresh is needed."""
         memory, stored = self._memory, self._stored
         slot_position = self._source.slot_position()
         memory.has_slot = slot_position is not None
@@ -187,7 +198,7 @@ class Session:
             return None
         stream = self._stream(stored.position)
         stream.start(slot_position, stored.last_commit)
-        if not memory.followed.applier.set_aside.reach(stored.position, stored.rows_set_aside):
+        if not memory.followed.applier.dead_letters.reach(stored.position, stored.dead_letter_rows):
             stream.drain("rows are set aside")
         elif self._identity() != {"history": stored.history, "address": stored.address}:
             with self._graph.writing():
@@ -224,6 +235,7 @@ class Session:
         return stream
 
     def _refresh(self) -> int:
+        """Copy the tables at a new slot's position, apply them, and return that position."""
         memory, is_read = self._memory, False
         memory.copying_since = memory.copying_since or time.monotonic()
         version = self._catalog_version()
@@ -239,7 +251,7 @@ class Session:
             self._source.release_snapshot()  # if the source is gone, that is the cause
             if isinstance(problem, SourceChanged) or self._catalog_version() != version:
                 raise CopyAbandoned(str(problem).removesuffix(". Nothing was written")) from None
-            if not memory.unreadable.take_blame():
+            if not memory.unreadable.count_failure():
                 memory.failed_readings += 1
             if not self._stored.history or memory.failed_readings >= _READINGS_MAX:
                 raise
@@ -249,6 +261,7 @@ class Session:
         return catalog_version(self._source.sql, [], [], "")
 
     def _apply(self, plan: FollowPlan, followed: FollowedPlan, position: int) -> None:
+        """Migrate the graph to a plan, write the difference, and store the position."""
         graph, progress, tables = self._graph, self._progress, plan.plan.tables
         if not self._stored.history:
             for one in tables:
@@ -259,7 +272,7 @@ class Session:
             remedy = "Then start the subscriber again. Nothing was written"
             raise FileProblem("\n".join([cause, *plan.exposures, remedy]))
         owned = followed.applier.patterns()
-        graph.refuse_rivals(owned)
+        graph.check_not_followed(owned)
         goes_on(graph, [])
         pairs = zip(tables, plan.migration.tables, strict=True)
         former_keys = {t.table.origin: r.former_key for t, r in pairs if r.former_key is not None}
@@ -275,9 +288,11 @@ class Session:
             self._guard(plan)
             refresh.compare(options)
         if is_migrated:
-            is_constrained, difference = self._migrate(plan, followed), refresh.compare(options)
+            is_constrained = self._migrate(plan, followed)
+            difference = refresh.compare(options)
         else:
-            difference, is_constrained = refresh.compare(options), self._migrate(plan, followed)
+            difference = refresh.compare(options)
+            is_constrained = self._migrate(plan, followed)
         settled = tuple(replace_fields(one, former_key=None) for one in plan.applied.tables)
         applied = replace_fields(plan.applied, tables=settled, steps=())
         fields = {"position": position, "last_commit": commit_mark(position), **self._identity()}

@@ -1,4 +1,10 @@
-"""Names a subscriber's slot, removes it, and waits for a position."""
+"""The operations on a subscriber's replication slot that happen outside its sessions.
+
+- ``slot_name`` derives the default name from the source's and the graph's databases.
+- ``unfollow`` removes the slot, the publication and the stored position.
+- ``LogMarker`` and ``wait_for_position`` wait until the graph has all commits of the source so far,
+  for ``catch_up``.
+"""
 
 import hashlib
 import re
@@ -15,8 +21,8 @@ from rayft.transfer.follow.pgoutput import lsn_number, lsn_text
 from rayft.transfer.follow.position import (
     StoredPosition,
     forget_position,
-    passing_failures,
     stored_positions,
+    transient_failures,
 )
 from rayft.transfer.follow.publication import drop_publication
 from rayft.transfer.follow.replication import (
@@ -42,7 +48,7 @@ def check_slot_name(given: str) -> None:
 
 
 def slot_name(address: SourceAddress, graph: JobHandle) -> str:
-    """Make a name from those of both databases. Raises ``FileProblem``."""
+    """Derive a slot's name from the names of both databases. Raises ``FileProblem``."""
     ((target,),) = graph.run("CALL db.info() YIELD name", {})
     with closing(connected(primary_of(address))) as connection:
         name = f"rayft_{connection.info.dbname}_{target}"
@@ -52,7 +58,7 @@ def slot_name(address: SourceAddress, graph: JobHandle) -> str:
 
 
 def second_slot_name(name: str, address: SourceAddress) -> str:
-    """The name for a source whose database is called like that of another followed source."""
+    """Return the slot name for a source whose database has the same name as another one."""
     server = [address.parameters.get(one) for one in ("host", "port", "service")]
     return _with_digest(name, f"{name} {address.host} {server}")
 
@@ -107,7 +113,7 @@ class LogMarker:
     """
 
     def __init__(self, address: SourceAddress, slot: str) -> None:
-        """Raises ``FileProblem``."""
+        """Write a message to the source's log, and note its position. Raises ``FileProblem``."""
         self._address, self._slot = primary_of(address), slot
         self._connection: Any = None
         try:
@@ -180,7 +186,7 @@ def wait_for_position(
         time.sleep(_POLL_SECONDS)
 
 
-@passing_failures()
+@transient_failures()
 def _position_of(graph: BaseHandle, slot: str) -> StoredPosition | None:
     found = stored_positions(graph)
     if not slot and len(found) > 1:

@@ -1,6 +1,10 @@
-"""``SourceSnapshot``: reads a followed source, as an import does.
+"""Copies the followed PostgreSQL tables as of a new replication slot's position.
 
-The subclasses here step in when the tables are chosen, and before their rows are read.
+``SourceSnapshot`` extends the import's reader of SQL sources (``sources/external.py``). Once the
+tables are chosen, it checks that they can be replicated, publishes them, and creates the slot. It
+then reads the rows in the snapshot that the slot exports, so that the stream continues exactly
+where the copy ends. With ``Reading.OUTLINE`` it reads only the tables' definitions, which is enough
+to tell whether the plan has changed.
 """
 
 import time
@@ -167,7 +171,7 @@ class SourceSnapshot(ExternalSources):
 
     @contextmanager
     def _within_copy(self) -> Iterator[None]:
-        """The copy takes any exception but a ``FileProblem`` for a failure of its driver."""
+        """Raise errors as ``FileProblem``, since the copy blames all others on its driver."""
         try:
             with source_errors(self.source.address):
                 yield
@@ -184,7 +188,7 @@ class SourceSnapshot(ExternalSources):
         skipped = {name.lower() for name in self._request.skipped}
         chosen = [relation for relation in relations if relation.name.lower() not in skipped]
         with self._within_copy():
-            warnings = self.source.patiently(lambda: self._publish(chosen), self._on_wait)
+            warnings = self.source.run_cancellable(lambda: self._publish(chosen), self._on_wait)
             self._progress.report_once([f"warning: {line}" for line in warnings])
             if self.mode is not Reading.NEW_SLOT:
                 return ""
@@ -234,7 +238,7 @@ class SourceSnapshot(ExternalSources):
                 raise SourceChanged(TABLE_CHANGED)
 
     def on_rows(self, process: int) -> None:
-        """Look after the job and the source, while the server's ``process`` sends rows."""
+        """Check whether the copy must stop, while the server's ``process`` sends rows."""
         with self._within_copy():
             self._check()
             if process and self._gives_way and time.monotonic() > self._looked_at + _YIELD_SECONDS:

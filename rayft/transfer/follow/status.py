@@ -1,4 +1,8 @@
-"""A subscriber's status. A separate module keeps ``import rayft`` from loading the pipeline."""
+"""``FollowStatus``: the public record of what a PostgreSQL subscriber is doing.
+
+``progress.py`` keeps it up to date. It has a module of its own, so that the handle can export it
+without loading the code of imports.
+"""
 
 from dataclasses import dataclass
 from typing import Literal

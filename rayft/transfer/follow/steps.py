@@ -1,7 +1,8 @@
-"""Carries out the steps of a migration in the graph.
+"""Runs the Cypher statements that rename or remove graph data after a migration in PostgreSQL.
 
-The mapping that is stored has the steps that are left, and is committed with their writes. So a
-large migration can take several transactions, and goes on at the right step after a failure.
+``migration.py`` plans the steps. The stored ``AppliedMapping`` lists those that are left, and is
+committed with their writes. So a large migration can take several transactions, and goes on at the
+right step after a failure.
 """
 
 from collections.abc import Sequence
@@ -41,7 +42,7 @@ def drop_constraints(graph: FencedGraph, names: Sequence[str]) -> None:
 
 
 def _statement(step: Step) -> str:
-    """A statement that changes some entities, so that it finds others next time."""
+    """Return a statement that applies a step to a limited number of remaining entities."""
     own, name, new = map(quoted_name, (step.scope.name, step.name, step.new_name))
     kept, condition = "a, x, b" if step.scope.ends else "x", "true"
     match step.action:

@@ -1,4 +1,13 @@
-"""``ChangeStream``: reads a slot's transactions, and commits them to the graph in batches."""
+"""``ChangeStream``: reads a replication slot's transactions, and commits them to the graph.
+
+The session calls ``step`` in a loop. Each step receives a message, and adds it to the current batch
+(``transactions.py``). When the batch is full or due, ``Applier`` computes its writes. They are
+committed in one transaction with the new position, and only then is that position confirmed to
+PostgreSQL.
+
+If the plan no longer fits the source or the graph, the stream *drains*: it applies what the source
+has committed so far, and then raises ``RefreshNeeded``.
+"""
 
 import math
 import time
@@ -46,7 +55,7 @@ _DRAIN_SECONDS_MAX: Final = 5.0  # how long a refresh waits for the stream's nex
 
 @dataclass(slots=True)
 class FollowedPlan:
-    """What a subscriber keeps of a plan."""
+    """The parts of a ``FollowPlan`` that the stream needs."""
 
     applier: Applier
     digest: str
@@ -113,7 +122,10 @@ class ChangeStream:
             self._progress.enter("refreshing", reason)
 
     def step(self) -> None:
-        """Wait briefly for a message, and write if that is due. Raises what ends a session."""
+        """Wait briefly for a message, and write the batch if it is due.
+
+        Raises ``RefreshNeeded`` or ``Interrupted``, which end the session.
+        """
         batch, now = self._gatherer.batch, time.monotonic()
         pause = _GATHER_SECONDS if batch.transactions or self._refresh_reason else _IDLE_SECONDS
         is_due = batch.position > self.position and now - self._write_began_at >= pause
@@ -166,11 +178,11 @@ class ChangeStream:
             self._checked_at = time.monotonic()
             if schema_version(self._graph) == plan.schema:
                 self._check_conflicts(None)
-            elif plan.applier.set_aside.has_refusals() or not self._is_current():
+            elif plan.applier.dead_letters.has_refusals() or not self._is_current():
                 self.drain("the constraints of the graph have changed")
 
     def _check_conflicts(self, difference: Difference | None) -> None:
-        if self._plan.applier.set_aside.has_free_values(self._graph, difference):
+        if self._plan.applier.dead_letters.has_free_values(self._graph, difference):
             self.drain("a unique value is free for a row that was set aside")
 
     def _write(self, batch: TransactionBatch) -> None:
@@ -187,7 +199,8 @@ class ChangeStream:
                     raise
                 difference = self._commit(batch, is_checked=True)
         except (FileProblem, GraphError, ImportStopped, QueryError) as error:
-            cause = f": {first_reason(error)}" * self._progress.shows_values  # it may quote a value
+            # The error may quote a value of the source.
+            cause = f": {first_reason(error)}" if self._progress.shows_values else ""
             reason = self._refresh_reason or f"a transaction was refused{cause}"
             raise RefreshNeeded(reason) from None
         self.position, self._write_ended_at = batch.position, time.monotonic()
@@ -195,25 +208,27 @@ class ChangeStream:
         if self.position >= self._last_position:
             raise RefreshNeeded(self._refresh_reason)
         if not self._refresh_reason:
-            self._progress.set_aside(*self._plan.applier.set_aside.summary())
+            self._progress.set_dead_letters(*self._plan.applier.dead_letters.summary())
             self._progress.advance(batch.position, batch.transactions)
             self._source.confirm(batch.position)
 
     def _commit(self, batch: TransactionBatch, *, is_checked: bool = False) -> Difference:
+        """Compute a batch's writes, and commit them in one transaction with its position."""
         applier, graph, difference = self._plan.applier, self._graph, Difference()
-        set_aside = applier.set_aside
+        dead_letters = applier.dead_letters
         sql = self._source.sql
         if batch.transactions:
             with source_errors(self._source.address), graph.reading():
                 difference = applier.difference(graph, sql, batch.changes, is_checked=is_checked)
         values: dict[str, Any] = {"position": 0 if self._refresh_reason else batch.position}
-        values |= {"last_commit": batch.last_commit} if batch.last_commit else {}
+        if batch.last_commit:
+            values["last_commit"] = batch.last_commit
         with graph.writing():
-            graph.store(**values, **set_aside.stored_changes())
+            graph.store(**values, **dead_letters.stored_changes())
             confirm(graph, difference.confirmations, "confirm")
             writer = DifferenceWriter(graph, difference)
             writer.write_nodes()
             writer.write_relationships()
-            set_aside.prepare(batch.position, writer.in_graph)
-        set_aside.commit()
+            dead_letters.prepare(batch.position, writer.in_graph)
+        dead_letters.commit()
         return difference

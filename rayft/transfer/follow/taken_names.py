@@ -1,4 +1,4 @@
-"""Keeps a migration from taking a property or type that the graph uses for its own data.
+"""Keeps new source columns and tables from overwriting data that users have added to the graph.
 
 A refresh makes all that is mapped equal to the tables. So a new column ``score`` would overwrite
 the scores that the graph has added. It becomes ``public_score`` instead, and keeps that name.
@@ -25,7 +25,10 @@ def _choices(name: str, prefix: str) -> list[str]:
 
 
 class TakenNames:
-    """Adapts proposed mappings. The graph still has the names of ``lineage.earlier``."""
+    """Renames the properties and types of proposed mappings that the graph uses already.
+
+    It runs before the migration, so the graph still has the names of ``lineage.earlier``.
+    """
 
     def __init__(self, graph: JobHandle, lineage: Lineage, notes: list[str]) -> None:
         self._graph, self._lineage, self._notes = graph, lineage, notes
@@ -36,6 +39,7 @@ class TakenNames:
     def avoided(
         self, tables: Sequence[tuple[SqlTable, TableMapping]]
     ) -> list[tuple[SqlTable, TableMapping]]:
+        """Return the mappings, with a prefix on each name that is taken."""
         olds = [next(iter(self._lineage.predecessors(t.relation)), None) for t, _ in tables]
         for (_, mapping), old in zip(tables, olds, strict=True):
             if mapping.labels and old and old.labels:
@@ -61,7 +65,7 @@ class TakenNames:
     def _properties(
         self, table: SqlTable, mapping: TableMapping, old: AppliedTable
     ) -> Iterator[tuple[str, str]]:
-        """Yield the columns that cannot have the property of their name, each with another."""
+        """Yield (column, new property) for each column whose own name is taken."""
         earlier = {new: old.column(name) for name, new in self._lineage.columns(old).items()}
         written = {name for one in old.columns for name in (one.property, *one.fallbacks)}
         used = {mapping.column(name).name for name in table.header}

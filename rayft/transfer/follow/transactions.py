@@ -1,4 +1,10 @@
-"""Gathers the stream's messages into batches of whole transactions. This module has no effects."""
+"""Groups the messages of the replication stream into batches of whole transactions.
+
+``TransactionGatherer`` buffers the changes of the open transaction. When its commit arrives, they
+are folded into the current batch (``net_changes.py``), which ``ChangeStream`` takes and writes. A
+transaction that is too large, or a table whose columns differ from the plan, raises
+``RefreshNeeded``. This module does no I/O.
+"""
 
 from dataclasses import dataclass
 from typing import Final
@@ -58,7 +64,7 @@ class TransactionGatherer:
         return batch
 
     def add(self, message: Message | None, size_bytes: int) -> None:
-        """Raises ``RefreshNeeded`` for the open transaction. ``batch`` stays valid."""
+        """Process one message. Raises ``RefreshNeeded``, and then ``batch`` is still valid."""
         members = self._applier.members
         if isinstance(message, RowChange | Truncate):
             self._has_changes = True
@@ -86,7 +92,9 @@ class TransactionGatherer:
             )
 
     def _commit(self, position: int) -> None:
-        batch, changes, self._open = self.batch, self._open, None
+        batch = self.batch
+        changes = self._open
+        self._open = None
         batch.position = max(batch.position, position)
         if self._has_changes:
             batch.last_commit = commit_mark(position, self._committed_at)

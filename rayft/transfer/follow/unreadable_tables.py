@@ -1,7 +1,7 @@
-"""``UnreadableTables``: the tables whose rows the source fails to send.
+"""Tracks the tables whose rows PostgreSQL fails to send, so that a refresh can skip them.
 
 One value can cause that: a byte that its encoding does not have, or a virtual column that divides
-by zero. The error names no row, so the whole table is set aside.
+by zero. The error names no row, so after three failures the whole table becomes a dead letter.
 """
 
 from collections import Counter
@@ -22,7 +22,7 @@ class UnreadableTables:
     def note_failure(self, oid: int) -> None:
         self._latest = oid
 
-    def take_blame(self) -> bool:
+    def count_failure(self) -> bool:
         """Count a failed reading against the table whose copy has failed, if there is one."""
         oid, self._latest = self._latest, 0
         self._failures[oid] += 1

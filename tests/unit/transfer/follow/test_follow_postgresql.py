@@ -287,7 +287,7 @@ def test_a_restart_continues_and_a_gap_is_healed(db, source):
 
 @pytest.mark.slow
 def test_a_second_follower_waits_and_takes_over(db, source, monkeypatch):
-    monkeypatch.setattr(job, "_STRANGER_SECONDS_MAX", 0)
+    monkeypatch.setattr(job, "_FOREIGN_LOCK_SECONDS_MAX", 0)
     source.run(SHOP + PARTS)
     with db.follow(source.address) as first, db.follow(source.address) as second:
         assert second.status().state == "waiting"

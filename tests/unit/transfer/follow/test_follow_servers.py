@@ -134,7 +134,7 @@ def test_databases_of_the_same_name_on_two_servers_get_their_own_slots(
         assert dump(db) == fresh_import(source.address) + fresh_import(other.address)
         assert second.status().slot in db.unfollow(other.address)
         # Without a running rival, another server may be the same source after a move.
-        monkeypatch.setattr(job, "_RIVAL_SECONDS", 0)
+        monkeypatch.setattr(job, "_RECLAIM_SECONDS", 0)
         with pytest.raises(rayft.FrameError, match=r"nothing for \(:Customer\).* own slot="):
             db.follow(other.address)
         assert rows(db, "MATCH (c:Customer) RETURN count(c)") == [[2]]

@@ -1,11 +1,13 @@
-"""``SetAside``: the rows and references of the source that the graph lacks, and why.
+"""Keeps a subscriber's dead letters: the source rows that it could not apply to the graph.
 
-A refresh finds them all, and the stream keeps them up to date. They are kept in memory, and the
-graph stores only their number and a few names. So a subscriber that starts while any are set aside
-needs a refresh.
+A dead letter is a ``Refusal`` (a row that does not fit) or an ``Unlinked`` (a relationship that
+lacks a node). Messages and the public API call them "set aside". A refresh finds them all, and the
+stream keeps them up to date. They are kept in memory, and the graph stores only their number and a
+few names. So a subscriber that starts while there are any needs a refresh.
 
-The changes of a batch count only once the graph has committed it. If that outcome is lost, the
-graph's position tells it later.
+The changes of a batch are provisional until the graph has committed the batch: ``prepare`` comes
+before that commit, and ``commit`` after it. If the commit's outcome is lost, ``reach`` finds it out
+later from the graph's position.
 """
 
 from collections import defaultdict
@@ -32,7 +34,7 @@ _WATCHED_CONFLICTS_MAX: Final = 1_000  # the others are resolved by their own ch
 
 
 class Place(NamedTuple):
-    """A row by its name, or one foreign key of a row by the row's node."""
+    """The key of a dead letter: a row's name, or a node's id with one of its foreign keys."""
 
     table: RowNames
     row: RowName | int
@@ -80,7 +82,9 @@ class Unlinked:
 Entry = Refusal | Unlinked
 
 
-class SetAside:
+class DeadLetters:
+    """The dead letters of all followed tables, with an undo log for the current batch."""
+
     def __init__(self) -> None:
         self._entries: dict[Place, tuple[Entry, ...]] = {}  # rows without a key may be equal
         self._counts: dict[RowNames, int] = defaultdict(int)
@@ -108,7 +112,9 @@ class SetAside:
             self._entries[place] = entries
             if isinstance(one, Unlinked):
                 self._waiting[one.missing[0]].setdefault(one.missing[1], set()).add(place)
-                self.ambiguous_labels.update([one.missing[0][0]] * one.is_ambiguous)
+                if one.is_ambiguous:
+                    (label, _), _ = one.missing
+                    self.ambiguous_labels.add(label)
             elif one.conflict:
                 self._conflicts[place] = one.conflict
 
@@ -175,7 +181,10 @@ class SetAside:
                 yield from (place for number, place in enumerate(places) if number not in held)
 
     def has_free_values(self, graph: JobHandle, written: Difference | None) -> bool:
-        """Whether a unique value has become free, perhaps by ``written``, that a row waits for."""
+        """Whether a unique value that a refused row needs has become free.
+
+        With ``written``, only the constraints that those writes may affect are checked.
+        """
         return any(self._free_conflicts(graph, written))
 
     def ignore_free_values(self, graph: JobHandle) -> None:
@@ -187,7 +196,7 @@ class SetAside:
     # ----------------------------------------------------------------- with the graph's commits
 
     def prepare(self, position: int, in_graph: Callable[[IntArray], IntArray]) -> None:
-        """Say that the graph is about to commit the changes, and give new nodes their ids."""
+        """Record that the graph is about to commit the batch, and give new nodes their ids."""
         new = [one for one in self._before if isinstance(one.row, int) and one.row >= NEW]
         nodes = in_graph(np.array([place.row for place in new], np.int64)).tolist()
         for place, node in zip(new, nodes, strict=True):
@@ -204,7 +213,10 @@ class SetAside:
         self._before, self._prepared_position = {}, self._position
 
     def reach(self, position: int, row_count: int) -> bool:
-        """Adapt to the graph's position and count. Returns False if the entries are unknown."""
+        """Keep or undo the last batch, according to the graph's stored position.
+
+        Returns False if the graph counts dead letters that this process does not know.
+        """
         if position == self._prepared_position:
             self.commit()
         self.roll_back()
@@ -222,17 +234,21 @@ class SetAside:
         return sum(self._counts.values())
 
     def summary(self) -> tuple[int, tuple[str, ...]]:
-        """The number of all that is set aside, and the names of the oldest."""
+        """Return the number of dead letters, and the names of the oldest."""
         texts = (_shown(place, one) for place, found in self._entries.items() for one in found)
         names = [*self.tables[:NAMES_MAX], *islice(texts, NAMES_MAX)][:NAMES_MAX]
         return len(self.tables) + self.row_count, tuple(one.translate(CONTROLS) for one in names)
 
     def stored_changes(self) -> dict[str, Any]:
-        """The fields of the ``StoredPosition`` to write with the next commit."""
+        """Return the fields of the ``StoredPosition`` to write with the next commit."""
         count, names = self.summary()
         if self._stored == (self.row_count, count, names):
             return {}
-        return {"rows_set_aside": self.row_count, "set_aside": count, "set_aside_names": [*names]}
+        return {
+            "dead_letter_rows": self.row_count,
+            "dead_letter_count": count,
+            "dead_letter_names": [*names],
+        }
 
 
 def _fits(link: Link, end: int, label: str, batch: Batch) -> bool:
