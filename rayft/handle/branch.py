@@ -1,4 +1,9 @@
-"""The methods of a branch: a writable copy of a database, which can be compared and merged."""
+"""The Python interface to branches: writable copies of a database that can be merged back.
+
+``create_branch`` and ``open_branch`` return a ``Branch``, which is a handle to the database
+``parent@name`` with the methods of ``BranchMethods``. The servers do all the work. Each method here
+runs one or two statements, such as MERGE BRANCH, and converts their rows and errors.
+"""
 
 from __future__ import annotations
 
@@ -122,6 +127,7 @@ class BranchMethods:
         self._combine("UPDATE BRANCH $branch FROM $parent", keep)
 
     def _combine(self, statement: str, keep: str | None, **more: Any) -> None:
+        """Run MERGE BRANCH or UPDATE BRANCH. A conflict raises ``MergeConflictError``."""
         if keep not in (None, "branch", "parent"):
             raise ValueError(f"keep must be 'branch', 'parent' or None, not {keep!r}")
         on_conflict = f" ON CONFLICT KEEP {keep.upper()}" if keep else ""
@@ -240,12 +246,16 @@ def open_branch[B: "BranchMethods"](
     parent = _real_name(handle.use(database or (handle.name or "").partition("@")[0] or None))
     branch = new_branch(f"{parent}@{name.lower()}")
     branch._parent, branch._branch, branch._is_own = parent, name, False
-    ends = dict(map(Record.values, branch._command(_EXPIRIES)))
-    if name.lower() not in ends:
-        others = ", ".join(sorted(ends)[:_NAMED_MAX]) + ", ..." * (len(ends) > _NAMED_MAX)
+    expiries = dict(map(Record.values, branch._command(_EXPIRIES)))
+    if name.lower() not in expiries:
         message = f"The database {parent} has no branch {name!r}; it may have expired."
-        raise QueryError(codes.DATABASE_NOT_FOUND, message + f" It has: {others}" * bool(ends))
-    branch._expires_at = ends[name.lower()] and ends[name.lower()].to_native()
+        if expiries:
+            message += f" It has: {', '.join(sorted(expiries)[:_NAMED_MAX])}"
+        if len(expiries) > _NAMED_MAX:
+            message += ", ..."
+        raise QueryError(codes.DATABASE_NOT_FOUND, message)
+    expiry = expiries[name.lower()]
+    branch._expires_at = None if expiry is None else expiry.to_native()
     return branch
 
 

@@ -1,4 +1,8 @@
-"""For ``--servers N``: adds newly started servers to the cluster's membership."""
+"""Adds new servers to an existing local cluster, when ``rayft --servers N`` asks for more.
+
+The launch command starts the new servers, which wait to be added. ``grow`` then connects like any
+client, adds them one at a time, and waits until each has copied the data and votes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""The two ways to get a handle: ``connect`` to servers, or ``open`` a directory in this process."""
+"""``rayft.connect`` and ``rayft.open``: the two functions that return a ``Database`` handle.
+
+Each validates its arguments, and chooses the connection pool on which the handle runs:
+
+- ``connect`` finds a running cluster (``client/discovery.py``). With ``directory``, it starts three
+  servers for this program instead, which stop when their last handle is closed.
+- ``open`` runs a single server inside this process (``client/opened.py``), or shares a directory
+  with other processes (``client/shared.py``).
+"""
 
 from __future__ import annotations
 
@@ -251,6 +259,7 @@ def _pool_of(
     shared: bool,
     read_only: bool,
 ) -> ConnectionPool:
+    """Return the pool for ``open``: to a shared directory, or to a database in this process."""
     if root is not None:
         directories.check_readable(root)
         if read_only and not shared and directories.is_served(root):
@@ -302,6 +311,7 @@ def _path(argument: str, given: str | os.PathLike[str]) -> Path:
 
 
 def _amount(argument: str, value: object) -> float:
+    """Validate a positive number of seconds or MiB, and return it as a float."""
     if isinstance(value, int | float) and not isinstance(value, bool) and 0 < value <= _AMOUNT_MAX:
         return float(value)
     remedy = f"give a positive number of at most {_AMOUNT_MAX:,}"

@@ -1,4 +1,4 @@
-"""The Python API: a handle to the database.
+"""``Database``: the handle that is Rayft's Python API, and its subclasses.
 
 ::
 
@@ -11,8 +11,9 @@
         tx.query("CREATE (:User {name: $name})", name="Ada")
     db.use("sales").query("MATCH (n) RETURN count(n)")    # another database of the cluster
 
-Statements and transactions are those of ``BaseHandle``. The other methods call the tools, which are
-loaded at their first use.
+``query`` and ``transaction`` are inherited from ``BaseHandle`` (``client/base_handle.py``), and
+further groups of methods from the mixins in this package. Most methods here only document their
+arguments and call a tool, such as the import or the backup, which is loaded at its first use.
 """
 
 from __future__ import annotations
@@ -283,6 +284,7 @@ class Database(
         return Sampler._made(branch or self, selection, branch)
 
     def _managed(self, *, read: bool) -> Transaction:
+        """Return a transaction that its transaction function may not commit or roll back."""
         transaction = self.transaction(read=read)
         transaction._is_managed = True
         return transaction
@@ -553,7 +555,11 @@ class Database(
         return Changes._made(self, since, selectors, wait, heartbeat, on_progress)
 
     def _chosen_database(self) -> str:
-        """The one database of a backup or restore; empty for all. No variable leaves some out."""
+        """Return the one database to back up or restore, or an empty string for all.
+
+        A database that only NEO4J_DATABASE names does not count, so that the variable cannot
+        silently leave databases out of a backup.
+        """
         is_whole = self._default or self.name == SYSTEM_DATABASE
         return "" if is_whole else self.name or ""
 
@@ -645,7 +651,12 @@ class Database(
         if replace and (doubt := unclear_replacement(target, self._default)):
             remedy = f"Call restore on use({self.name!r}), or on use(None) for all databases"
             raise backup_files.BackupRefused(f"{doubt}. {remedy}")
-        moment = "" if until is None else bookmark_of(until) if type(until) is int else str(until)
+        if until is None:
+            moment = ""
+        elif type(until) is int:
+            moment = bookmark_of(until)
+        else:
+            moment = str(until)
         chosen = source or "", target, replace, users, branches, functions, moment, cluster
         options = restoring.RestoreOptions(*chosen, lost_group=lost_group, ttl=ttl)
         output = ProgramOutput()

@@ -1,4 +1,8 @@
-"""The handle's methods that keep a graph equal to tables of PostgreSQL, and their ``Follower``."""
+"""The methods of ``Database`` that keep a graph equal to tables of PostgreSQL.
+
+This module has the public signatures and their documentation, and the ``Follower`` that ``follow``
+returns. ``bulk/following.py`` does the work, and is loaded at the first call.
+"""
 
 from __future__ import annotations
 

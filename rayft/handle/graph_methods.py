@@ -1,4 +1,8 @@
-"""The handle's methods for reading the schema, exporting the graph, and running scripts."""
+"""The methods of ``Database`` that read the schema, run scripts, and export the graph.
+
+Each one calls its implementation: ``client/schema.py``, ``client/scripts.py`` or
+``transfer/exporting.py``.
+"""
 
 from __future__ import annotations
 

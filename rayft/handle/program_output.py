@@ -1,4 +1,8 @@
-"""The output of a tool that a program calls: a report, Python's warnings, and a notebook's bar."""
+"""The ``ToolOutput`` for a tool, such as an import or a backup, that a Python program calls.
+
+Nothing is printed or asked. The tool's lines are collected for the summary that the method returns,
+its warnings become Python warnings after the work is done, and a notebook shows a progress bar.
+"""
 
 import re
 import warnings
@@ -29,7 +33,11 @@ class ProgramOutput(ToolOutput):
         self._warnings.append(_PREFIX.sub("", self.lines[-1]))
 
     def issue_warnings(self, stacklevel: int) -> None:
-        """Warn after the work, which a program that turns warnings into errors must not cut off."""
+        """Issue the collected warnings.
+
+        They are delayed until the work is done, because a program may turn warnings into
+        exceptions.
+        """
         for text in self._warnings:
             warnings.warn(text, stacklevel=stacklevel + 1)
 

@@ -136,6 +136,7 @@ class _Part:
         return _Part, (self._database, self._query, self._planned(), self._place)
 
     def _planned(self) -> ReadPlan:
+        """Return the plan, and make it if this is the first use."""
         return self._plan if isinstance(self._plan, ReadPlan) else self._plan.plan()
 
     def __call__(self) -> Iterator[Any]:
@@ -256,7 +257,7 @@ class StatementDatasink(Datasink[WriteTally]):
         parameters: Mapping[str, Any],
         columns: Collection[str] = (),
     ) -> None:
-        """``columns`` are those of the Dataset, if they are known. A block may lack some."""
+        """Create the sink. ``columns`` are the Dataset's, if known; a block may lack some."""
         self._database = database
         self._statement = text
         self._text = _BATCH + text

@@ -1,4 +1,9 @@
-"""The handle's ``refresh_*`` methods, which synchronize a label or type with its source data."""
+"""The ``refresh_*`` methods of ``Database``, which make the graph equal to frames or files.
+
+A refresh compares the source's rows with the graph, and writes only the difference. This module has
+the public signatures and their documentation. ``bulk/frame_import.py`` and ``bulk/file_import.py``
+prepare the input, and ``transfer/refresh/`` does the work.
+"""
 
 from __future__ import annotations
 

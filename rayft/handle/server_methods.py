@@ -1,4 +1,7 @@
-"""The methods of a handle that show and change the servers of its cluster."""
+"""The methods of ``Database`` that show the cluster's servers, and change its membership.
+
+Each one runs a single administration statement, such as SHOW SERVERS or ADD SERVER.
+"""
 
 from __future__ import annotations
 
@@ -69,6 +72,7 @@ class ServerMethods:
         return self._changed(c.TransferTo(server_id))
 
     def _changed(self, statement: c.ServerAction) -> str:
+        """Run a statement that changes the membership, and return its message."""
         assert not isinstance(statement, c.ShowServers)
         return str(self._ask(str(statement)).single()["result"])
 

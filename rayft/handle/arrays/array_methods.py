@@ -1,4 +1,8 @@
-"""The methods of a handle that give arrays: a subgraph, or a Dataset with tensors."""
+"""The methods of ``Database`` that return the graph as arrays, for machine learning.
+
+``subgraph`` reads nodes and relationships as NumPy arrays (``client/arrays/selection.py``).
+``read_arrays`` returns a Dataset of Ray Data with tensor columns (``ray_datasets.py``).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""``NeighborLoader``: a sampler's mini-batches, with the conventions of PyTorch Geometric."""
+"""``NeighborLoader``: mini-batches for training a graph neural network with PyTorch Geometric.
+
+``Sampler.loader`` creates it. For each batch of seed nodes, it has the servers sample their
+neighbourhoods, and converts the sample to a ``Data`` object. PyTorch Geometric numbers nodes and
+edges from 0, so the loader also translates the database's ids to row numbers.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +21,7 @@ from rayft.graph.values.feature_arrays import Array
 
 
 def _known_rows(numbering: RowNumbering, ids: Array) -> Array:
+    """Return the row number of each id. Raises ``FrameError`` if an id is unknown."""
     rows = numbering.positions(ids)
     if (rows < 0).any():
         raise FrameError(

@@ -1,7 +1,11 @@
-"""``Sampler``: neighbourhoods and walks from one state of the graph.
+"""The methods of ``Sampler``, which samples neighbourhoods and random walks on the servers.
 
-That state is a branch that refuses writes. Unlike a transaction's snapshot, a branch is on all
-servers and outlives each of them, and it may last longer than a query.
+Programs use it to train graph neural networks. Each method calls a procedure ``rayft.arrays.*``,
+and assembles the arrays that it returns (``client/arrays/selection.py``).
+
+By default, all calls read one fixed state of the graph: a branch that refuses writes. Unlike a
+transaction's snapshot, a branch exists on all servers, survives the loss of one, and may last
+longer than a query.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The handle's imports of files. The command's flags are keyword arguments here.
+"""Implements ``Database.import_files`` and ``refresh_files``.
+
+These functions turn keyword arguments into the ``ImportOptions`` of ``rayft import``, run the same
+tool as that command (``transfer/``), and convert its errors to ``FrameError``.
 
 There are no prompts. If the import has questions, the error lists the arguments that answer them.
 """
@@ -94,7 +97,7 @@ def refresh_files(db: Database, paths: Paths, given: Mapping[str, Any]) -> Refre
 
 
 def follow_request(method: str, source: str, given: Mapping[str, Any]) -> planning.FollowRequest:
-    """The tables that the arguments of the handle's ``method`` name."""
+    """Build a request to follow a source from the arguments of the handle's ``method``."""
     sources = [source] if source else []
     options = _options(method, sources, given, _OF_SOURCES)
     return planning.FollowRequest(list(map(_location, sources)), options)
@@ -103,7 +106,7 @@ def follow_request(method: str, source: str, given: Mapping[str, Any]) -> planni
 def _options(
     method: str, paths: Paths, given: Mapping[str, Any], known: Collection[str]
 ) -> ImportOptions:
-    """Raises ``TypeError``, and ``WrongOptions``."""
+    """Turn keyword arguments into options. Raises ``TypeError`` or ``WrongOptions``."""
     for name in (one for one in given if one not in known):
         raise TypeError(f"{method} has no argument {name}; it has {', '.join(sorted(known))}")
     options = ImportOptions.of(given)

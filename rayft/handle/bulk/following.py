@@ -1,4 +1,10 @@
-"""Runs the subscriber of ``rayft import --follow`` in a thread, on a handle's connections."""
+"""Implements ``Database.follow``, ``unfollow`` and ``wait_for_lsn``, for PostgreSQL sources.
+
+``start_following`` runs the subscriber of ``rayft import --follow`` (``transfer/follow/``) in a
+background thread, on the handle's connections. The public ``Follower`` wraps that ``FollowThread``.
+The subscriber's messages go to a logger, and the error that ends it is raised in the user's thread
+by ``stop`` or ``catch_up``.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +37,7 @@ _log = logging.getLogger("rayft.follow")
 
 
 class FollowThread:
-    """A ``FollowJob`` in a thread, which keeps the error that ends the job."""
+    """Runs a ``FollowJob`` in a thread, and keeps the error that ends the job."""
 
     def __init__(self, db: Database, job: FollowJob, *, warns: bool) -> None:
         self._db = db
@@ -89,7 +95,7 @@ class FollowThread:
 
 
 def _warn_of_dead_letters(stored: StoredPosition) -> int:
-    """Warn of what the graph lacks although it has reached a position, and return its number."""
+    """Warn of the rows that the subscriber could not apply, and return their number."""
     if stored.dead_letter_count:
         count = stored.dead_letter_count
         heading = f"the graph lacks {count:,} rows, references or tables that are set aside:"

@@ -1,8 +1,9 @@
-"""Imports frames and NetworkX graphs through the pipeline that imports files.
+"""Implements the handle's imports and refreshes of data frames and NetworkX graphs.
 
-The arguments of the handle's methods become a mapping (``transfer/mapping/model.py``). Keys and the
-ends of relationships are checked before the first write. Nothing is guessed from names or values:
-the types come from the graph or else the frame, and the roles of the columns from the caller.
+A frame becomes a table, and the arguments of a method such as ``import_nodes`` become its mapping
+(``transfer/mapping/model.py``). Both then go through the same pipeline as files. Keys and the ends
+of relationships are checked before the first write. Nothing is guessed from names or values: the
+types come from the graph or else the frame, and the roles of the columns from the caller.
 """
 
 from __future__ import annotations
@@ -331,7 +332,7 @@ class _KeyedFrame:
         return cells.vector.data if type(cells) is TypedCells and cells.vector.typed else None
 
     def ids(self, names: Sequence[str]) -> tuple[BoolArray, Keys]:
-        """A mask of the rows with a value in every key column, and the keys of those rows."""
+        """Return a mask of the rows with a value in every key column, and those rows' keys."""
         filled = ~np.logical_or.reduce([null_mask(self._keys[name]) for name in names])
         values: Sequence[Any] | IntArray | None = self._integers(names[0])
         if values is None or len(names) > 1:
@@ -422,8 +423,9 @@ def _end_nodes(
     database: JobHandle, frame: _KeyedFrame, ends: Sequence[Reference], missing_nodes: str
 ) -> list[IntArray]:
     """Look up the node id for both ends of each row. A row to be skipped gets ``NOWHERE``."""
-    for end in ends if missing_nodes != "skip" else ():
-        frame.refuse_gaps(end.columns, _SKIP)
+    if missing_nodes != "skip":
+        for end in ends:
+            frame.refuse_gaps(end.columns, _SKIP)
     masks, columns = zip(*(frame.ids(end.columns) for end in ends), strict=True)
     first, second = (
         Keys("", keys.values, NodeIdentity(end.label, end.key, frame.key_types(end.columns)))
@@ -441,7 +443,7 @@ def _end_nodes(
 def _checked_nodes(
     missing_nodes: str, end: Reference, filled: BoolArray, keys: Keys, found: IntArray
 ) -> IntArray:
-    """Spread the nodes that were ``found`` for one end over all rows, or refuse them."""
+    """Return the node id at one end for every row. Refuses missing or ambiguous nodes."""
     what = f":{end.label} with the {', '.join(end.key)} in {', '.join(end.columns)}"
     if len(rows := np.flatnonzero(found == SEVERAL)):
         raise _refused(f"there are several {what}: {_examples(keys.take(rows).texts())}")
@@ -489,7 +491,8 @@ def _frame_of(
 
 def _zones(db: Database) -> Adjust:
     """Return a function that gives the date-times among some cells the server's offsets."""
-    # A writer takes over the calling coroutine's work, which is for the one that writes the rows.
+    # A ``JobHandle`` takes the cancellation state out of its context. Leave that to the handle that
+    # writes the rows, by making this one in a copy of the context.
     return ServerZones(copy_context().run(JobHandle, db)).adjusted
 
 

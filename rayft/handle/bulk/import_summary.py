@@ -1,4 +1,8 @@
-"""The summaries of imports. A separate module keeps ``import rayft`` from loading the pipeline."""
+"""The public records that ``import_nodes``, ``import_files`` and similar methods return.
+
+They have a module of their own, so that the handle can export them without loading the code of
+imports.
+"""
 
 from __future__ import annotations
 
