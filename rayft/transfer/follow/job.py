@@ -200,17 +200,15 @@ class FollowJob:
             self._pause()
         return True
 
-    def _switch_slot_name(self, source: Replication, other_source: str) -> None:
+    def _switch_slot_name(self, source: Replication, other: str) -> None:
         """Switch to a second slot name, because another source's subscriber uses this one."""
         if not self._may_rename:
             raise FileProblem(
-                f"this graph follows {other_source} through a slot that is also called {self._slot}. "
+                f"this graph follows {other} through a slot that is also called {self._slot}. "
                 f"Give each source its own name, with {option('slot', 'NAME')}"
             )
         source.drop_slot()
         drop_publication(source.sql, self._slot)
         self._may_rename, self._memory.has_slot = False, False
         self._set_slot(second_slot_name(self._slot, self.address))
-        self.progress.report(
-            f"note: the graph also follows {other_source}, so this slot is {self._slot}"
-        )
+        self.progress.report(f"note: the graph also follows {other}, so this slot is {self._slot}")
