@@ -10,7 +10,7 @@ position that a server has signed, and a client cannot make up an earlier one.
 
 import hmac
 from collections.abc import Callable, Iterator
-from typing import Protocol
+from typing import Final, Protocol
 
 from msgspec import msgpack, structs
 
@@ -25,6 +25,13 @@ from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.snapshot import write_snapshot
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.growth import graph_bytes
+
+# ``graph_bytes`` estimates a server's mapped files. A copy in the heap takes up to this many times
+# as much, if many of its values are lists and dates.
+_HEAP_FACTOR: Final = 3
+# The memory for one entry of a range index, with the buffers in which the index is built.
+_INDEX_ENTRY_BYTES: Final = 48
 
 
 class AppliedLog(Protocol):
@@ -49,6 +56,12 @@ def check_has_graph(record: DatabaseRecord) -> None:
             "The database 'system' has no graph to copy. Name another one. Nothing was done.",
             code=codes.STATEMENT_ARGUMENT_ERROR,
         )
+
+
+def copy_bytes(root: Root) -> int:
+    """Estimate the memory that a replica needs for a graph. It has no search indexes."""
+    entries = sum(index.size for index in root.ranges.values())
+    return _HEAP_FACTOR * (graph_bytes(root) - root.search_bytes()) + _INDEX_ENTRY_BYTES * entries
 
 
 def copy_for_replica(

@@ -80,7 +80,7 @@ class CommitsFound(Struct, frozen=True):
     # The position after ``commits``. It is None if the replica needs a new copy.
     position: LogPosition | None = None
     commits: list[Commit] = []
-    graph_bytes: int = 0  # an estimate of the graph's size, if the replica needs a new copy
+    copy_bytes: int = 0  # an estimate of a new copy's memory, if one is needed
 
     @property
     def is_complete(self) -> bool:

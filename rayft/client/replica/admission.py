@@ -1,16 +1,12 @@
 """Decides whether this process can hold a copy, and can run reads as the cluster would."""
 
-from typing import Final
+from math import ceil
 
 import psutil
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.replica_messages import EngineSettings, engine_versions
 from rayft.actors.platform.process_memory import container_spare_bytes
-
-# The memory that a copy needs, as a multiple of ``graph_bytes``. That estimate leaves out range
-# indexes, the buffers for loading, and the old versions that running reads hold.
-_LOADED_TIMES: Final = 2
 
 
 class ReplicaRefused(RayftError):
@@ -26,18 +22,17 @@ def available_bytes() -> int:
     return int(min(psutil.virtual_memory().available, container_spare_bytes()))
 
 
-def check_fit(database: str, graph_bytes: int, bytes_max: int, *, is_chosen: bool) -> None:
+def check_fit(database: str, needed_bytes: int, bytes_max: int, *, is_chosen: bool) -> None:
     """Raise ``ReplicaRefused`` unless a graph fits. ``is_chosen``: the user has set the limit."""
-    needed = _LOADED_TIMES * graph_bytes
-    if needed <= bytes_max:
+    if needed_bytes <= bytes_max:
         return
     if is_chosen:
         limit = f"memory_limit_mib is {bytes_max / 2**20:,.0f}. Raise that limit"
     else:
         limit = f"this process has only {bytes_max / 2**20:,.0f} MiB for it. Give it more memory"
     raise ReplicaRefused(
-        f"A copy of '{database}' needs about {-(-needed // 2**20):,} MiB, and {limit}, or read "
-        "through a plain handle. No copy is kept."
+        f"A copy of '{database}' needs about {ceil(needed_bytes / 2**20):,} MiB, and {limit}, "
+        "or read through a plain handle. No copy is kept."
     )
 
 

@@ -16,12 +16,14 @@ class BorrowedPool(ConnectionPool):
         super().__init__(lender.place)
         self.lender = lender
         self.seen = seen
+        self.last_endpoint: Endpoint | None = None  # the gateway of the last request
 
     def take(self, seconds: float, due_at: float = inf) -> BoltConnection:
         self.check_open()
         return self.lender.take(seconds, due_at)
 
     def give(self, connection: BoltConnection) -> None:
+        self.last_endpoint = connection.endpoint
         self.lender.give(connection)
 
     def avoid(self, endpoint: Endpoint) -> None:

@@ -19,6 +19,7 @@ from msgspec import structs
 
 from rayft.actors.base.clock import server_clock
 from rayft.actors.base.errors import RayftError
+from rayft.actors.database.execution.replica_copies import copy_bytes
 from rayft.actors.database.rpc.replica_messages import CommitsFound
 from rayft.bolt import status as codes
 from rayft.client.errors import NotReachable, QueryError, timed_out
@@ -28,7 +29,6 @@ from rayft.client.replica.holders import Holders
 from rayft.client.replica.rounds import Round, Rounds
 from rayft.client.replica.source import Source
 from rayft.graph.storage.writes.compaction import compact
-from rayft.graph.storage.writes.growth import graph_bytes
 
 # The longest time for which the leader holds a request. An idle copy's proof is at most this old,
 # plus one round trip.
@@ -266,7 +266,7 @@ class Follower:
     def _admit(self, state: CommitsFound) -> None:
         # The memory of an earlier copy can be used again, but may not show as available.
         self._allowed_bytes = self.bytes_max or max(available_bytes(), self._allowed_bytes)
-        self._check_fit(state.database, state.graph_bytes)
+        self._check_fit(state.database, state.copy_bytes)
         check_installation(state.settings)
 
     def _check_fit(self, database: str, size_bytes: int) -> None:
@@ -278,7 +278,7 @@ class Follower:
             self._compacted_at = server_clock()
             if (copy := self.copy) is None:
                 return
-            self._check_fit(copy.database, graph_bytes(copy.root))
+            self._check_fit(copy.database, copy_bytes(copy.root))
             root = copy.root.fork()
             if compact(root):
                 self.copy = structs.replace(copy, root=root)
@@ -333,6 +333,8 @@ class Follower:
                 self.has_ended = not isinstance(error, CopyOutdated)
                 self._is_needed.clear()
             self._changed.notify_all()
+        if isinstance(error, QueryError) and _is_transient(error):
+            self.source.prefer_other_gateways()
         error.__traceback__ = error.__context__ = error.__cause__ = None  # they hold the graph
         if is_news:
             log = _log.warning if self.has_ended else _log.info

@@ -4,11 +4,13 @@ import os
 import secrets
 import socket
 from collections.abc import Callable, Iterator
+from math import inf
 from typing import Final
 
 from msgspec import msgpack
 
 from rayft.actors.base.bookmarks import INDEXES_PER_GROUP
+from rayft.actors.base.clock import server_clock
 from rayft.actors.base.formats import OLDEST_PEER_RELEASE
 from rayft.actors.database.readers.heap_indexes import drop_search_indexes
 from rayft.actors.database.rpc.replica_messages import (
@@ -30,6 +32,8 @@ from rayft.client.seen_states import SeenStates
 from rayft.graph.storage.snapshot import read_snapshot
 
 _COMMITS: Final = "CALL rayft.handle.commits($wanted, $seconds)"
+# The least time between two changes of the gateway, each of which costs a login.
+GATEWAY_SECONDS_MIN: Final = 5.0
 # The time limit for telling the leader that a replica closes.
 _CLOSING_SECONDS_MAX: Final = 1.0
 
@@ -46,11 +50,15 @@ class Source:
         self.impersonated = impersonated
         self.replica_id = secrets.token_hex(6)
         self._process = f"{socket.gethostname()}:{os.getpid()}"[-PROCESS_CHARS_MAX:]
-        self._runner = self._new_runner()
+        self._avoided_at = -inf
+        self._own_pool = self._new_pool()
+        self._runner = self._new_runner(self._own_pool)
 
-    def _new_runner(self) -> QueryRunner:
+    def _new_pool(self) -> BorrowedPool:
         # A replica may outlive a log, as after a recovery, so it must not keep bookmarks.
-        pool = BorrowedPool(self.pool, SeenStates(follows_results=False))
+        return BorrowedPool(self.pool, SeenStates(follows_results=False))
+
+    def _new_runner(self, pool: BorrowedPool) -> QueryRunner:
         return QueryRunner(pool, Aside(), self.database, self.impersonated)
 
     def commits(
@@ -59,6 +67,13 @@ class Source:
         """Fetch the commits after a position. Without any, the leader waits up to the seconds."""
         wanted = CommitsWanted(position, self.replica_id, self._process, staleness_seconds)
         return self._ask(wanted, wait_seconds, wait_seconds + ANSWER_SECONDS_MAX)
+
+    def prefer_other_gateways(self) -> None:
+        """Leave the gateway that has answered last, since it may be cut off from the leader."""
+        endpoint = self._own_pool.last_endpoint
+        if endpoint is not None and server_clock() - self._avoided_at >= GATEWAY_SECONDS_MIN:
+            self._avoided_at = server_clock()
+            self.pool.avoid(endpoint)
 
     def say_goodbye(self) -> None:
         """Have the leader remove this replica from its reports."""
@@ -84,7 +99,7 @@ class Source:
 
         ``on_progress`` is called for each piece, and may raise an exception to end the transfer.
         """
-        runner = self._new_runner()
+        runner = self._new_runner(self._new_pool())
         runner.pool.seen.add(state.group * INDEXES_PER_GROUP + state.index)
         options = QueryOptions(read=True, first_rows=1)
         rows = iter(runner.run("BACKUP DATABASE", {"replica": True}, options))

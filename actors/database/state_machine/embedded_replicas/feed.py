@@ -16,7 +16,11 @@ from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.replica_copies import PositionSigner, check_has_graph
+from rayft.actors.database.execution.replica_copies import (
+    PositionSigner,
+    check_has_graph,
+    copy_bytes,
+)
 from rayft.actors.database.rpc.replica_messages import (
     CommitsFound,
     CommitsWanted,
@@ -35,7 +39,6 @@ from rayft.bolt import status as codes
 from rayft.bolt.packer import pack
 from rayft.graph.cypher.functions.registry import arities
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.writes.growth import graph_bytes
 from rayft.graph.values.temporal.values import epoch_nanos
 
 # One search reads at most this much of the log, which is enough to get past any one transaction.
@@ -119,7 +122,7 @@ class ReplicaFeed:
         )
 
         def without_position() -> CommitsFound:
-            return structs.replace(state, graph_bytes=graph_bytes(root) - root.search_bytes())
+            return structs.replace(state, copy_bytes=copy_bytes(root))
 
         if position is None:
             self._responder.reply(context, _reply(context, without_position()))

@@ -112,6 +112,7 @@ def test_it_goes_on_after_a_failover_without_a_new_copy() -> None:
 
 def test_it_leaves_a_gateway_that_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sources, "ANSWER_SECONDS_MAX", 1.0)
+    monkeypatch.setattr(sources, "GATEWAY_SECONDS_MIN", 0.0)
     with BoltCluster() as servers:
         old = servers.leader()
         with (
