@@ -69,7 +69,7 @@ GroupChange = CreateGroup | DropGroup | ChangeHosts
 
 
 class GroupMembers(Struct, frozen=True):
-    """A group's committed membership."""
+    """The committed Raft membership of one group, which the catalog must follow."""
 
     addresses: dict[int, str]  # by server id; "" if the log has no address for the server yet
     witnesses: tuple[int, ...] = ()
@@ -115,6 +115,7 @@ def decide_group(
 
 
 def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog:
+    """Add a group to the catalog, on the named hosts or on the least loaded ones."""
     load = Counter(server for group in catalog.groups for server in group.servers)
     by_load = sorted(change.hosts, key=lambda one: (load[one], one))
     servers = change.servers or spread(by_load, change.zones, _SERVERS)
@@ -143,6 +144,7 @@ def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog
 
 
 def _with_hosts(catalog: Catalog, group: GroupRecord, change: ChangeHosts) -> Catalog:
+    """Return the catalog in which a group has gained or lost hosts."""
     known = {server: address for server, address in change.added.items() if address}
     servers = dict.fromkeys((*group.servers, *change.added))
     kept = tuple(server for server in servers if server not in change.removed)
@@ -156,11 +158,13 @@ def _with_hosts(catalog: Catalog, group: GroupRecord, change: ChangeHosts) -> Ca
 
 
 def _with_addresses(catalog: Catalog, addresses: dict[int, str]) -> Catalog:
+    """Return the catalog with the addresses of exactly those hosts that are in some group."""
     used = sorted({server for group in catalog.groups for server in group.servers})
     return structs.replace(catalog, addresses={one: addresses.get(one, "") for one in used})
 
 
 def _drop(group: GroupRecord, directory: DatabaseDirectory) -> Catalog:
+    """Return the catalog without a group. Raises ``GraphError`` if it still has databases."""
     catalog = directory.catalog
     number = group.number
     if number == FIRST_GROUP:

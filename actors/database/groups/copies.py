@@ -1,8 +1,12 @@
-"""Replicates the shared state (users, databases, functions) from the first group to the others.
+"""Computes the copies of the state that all Raft groups share: users, databases and functions.
 
-The first group gives each change a version (``stamped``), and computes the delta that another group
-lacks (``difference``). That group's leader adapts the delta to its own state (``fitted``), and logs
-the result.
+The first group owns this *shared state*, and each additional group keeps a copy in its own log. The
+functions here are pure, and a gateway carries the data between the groups
+(``gateway/cluster/publishing.py``):
+
+* ``stamped`` gives each change in the first group a version.
+* ``difference`` computes the delta that another group lacks.
+* ``fitted`` adapts that delta to the receiving group's state. That group's leader logs the result.
 """
 
 from collections.abc import Iterable, Mapping
@@ -44,9 +48,11 @@ class SharedStateDelta(Struct, frozen=True):
     functions: dict[str, bytes]  # keyed by name; empty bytes remove the function
 
     def users_after(self, users: Users) -> Users:
+        """Return the users with this delta applied."""
         return users.changed(UserChange.decode(self.users), 0) if self.users else users
 
     def functions_after(self, functions: Mapping[str, bytes]) -> Mapping[str, bytes]:
+        """Return the registered functions with this delta applied."""
         return {name: code for name, code in {**functions, **self.functions}.items() if code}
 
     def encode(self) -> bytes:
@@ -142,6 +148,7 @@ def difference(known: SharedState | None, state: SharedState, group: int) -> Sha
 
 
 def _users(before: Users, after: Users) -> UserChange:
+    """Return the change that turns the users and roles ``before`` into ``after``."""
     if before is after:
         return UserChange()
 
@@ -161,6 +168,7 @@ def _users(before: Users, after: Users) -> UserChange:
 
 
 def _functions(before: SharedState, after: SharedState) -> dict[str, bytes]:
+    """Return the functions that differ, with empty bytes for each removed one."""
     wanted = {**dict.fromkeys(before.functions, b""), **after.functions}
     return {name: code for name, code in wanted.items() if before.functions.get(name) != code}
 

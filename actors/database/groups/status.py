@@ -14,7 +14,7 @@ from rayft.actors.database.groups.changes import GroupMembers
 
 
 class GroupStatus(Struct, frozen=True):
-    """The answer to ``requests.ReadCatalog``."""
+    """A Raft group's answer to ``requests.ReadCatalog``: its catalog, members and space."""
 
     catalog: Catalog
     members: GroupMembers

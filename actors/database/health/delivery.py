@@ -75,7 +75,7 @@ class DeliveryMeter:
         self._thinness = 1.0
 
     def heard(self, now_ms: float) -> None:
-        """Record at a look that some member has heard the peer since the last one."""
+        """Record at a health check that some member has heard the peer since the last check."""
         if self.heard_ms > -inf:
             since_ms = max(self.heard_ms, self.stalled_ms)
             self._clock_ms += min(now_ms - since_ms, self._thresholds.unheard_ms)
@@ -144,6 +144,7 @@ class DeliveryMeter:
             self._thinness = min(max(2 * slowness, 1.0), THINNESS_MAX)
 
     def _ask(self, size: int, padding: bytes) -> Probe:
+        """Record a bulk message as awaited, and return the probe that asks for its receipt."""
         if len(self._bulk) == UNCONFIRMED_MAX:
             self._bulk.pop()
         self._number += 1
@@ -160,4 +161,5 @@ class DeliveryMeter:
         return max(first.sent_ms, self._receipt_ms) + needed_ms
 
     def _carrying_ms(self, size: int) -> float:
+        """Return the time that a normal link may take to carry ``size`` bytes."""
         return size / PIECE_BYTES * self._thresholds.piece_ms

@@ -27,7 +27,7 @@ class Link(Struct, array_like=True, frozen=True):
 
 
 class Figures(Struct, array_like=True, frozen=True):
-    """What a server has measured about itself. Delays that its own work explains are left out."""
+    """The measurements of one server. Delays that its own work explains are left out."""
 
     disk: Timing = Timing()  # of appending to the log and syncing it
     disk_wait_ms: float = 0.0  # for how long the write or sync that is under way has been blocked
@@ -40,7 +40,7 @@ class Figures(Struct, array_like=True, frozen=True):
 
 
 class Choice(Struct, array_like=True, frozen=True, order=True):
-    """An operator's wish that ``server`` should lead in ``term``; server 0 is whoever does."""
+    """An operator's request that ``server`` should lead in ``term``. Server 0 stands for any."""
 
     number: int = 0  # a later choice has a higher one
     term: int = 0

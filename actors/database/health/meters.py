@@ -1,4 +1,6 @@
-"""Turns single measurements into the figures of ``figures.py``. Callers pass in the time.
+"""Turns single measurements of disk, host and network into the figures of ``figures.py``.
+
+Callers pass in the time, so the simulator can run the same code.
 
 A meter must not blame the disk, the network or the host for the server's own work. So the time in
 which the server's threads could not run is taken out of the times of disk and network, and so is
@@ -50,9 +52,10 @@ class _Window:
 
 
 class _Durations:
-    """Sums up durations as a ``Timing``.
+    """Summarizes durations as a ``Timing``.
 
-    The median has one sample for each look, so that a busy second weighs no more than a slow one.
+    The median has one sample for each health check, so that a busy second weighs no more than a
+    slow one.
     """
 
     def __init__(self, thresholds: Thresholds) -> None:
@@ -93,6 +96,7 @@ class HostMeter:
         self._lost = 0.0, inf  # the sum of all delays, and when the thread is due to wake up
 
     def sleeps_until(self, due_ms: float) -> None:
+        """Record when the measuring thread is due to wake up."""
         self._lost = self._lost[0], due_ms
 
     def woke(self, now_ms: float, *, was_working: bool) -> None:
@@ -115,6 +119,7 @@ class HostMeter:
             return self._by_host.timing(now_ms), fmean(self._all.values(now_ms) or [0.0])
 
     def forget(self) -> None:
+        """Discard the past measurements, as after an operator has repaired the host."""
         with self._lock:
             self._by_host = _Durations(self._thresholds)
 
@@ -183,6 +188,7 @@ class DiskMeter:
             return self._durations.timing(now_ms), wait_ms, writes_much
 
     def forget(self) -> None:
+        """Discard the past measurements, as after an operator has repaired the disk."""
         with self._lock:
             self._durations = _Durations(self._thresholds)
 
@@ -254,5 +260,6 @@ class LinkMeter:
         return Link(min(trips), self._best_ms, sum(late) / max(len(late), FRACTION_SAMPLES_MIN))
 
     def forget(self) -> None:
+        """Discard the record of late probes, as after an operator has repaired the link."""
         self._late.samples.clear()
         self._suspects_ms.clear()

@@ -1,6 +1,9 @@
-"""Small JSON files beside the data directory, with hints for a host's next start.
+"""Reads and writes the small JSON files in which a host keeps hints for its next start.
 
-A host starts without them, too. So neither a damaged file nor a full disk is an error here.
+The hints say which other hosts have had data (the *holders*), and at which addresses the members
+were. A starting host uses them to decide whom to ask (``start_decision.py``).
+
+A host can start without these files, so neither a damaged file nor a full disk is an error here.
 """
 
 import json

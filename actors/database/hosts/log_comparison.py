@@ -69,6 +69,7 @@ def _common_index(first: LogReport, second: LogReport) -> int:
 
 
 def _run_at(log: LogReport, index: int) -> TermRun:
+    """Return the run of equal terms that contains the entry at ``index``."""
     return next(run for run in reversed(log.runs) if run.first_index <= index)
 
 

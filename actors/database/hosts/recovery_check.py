@@ -104,6 +104,7 @@ def _unread_texts(found: Diagnosis, own: LogReport) -> list[str]:
 def _better_way(
     found: Diagnosis, own: LogReport, newer: list[NewerData], *, is_unread: bool
 ) -> str:
+    """Return advice on how to recover with less loss than from the directory ``own``."""
     if is_unread:
         return "Remove that cause, so that the host reports its data, and run this command again."
     if any(one.replica in found.recovered_logs for one in newer):

@@ -113,7 +113,7 @@ def _place(address: str) -> tuple[str, int]:
 
 
 class Offers:
-    """Gives out unused ids, to one host at a time. Thread-safe."""
+    """Gives unused server ids to empty hosts, one host at a time. It is thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

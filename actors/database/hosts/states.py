@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 
 class State(StrEnum):
-    """Why a host serves or does not. The values travel between hosts and releases."""
+    """The reason why a host serves or does not. The values are sent to other hosts and releases."""
 
     RUNNING = "running"
     STARTING = "starting"
@@ -27,7 +27,7 @@ class State(StrEnum):
 
 
 class Outlook(Enum):
-    """What a state means for the member's vote and its data."""
+    """Whether a member in some state will vote again, and what is known of its data."""
 
     VOTES = auto()  # it votes, or will do so without an operator
     RETURNS = auto()  # its log is known, and it votes again after the remedy
@@ -36,7 +36,7 @@ class Outlook(Enum):
 
 
 class Rule(NamedTuple):
-    """One row of the table."""
+    """The outlook of one ``State``, and the texts with which ``rayft status`` explains it."""
 
     outlook: Outlook
     description: str  # completes a sentence that begins with "server 3"

@@ -199,7 +199,7 @@ def _with_additional_groups(
 
 
 def accepting(endpoints: Collection[str]) -> set[str]:
-    """Those of the endpoints that accept a TCP connection."""
+    """Return the endpoints that accept a TCP connection."""
     with ThreadPoolExecutor(max(len(endpoints), 1)) as pool:
         results = zip(endpoints, pool.map(_accepts, endpoints), strict=True)
         return {endpoint for endpoint, is_open in results if is_open}

@@ -53,7 +53,7 @@ def missing_volume(root: Path) -> str:
 
 
 def _latest_start(root: Path, ids: Iterable[int]) -> tuple[int, int]:
-    """The highest of these servers' ids, and the number of that server's starts."""
+    """Return the highest of these server ids, and the latest incarnation of that server."""
     server_id = max(ids, default=0)
     with suppress(DirectoryRefused, OSError):  # the start explains what is wrong with it
         if identity := DataDirectory.inspect(root / f"server_{server_id}", server_id):

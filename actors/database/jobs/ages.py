@@ -35,6 +35,7 @@ class StampAges:
         return max(known, min(age_then + known, self._by_wall_clock(stamp_ms)))
 
     def _first_sight(self, stamp_ms: int) -> tuple[float, float]:
+        """Return the monotonic time, and a stamp's age according to the wall clock."""
         age = self._by_wall_clock(stamp_ms)
         # For a stamp from the future, one of the clocks is wrong, so this reading says nothing.
         return self._clock(), age if age > -SKEW_MS / 1000 else inf

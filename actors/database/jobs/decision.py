@@ -36,14 +36,14 @@ class JobDecision(NamedTuple):
 
 
 def has_lapsed(job: Job, age: Age) -> bool:
-    """Whether a job is forgotten without a command."""
+    """Whether a job has been silent for so long that its record is dropped automatically."""
     if not job.name:
         return age(job.reported_ms) > UNNAMED_SECONDS
     return job.is_one_off and age(job.reported_ms) > ONE_OFF_SECONDS
 
 
 def judge(job: Job, age: Age) -> JobDecision:
-    """Return the decision on a job as of now."""
+    """Return a job's present state, its lag and its problems."""
     silence = age(job.reported_ms)
     # An archive without a name sends no reports, so only its lag shows that it has stopped.
     patience = SILENT_SECONDS if job.name else LAG_SECONDS_MAX

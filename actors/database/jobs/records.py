@@ -76,6 +76,7 @@ class JobsChange(Struct, frozen=True, omit_defaults=True):
     dropped: tuple[str, ...] = ()
 
     def applied_to(self, jobs: Jobs) -> Jobs:
+        """Return a copy of the records with this change applied."""
         changed = {**jobs, **{job.id: job for job in self.stored}}
         for id in self.dropped:
             changed.pop(id, None)

@@ -1,4 +1,6 @@
-"""The queue of database moves in the group catalog, and the rules for changing it.
+"""The queue of databases that move between Raft groups, and the rules for changing it.
+
+The queue is stored in the catalog of groups (``databases/catalog.py``).
 
 The first group's leader applies these rules. A move gets its id, and so begins, once neither of its
 groups has another move under way. It stays in the queue until both groups are done with it.
@@ -119,6 +121,7 @@ def without_group(directory: DatabaseDirectory, number: int) -> Catalog:
 
 
 def _added(catalog: Catalog, directory: DatabaseDirectory, number: int, target: int) -> Catalog:
+    """Queue the move of a database to ``target``. Raises ``GraphError`` if it is refused."""
     if (group := catalog.group(target)) is None:
         raise no_group(target)
     if (record := directory.numbered(number)) is None:  # the database was dropped just now
@@ -151,6 +154,7 @@ def _added(catalog: Catalog, directory: DatabaseDirectory, number: int, target: 
 
 
 def _failed(catalog: Catalog, move: Move, reason: str) -> Catalog:
+    """Mark a move as failed, and keep it among the recent failures."""
     if move.failure:
         return catalog
     failed = structs.replace(move, failure=reason)

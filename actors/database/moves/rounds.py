@@ -29,6 +29,7 @@ class Rounds:
         self._last_seconds = inf
 
     def add_piece(self) -> None:
+        """Count one batch of blocks that the current round has copied."""
         self._pieces += 1
 
     def leaves_little(self, now: float) -> bool:
@@ -44,6 +45,7 @@ class Rounds:
         )
 
     def begin_next(self, now: float) -> None:
+        """Begin the next round of copying."""
         self._number = self._number + 1
         self._began = now
         self._pieces = 0

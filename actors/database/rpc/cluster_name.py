@@ -62,7 +62,7 @@ def speaks_for(ours: ClusterName, theirs: ClusterName) -> bool:
 
 
 def labelled(cluster_id: str, message: bytes) -> bytes:
-    """Put the sender's cluster before a message, if it has one."""
+    """Prefix a message with the id of the sender's cluster, if the sender has one."""
     return b"".join((_LABEL, bytes.fromhex(cluster_id), message)) if cluster_id else message
 
 

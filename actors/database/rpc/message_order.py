@@ -50,6 +50,7 @@ class Unacknowledged[T]:
             self.bytes -= self._messages.popleft()[2]
 
     def kept(self) -> list[tuple[int, T]]:
+        """Return the unacknowledged messages with their numbers, the oldest first."""
         return [(number, message) for number, message, _ in self._messages]
 
 
@@ -102,6 +103,7 @@ class OrderedSender:
         self._sent.trim()
 
     def acknowledged(self, number: int) -> None:
+        """Drop the messages up to ``number``, which the server has received."""
         self._sent.acknowledge(number)
 
 
@@ -139,6 +141,7 @@ class Receiver:
         return self._in_order(now)
 
     def _in_order(self, now: float) -> list[bytes]:
+        """Remove and return the held messages that now follow without a gap."""
         if len(self._early) > EARLY_MESSAGES_MAX:
             self.taken = min(self._early) - 1
         ready = []

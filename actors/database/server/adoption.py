@@ -105,6 +105,7 @@ class Adoption:
             file.release_pages()
 
     def _step(self, waiting: list[ServerDatabase], done: Task) -> None:
+        """Switch databases for a limited time, and queue the rest behind the waiting writes."""
         until = self._clock() + STEP_SECONDS
         base = self._blocks.base
         while waiting:

@@ -1,4 +1,4 @@
-"""Decides when checkpoints defer merges, and asks for the checkpoint that makes up for them.
+"""Postpones the merging of relationship lists while a bulk load runs, and catches up afterwards.
 
 Reads are quickest if each adjacency group has one run. To keep it so during a bulk load, every
 checkpoint would rewrite all lists. So checkpoints defer most merges while a load is under way

@@ -1,4 +1,6 @@
-"""Tells whether a server can search yet, for ``rayft status`` and for restarts.
+"""Starts the builds of missing search indexes at a server's start, and reports their progress.
+
+``rayft status`` and rolling restarts use the report to tell whether the server can search yet.
 
 A search index that is not in the checkpoint is built in the background, and searches wait for it.
 That happens after a stop in the middle of a build, and after an upgrade that changes its terms. The

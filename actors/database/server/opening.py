@@ -41,6 +41,7 @@ from rayft.actors.upgrade.migrations import convert_checkpoint
 
 
 def other_members(core: RaftCore) -> set[int]:
+    """Return the ids of all members of the group except this server."""
     return {member.server_id for member in core.membership.members} - {core.server_id}
 
 

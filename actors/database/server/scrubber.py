@@ -40,6 +40,7 @@ class Scrubber:
 
     @confined_to(MACHINE)
     def sweep(self) -> None:
+        """Start the next step of the verification in a thread, if one is due."""
         if not self._running and self._clock() >= self._due_at:
             self._running = True
             self._spawn("scrub", self._run)
@@ -54,6 +55,7 @@ class Scrubber:
         self._running = False
 
     def _step(self) -> None:
+        """Verify a limited number of blocks, continuing where the last step has stopped."""
         checkpoint = self._blocks.base
         if self._names is None:
             self._names = map(bytes, checkpoint.table.rows()["name"].copy())

@@ -42,6 +42,7 @@ class SecretsReport:
     start_problem: str = ""  # the first of the problems that would end a start
 
     def add(self, kind: str, validity: Validity, *, may_warn: bool = True) -> None:
+        """Record a certificate's expiry, and a problem if that is near."""
         is_ending = may_warn and validity.is_ending(self.now)
         self.certificates.append([kind, int(validity.expires), is_ending])
         if is_ending:
@@ -49,6 +50,7 @@ class SecretsReport:
             self.problems.append(f"{name} {validity.expiry_text(self.now)}: {remedy}")
 
     def add_unusable(self, reason: object) -> None:
+        """Record that a secret is unusable, so that the host could not start again."""
         if text := " ".join(str(reason).split()):
             self.problems.append(f"it could not start again: {text}")
             self.start_problem = self.start_problem or self.problems[-1]
@@ -70,6 +72,7 @@ class SecretsWatch:
         self._bolt: CertificateFiles[BoltCertificate] | None = None
 
     def report(self, now: float) -> SecretsReport:
+        """Check the host's token and certificates, and return what was found."""
         report = SecretsReport(now)
         for check in (self._check_bolt, _check_token, _check_plaintext, _check_host):
             try:

@@ -105,6 +105,7 @@ class Caller:
         return await self._written(request, await self._follow(database, request, send))
 
     async def _written(self, request: Request, reply: Reply) -> Reply:
+        """Finish a write: keep its bookmark, and wait for the groups that must apply it, too."""
         self._delivery.database_names.clear()  # a name may now refer to another database
         self.written_index = _checked(reply).index + request.group * INDEXES_PER_GROUP
         if reply.head and isinstance(request, SHARED_CHANGES):
@@ -210,6 +211,7 @@ def value_of(reply: Reply) -> Any:
 
 
 def _checked(reply: Reply) -> Reply:
+    """Return a reply, or raise its failure as a ``GraphError``."""
     if reply.status is Status.FAILED:
         raise GraphError(
             reply.body.decode(), code=reply.head.decode(), diagnostics=reply.failure_diagnostics()

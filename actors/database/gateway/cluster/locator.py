@@ -1,4 +1,6 @@
-"""Finds the group that has a database. It does no I/O.
+"""Finds the Raft group that holds a database, so that a gateway can send its requests there.
+
+It does no I/O.
 
 A gateway only caches a hint of each database's group. A group that gets a request for another
 group's database executes nothing, and replies with a redirect to the right group
@@ -179,6 +181,7 @@ def _key(client: Client, name: str) -> Hashable:
 
 
 def _find(delivery: Delivery, client: Client, name: str) -> Steps[Reply]:
+    """Ask one server of a group where the database ``name`` is."""
     request = FindDatabase(database=name, read_only=True, staleness_ms_max=ANY_STALENESS)
     server = delivery.view.best_informed
     seconds = limits.INFORMATION_SECONDS_MAX

@@ -54,7 +54,7 @@ def distance_ms(trips: RoundTrips, one: int, other: int) -> float | None:
 
 
 def near(trips: RoundTrips, origin: int, servers: Iterable[int]) -> list[int]:
-    """Those of ``servers`` that are hardly farther from ``origin`` than the nearest of them."""
+    """Return those ``servers`` that are about as near to ``origin`` as the nearest of them."""
     distances_ms = {server: distance_ms(trips, origin, server) for server in servers}
     known_ms = (one_ms for one_ms in distances_ms.values() if one_ms is not None)
     limit_ms = min(known_ms, default=0.0) + NEAR_MS

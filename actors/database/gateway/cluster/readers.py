@@ -1,4 +1,6 @@
-"""Tracks the reader processes on a gateway's machine, and chooses one for a request. No I/O.
+"""Chooses which reader process on the gateway's machine gets a read. It does no I/O.
+
+A *reader* is an additional process that answers reads for a server (``readers/DESIGN.md``).
 
 A reader is addressed like a server, but with a negative id. Batched requests cost less, so small
 statements fill one reader before the next one gets any. Long statements are spread over the
@@ -59,6 +61,7 @@ class ReaderPlace(Server):
     running: dict[int, float] = field(default_factory=dict)
 
     def long_count(self, now: float) -> int:
+        """Return the number of this reader's statements that have been running for long."""
         return sum(now - since >= LONG_SECONDS for since in self.running.values())
 
 

@@ -103,6 +103,7 @@ class _Offer(NamedTuple):
 def _offer(
     view: ClusterView, groups: Sequence[ClusterView], client: ClientLocation, healthy: list[int]
 ) -> _Offer:
+    """Choose the healthy servers that are in the client's preferred zone, or near the client."""
     zones = {one.server_id: one.zone for group in (*groups, view) for one in group.introductions()}
     for zone in client.zones:
         if in_zone := [server for server in healthy if zones.get(server) == zone]:

@@ -26,10 +26,7 @@ NAMES_MAX = 256
 
 @confined_to(MACHINE)
 class BlockServer:
-    """Answers peers' requests for blocks.
-
-    It sends only verified blocks, even if others are damaged.
-    """
+    """Answers peers' requests for blocks, with those that pass their checksum."""
 
     def __init__(
         self, thread: MachineThread, snapshots: SnapshotStore, clock: Callable[[], float]
@@ -43,11 +40,13 @@ class BlockServer:
         self._asked_at = clock()
 
     def sweep(self) -> None:
+        """Release the offered checkpoints if no peer has asked for a while."""
         if self._clock() - self._asked_at > limits.SNAPSHOT_LEASE_SECONDS:
             self._offered = {}
             self._cut = {}
 
     def blocks(self, peer: int, wanted: BlocksWanted) -> BlocksFound:
+        """Return as many of the requested blocks as fit into one answer."""
         self._asked_at = self._clock()
         blocks: list[bytes | None] = []
         offset = wanted.offset

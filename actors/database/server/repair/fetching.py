@@ -61,12 +61,14 @@ class Fetching:
         self._answer: RepairMessage | None = None
 
     def on_answer(self, peer: int, answer: BlocksFound | CheckpointOffered) -> None:
+        """Take a peer's answer, if it belongs to the pending request."""
         if (peer, answer.question) == self._asked:
             self._answer = answer
 
     def _ask[Answer: (BlocksFound, CheckpointOffered)](
         self, peer: int, message: BlocksWanted | CheckpointWanted, kind: type[Answer]
     ) -> Job[Answer]:
+        """Send a request repeatedly until the peer answers. Raises ``NoAnswer``."""
         self._asked, began, sent_at = (peer, message.question), self._clock(), -inf
         while not (
             isinstance(answer := self._answer, kind) and answer.question == message.question
@@ -170,6 +172,7 @@ class PartialCopy:
         )
 
     def _get_trees(self, waiting: list[bytes]) -> Job[None]:
+        """Fetch the given directory blocks, and all blocks below them."""
         seen = set(waiting)
         while waiting:
             some, waiting, leaves = waiting[:_STEP_NAMES], waiting[_STEP_NAMES:], list[bytes]()
@@ -181,6 +184,7 @@ class PartialCopy:
             yield from self._get(leaves)
 
     def _get(self, names: list[bytes]) -> Job[None]:
+        """Add blocks to the copy: from this server's files if intact, and else from the peer."""
         names = [name for name in dict.fromkeys(names) if self._table.get(name) is None]
         for start in range(0, len(names), _STEP_NAMES):
             some = names[start : start + _STEP_NAMES]

@@ -30,6 +30,7 @@ class JobRunner:
         return self._job is not None or self._abandoned is not None
 
     def start(self, job: Job[None]) -> None:
+        """Begin a job, and run it until it first yields."""
         assert self._job is None
         self._job = job
         self.resume()
@@ -43,6 +44,7 @@ class JobRunner:
                 self._job = None
 
     def cancel(self) -> None:
+        """End the running job, if there is one. A thread that it has started runs to its end."""
         job = self._job
         self._job = None
         if job is not None:

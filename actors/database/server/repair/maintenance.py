@@ -1,4 +1,9 @@
-"""Connects repair, the freeing of disk space and erasure to a server's state machine."""
+"""Schedules a server's maintenance of its files: repair, erasure and the freeing of disk space.
+
+The state machine's thread (``server/threads.py``) reports applied entries and saved snapshots here,
+and calls ``sweep`` periodically. Each kind of work is a job that runs in small steps between log
+entries (``jobs.py``).
+"""
 
 from collections.abc import Callable, Collection, Sequence
 
@@ -36,6 +41,7 @@ class Maintenance:
         self.erasure = Erasure(thread, snapshots, self._space, rebuilder, self._freeing)
 
     def sweep(self) -> None:
+        """Resume the running jobs, and start an erasure or the freeing of space if one is due."""
         self._resume()
         self.repairer.sweep()
         if self._freeing.is_busy:
@@ -50,15 +56,18 @@ class Maintenance:
         self._freeing.resume()
 
     def applied(self, entries: Sequence[Entry]) -> None:
+        """Take note of newly applied log entries, and resume the jobs that may wait for them."""
         if self._thread.machine.has_graph:
             self._rebuilder.applied(entries)
         self._resume()
 
     def saved(self, index: int) -> None:
+        """Handle a finished checkpoint of the log up to ``index``."""
         self._rebuilder.trim(index)
         self._thread.lane.submit(self._resume)
 
     def restored(self, index: int) -> None:
+        """Handle a snapshot from the leader, which has replaced the state at ``index``."""
         self._freeing.cancel()
         self.repairer.restored()
         self._rebuilder.trim(index)

@@ -61,6 +61,7 @@ class Space:
         return has_news and self._thread.takes_snapshots and self._clock() >= self._due_at
 
     def free(self) -> Job[None]:
+        """Run one round of freeing: take a checkpoint, and rewrite the files with dead blocks."""
         live_bytes = 0  # the size of the live blocks when the files to empty were chosen
         with suppress(GraphError), self.using_reserve():
             yield from self.checkpoint()
@@ -78,6 +79,7 @@ class Space:
 
     @contextmanager
     def using_reserve(self) -> Iterator[None]:
+        """Let the checkpoints within the block use the disk space that other writes may not."""
         self._blocks.frees_space = True
         if (dropped := self._machine.replica.databases.dropped_count) != self._dropped_count:
             self._dropped_count = dropped
