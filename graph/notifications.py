@@ -67,7 +67,8 @@ def unknown_in_condition(entity: str, key: str, database: str) -> Notification:
         "them apart, and a denial by its value hides nothing. Is it misspelled? If it is a foreign "
         "key of an imported table, import it with --keep-column."
     )
-    code, title = "Statement.UnknownPropertyKeyWarning", "A privilege tests an unknown property."
+    code = "Statement.UnknownPropertyKeyWarning"
+    title = "A privilege tests an unknown property."
     return Notification(code, title, why, "UNRECOGNIZED", "01N52", f"warn: {why}")
 
 

@@ -70,7 +70,9 @@ class Result(Struct, eq=False):
 
     def pass_through(self, watch: Callable[[Iterator[Batch]], Iterator[Batch]]) -> None:
         """Route all remaining rows through the generator ``watch``."""
-        self._batches, self.vectors, self.held = watch(self._batches), None, None
+        self._batches = watch(self._batches)
+        self.vectors = None
+        self.held = None
 
     def next_vectors(self, rows: int) -> VectorBatch:
         """Return the next batch of up to about ``rows`` rows, which may span several chunks.

@@ -46,7 +46,8 @@ def _nodes(call: Call, options: Options) -> Arrays:
 
 
 def _subgraph(call: Call, options: Options) -> Arrays:
-    labels, types = _names(options, "labels"), _names(options, "types")
+    labels = _names(options, "labels")
+    types = _names(options, "types")
     graph = project(call.root, call.budget, labels=labels, types=types, relationships=True)
     assert graph.relationships is not None
     return _with_features(
@@ -74,14 +75,16 @@ def _walks(call: Call, options: Options) -> Arrays:
 
 def _start(call: Call, options: Options) -> tuple[Neighbours, IntArray, int]:
     """Validate the options common to samples and walks: the graph, start nodes and seed."""
-    direction, data = options.get("direction"), options.get("nodes")
+    direction = options.get("direction")
+    data = options.get("nodes")
     if direction not in ("in", "out", "both"):
         raise CypherArgumentError("The direction must be 'in', 'out' or 'both'.")
     if not isinstance(data, bytes) or len(data) % 8:
         raise CypherArgumentError(
             "The option `nodes` must be a byte array of node ids, with 8 little-endian bytes each."
         )
-    labels, types = _names(options, "labels"), _names(options, "types")
+    labels = _names(options, "labels")
+    types = _names(options, "types")
     graph = Neighbours(call.root, call.budget, labels, types, direction)
     nodes = np.frombuffer(data, "<i8").astype(np.int64)
     is_known = (nodes >= 0) & (nodes < call.root.next_node_id)
@@ -117,7 +120,9 @@ def _with_features(
     yield from (("nodes", nodes), ("edges", edges), ("sources", sources), ("targets", targets))
     for entity, ids in ((NODE, nodes), (RELATIONSHIP, edges)):
         for key in _names(options, f"{entity}Features") or ():
-            left, of_nodes, presence = ids, entity == NODE, []
+            left = ids
+            of_nodes = entity == NODE
+            presence = []
             count = _FEATURE_ROWS
             while len(page := left[:count]):
                 if call.root.may_be_large(key, of_nodes=of_nodes):
@@ -165,7 +170,8 @@ def _pages(
 ) -> Iterator[Chunk]:
     if not isinstance(options := arguments[0], dict):
         raise CypherArgumentError("The options must be a map.")
-    rows, size = list[tuple[Any, ...]](), 0
+    rows = list[tuple[Any, ...]]()
+    size = 0
     for name, whole in arrays(call, options):
         count = _page_rows(whole)
         for start in range(0, max(1, len(whole)), count):
@@ -176,7 +182,8 @@ def _pages(
             size += _PAGE_BYTES if page.dtype.hasobject else page.nbytes
             if size >= _PAGE_BYTES:
                 yield chunk_of(_OUTPUTS, rows)
-                rows, size = [], 0
+                rows = []
+                size = 0
     if rows:
         yield chunk_of(_OUTPUTS, rows)
 

@@ -247,7 +247,8 @@ def label_propagation(
     Raises:
         CypherArgumentError: a weight is negative.
     """
-    seeds, direction = options.get("seeds"), options.get("direction", BOTH)
+    seeds = options.get("seeds")
+    direction = options.get("direction", BOTH)
     initial = np.arange(graph.count, dtype=np.int32) if seeds is None else _initial_labels(seeds)
     matrix = undirected(graph, budget) if direction == BOTH else _weights(graph, direction, budget)
     if (votes := options.get("node_weights")) is not None:
@@ -255,7 +256,8 @@ def label_propagation(
             raise CypherArgumentError("The weight of each node must be a number of at least 0.")
         matrix.data *= votes[matrix.indices]
     partition = _Partition(matrix, initial, np.zeros(graph.count))
-    iterations, converged = 0, False
+    iterations = 0
+    converged = False
     while iterations < options["iterations"] and not converged:
         budget.progress = iterations / options["iterations"]
         iterations += 1
@@ -334,7 +336,8 @@ def _level(matrix: Any, initial: Labels | None, options: Options, budget: Budget
     """Find the communities of one level. Return None if no nodes are merged."""
     if not matrix.nnz:
         return None
-    resolution, tolerance = options["resolution"], options["tolerance"]
+    resolution = options["resolution"]
+    tolerance = options["tolerance"]
     count = matrix.shape[0]
     degrees = matrix.sum(axis=1)
     labels = np.arange(count, dtype=np.int32) if initial is None else initial
@@ -350,7 +353,8 @@ def _level(matrix: Any, initial: Labels | None, options: Options, budget: Budget
         reached = modularity(matrix, labels, resolution, degrees)
         gain = reached - value
         if gain > 0:
-            best, value = labels, reached
+            best = labels
+            value = reached
         if gain < tolerance:
             break
     del partition, apart  # the next step copies the matrix, too
@@ -401,7 +405,8 @@ def condensed(matrix: Any, labels: Labels) -> Any:
     """Contract each community to a node, with its inner weights as a self-loop."""
     from scipy import sparse
 
-    count, communities = matrix.shape[0], int(labels.max()) + 1
+    count = matrix.shape[0]
+    communities = int(labels.max()) + 1
     members = sparse.csr_array(
         (np.ones(count), labels, np.arange(count + 1, dtype=np.int32)), shape=(count, communities)
     )

@@ -40,13 +40,16 @@ def weak(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
     # A union-find forest, in which no parent has a greater position than its child.
     parents = np.arange(graph.count, dtype=np.int32)
     for page in graph.pages():
-        near, far = _roots(parents, page.sources), _roots(parents, page.targets)
+        near = _roots(parents, page.sources)
+        far = _roots(parents, page.targets)
         while len(apart := np.flatnonzero(near != far)):
             budget.check()
-            near, far = near.take(apart), far.take(apart)
+            near = near.take(apart)
+            far = far.take(apart)
             near, far = np.minimum(near, far), np.maximum(near, far)
             np.minimum.at(parents, far, near)
-            far, near = _roots(parents, far), _roots(parents, near)
+            far = _roots(parents, far)
+            near = _roots(parents, near)
     nodes = np.arange(graph.count, dtype=np.int32)
     for start in range(0, graph.count, PAGE_ROWS):
         budget.check()
@@ -60,11 +63,13 @@ def _roots(parents: PositionArray, nodes: PositionArray) -> PositionArray:
 
     This is vectorized pointer jumping: each step halves the length of a chain of these nodes.
     """
-    moving, above = nodes, parents.take(nodes)
+    moving = nodes
+    above = parents.take(nodes)
     while len(moving):
         higher = parents.take(above)
         rows = np.flatnonzero(higher != above)
-        moving, above = moving.take(rows), higher.take(rows)
+        moving = moving.take(rows)
+        above = higher.take(rows)
         parents[moving] = above
     return parents.take(nodes)
 

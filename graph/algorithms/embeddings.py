@@ -58,7 +58,8 @@ def fast_rp(graph: Graph, options: Options, budget: Budget, wanted: Collection[s
         totals = np.repeat(_row_sums(matrix), degrees)
         matrix.data = (matrix.data / np.where(totals > 0, totals, 1)).astype(np.float32)
         vectors = _initial_vectors(graph, degrees, options, budget)
-        embedding, following = np.zeros_like(vectors), np.empty_like(vectors)
+        embedding = np.zeros_like(vectors)
+        following = np.empty_like(vectors)
         for rows in _blocks(vectors, budget):
             _add_unit_vectors(embedding[rows], vectors[rows], options["self_influence"])
         for done, weight in enumerate(weights):
@@ -98,7 +99,8 @@ def _add_unit_vectors(sums: Matrix, vectors: Matrix, weight: float) -> None:
 
 def _initial_vectors(graph: Graph, degrees: Any, options: Options, budget: Budget) -> Matrix:
     """Build random vectors scaled by degree. Their last dimensions project the features."""
-    dimension, seed = options["dimension"], options["seed"]
+    dimension = options["dimension"]
+    seed = options["seed"]
     random_width = dimension - int(dimension * options["property_ratio"])
     scales = (np.maximum(degrees, 1) ** float(options["normalization"])).astype(np.float32)
     vectors = np.zeros((graph.count, dimension), dtype=np.float32)

@@ -142,8 +142,11 @@ def _are_selected(root: GraphReads, labels: tuple[str, ...] | None, ids: IntArra
 
 def _search(call: Call, options: Options) -> CheapestPaths:
     """Build the cheapest-path search for ``options``, or reuse that of the previous input row."""
-    root, labels, weight = call.root, options["labels"], options.get("weight")
-    way, cost = Way(options["direction"].lower(), options["types"]), options.get("cost")
+    root = call.root
+    labels = options["labels"]
+    weight = options.get("weight")
+    way = Way(options["direction"].lower(), options["types"])
+    cost = options.get("cost")
     kept: tuple[object, CheapestPaths] | None = call.memo.get("search")
     if kept is not None and kept[0] == (way, labels, weight, cost):
         return kept[1]
@@ -154,7 +157,8 @@ def _search(call: Call, options: Options) -> CheapestPaths:
     def weights(here: IntArray, ids: IntArray, there: IntArray) -> FloatArray:
         return not_negative(finite_weights(root.relationship_property(ids, key), key))
 
-    key, rules = str(weight), None
+    key = str(weight)
+    rules = None
     if labels is not None:
         rules = StepRules(
             allowed,

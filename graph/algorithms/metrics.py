@@ -96,7 +96,8 @@ class _Angles:
     """Cosine, or Pearson's correlation, which is the cosine of centred vectors."""
 
     def __init__(self, vectors: Array, centred: bool, budget: Budget) -> None:
-        self._vectors, self._centred = vectors, centred
+        self._vectors = vectors
+        self._centred = centred
         self.width = vectors.shape[1] + 1
         self._points = np.empty((len(vectors), self.width), dtype=np.float32)
         self._factors = np.empty(len(vectors))
@@ -143,7 +144,8 @@ class _Angles:
 
 class _DistanceMetric:
     def __init__(self, vectors: Array) -> None:
-        self._vectors, self.width = vectors, vectors.shape[1]
+        self._vectors = vectors
+        self.width = vectors.shape[1]
 
     def compare(self, left: Array, right: Array) -> Array:
         # Use a member of each group as the origin. The coordinates become small, so the sums of
@@ -199,7 +201,8 @@ class _Sets:
     """Jaccard's index or the overlap coefficient."""
 
     def __init__(self, sets: Any, overlap: bool) -> None:
-        self._sets, self._overlap = sets, overlap
+        self._sets = sets
+        self._overlap = overlap
         self._sizes = np.diff(sets.indptr).astype(np.float64)
         # The mean set size, times 8 because each item is copied into several integer arrays.
         self.width = 8 * (sets.nnz // len(self._sizes) + 1)
@@ -208,7 +211,9 @@ class _Sets:
         """Count common items by one sparse product, in which each group has its own columns."""
         from scipy import sparse
 
-        groups, height, breadth = len(left), left.shape[1], right.shape[1]
+        groups = len(left)
+        height = left.shape[1]
+        breadth = right.shape[1]
         rows, columns = self._sets[left.ravel()], self._sets[right.ravel()]
         keys = [
             np.repeat(np.arange(groups) * self._sets.shape[1], np.diff(side.indptr[::size]))
@@ -221,8 +226,10 @@ class _Sets:
             for side, part in ((rows, items[: rows.nnz]), (columns, items[rows.nnz :]))
         )
         product = (rows @ columns.T).tocoo()
-        first, place = product.row, product.col
-        own, theirs = self._sizes[left.ravel()][first], self._sizes[right.ravel()][place]
+        first = product.row
+        place = product.col
+        own = self._sizes[left.ravel()][first]
+        theirs = self._sizes[right.ravel()][place]
         whole = np.minimum(own, theirs) if self._overlap else own + theirs - product.data
         found = np.zeros((left.size, breadth))
         found[first, place % breadth] = product.data / whole

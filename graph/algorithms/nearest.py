@@ -30,11 +30,13 @@ from rayft.graph.errors import CypherArgumentError
 _EXACT_NODES = 400
 # The number of extra neighbours to keep for each node, and the minimum total. The search follows
 # these neighbours, and gets stuck with too few.
-_SPARE, _KEPT_MIN = 5, 15
+_SPARE = 5
+_KEPT_MIN = 15
 # The search starts from ``_ORDERS`` random orderings of the nodes. Each is cut into runs
 # (windows) of up to ``_WINDOW_NODES`` nodes, within which all pairs are compared. Long runs are
 # cheap, because each is one product of dense matrices.
-_ORDERS, _WINDOW_NODES = 4, 1_024
+_ORDERS = 4
+_WINDOW_NODES = 1_024
 # The maximum number of new candidates, and of old ones, per node and iteration of NN-descent.
 _CANDIDATES_MAX = 60
 # The number of matrix cells in one block, and the working memory for each cell.
@@ -43,7 +45,8 @@ _CELL_BYTES = 64
 # The maximum number of candidate neighbours (offers) that are buffered before a merge.
 _OFFERS_MAX = 1 << 18
 # For entries of ``_NeighbourLists``: the mask of the low 32 bits, and the mark of an empty entry.
-_LOW, _EMPTY = (1 << 32) - 1, 1 << 32
+_LOW = (1 << 32) - 1
+_EMPTY = 1 << 32
 
 
 def _kept(count: int, options: Options) -> int:
@@ -93,7 +96,8 @@ def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str])
     metrics = [metric_of(name, metric, values, budget) for name, metric, values in properties]
     budget.charge(_search_bytes(count, options))
     search = _KnnSearch(metrics, count, _kept(count, options), budget)
-    iterations, converged = 1, True
+    iterations = 1
+    converged = True
     if count > _EXACT_NODES * search.kept > 0:
         iterations, converged = search.descend(options)
     elif search.kept:
@@ -148,7 +152,10 @@ class _NeighbourLists:
 
     def merge(self) -> None:
         """Merge the buffered candidates into the neighbour lists."""
-        offers, waiting, self._offers, self._waiting = self._offers, self._waiting, [], 0
+        offers = self._offers
+        waiting = self._waiting
+        self._offers = []
+        self._waiting = 0
         if not waiting:
             return
         nodes, others, scores = (np.concatenate(parts) for parts in zip(*offers, strict=True))
@@ -156,7 +163,8 @@ class _NeighbourLists:
         order = np.argsort(pairs)
         pairs = pairs.take(order)
         first = np.flatnonzero(np.diff(pairs, prepend=-1))
-        pairs, scores = pairs.take(first), np.abs(scores.take(order.take(first)))
+        pairs = pairs.take(first)
+        scores = np.abs(scores.take(order.take(first)))
         # Non-negative floats sort in the same order as their bit patterns.
         entries = -scores.view(np.int32).astype(np.int64) << 32 | (pairs & _LOW) << 1 | 1
         nodes = pairs >> 32
@@ -188,7 +196,9 @@ class _KnnSearch:
     """A search for ``kept`` neighbours of each node."""
 
     def __init__(self, metrics: list[Metric], count: int, kept: int, budget: Budget) -> None:
-        self._metrics, self._count, self._budget = metrics, count, budget
+        self._metrics = metrics
+        self._count = count
+        self._budget = budget
         self._width = sum([metric.width for metric in metrics])
         self.kept = kept
         self.pairs = 0  # the number of pairs compared so far
@@ -244,7 +254,8 @@ class _KnnSearch:
         return options["iterations"], False
 
     def _compare_windows(self, windows: Array) -> None:
-        size, lists = windows.shape[1], self._lists
+        size = windows.shape[1]
+        lists = self._lists
         for block in self._blocks(len(windows), size * (size + self._width)):
             nodes = windows[block]
             scores = self._compare(nodes, nodes)
@@ -272,7 +283,8 @@ class _KnnSearch:
             neighbours = lists.neighbours[rows]
             taken = reduce(np.logical_or, (neighbours == one[:, None] for one in new[rows].T))
             lists.entries[rows] &= ~taken.astype(np.int64)
-        low, counts = 0, counts[order]
+        low = 0
+        counts = counts[order]
         # Nodes with similar numbers of new candidates are batched, to keep the padding small.
         while low < candidates:
             high = min(max(low + 1, low * 3 // 2), candidates)
@@ -310,7 +322,8 @@ class _KnnSearch:
 
     def _join(self, left: Array, right: Array) -> None:
         """Compare the nodes of each group, and offer each pair to both of its nodes."""
-        scores, height = self._compare(left, right), left.shape[1]
+        scores = self._compare(left, right)
+        height = left.shape[1]
         floors = self._lists.floors.take(right)
         self._offer(left, right, scores, scores > floors[:, :height, None], False)
         if right.shape[1] > height:
@@ -324,10 +337,12 @@ class _KnnSearch:
 
         With ``back``, propose the left node as a neighbour of the right one instead.
         """
-        height, breadth = left.shape[1], right.shape[1]
+        height = left.shape[1]
+        breadth = right.shape[1]
         cells = np.flatnonzero(good)
         rows = cells // breadth
-        first, second = left.take(rows), right.take((rows // height - rows) * breadth + cells)
+        first = left.take(rows)
+        second = right.take((rows // height - rows) * breadth + cells)
         nodes, others = (second, first) if back else (first, second)
         self._lists.offer(nodes, others, scores.take(cells))
 
@@ -338,7 +353,8 @@ class _KnnSearch:
         scores = np.empty((self._count, top))
         nodes = np.arange(self._count if top else 0)
         for block in self._blocks(len(nodes), self.kept * self._width):
-            own, others = nodes[block], np.sort(self._lists.neighbours[block])
+            own = nodes[block]
+            others = np.sort(self._lists.neighbours[block])
             exact = np.mean([metric.exact(own, others) for metric in self._metrics], axis=0)
             exact[others == own[:, None]] = -1
             order = np.argsort(-exact, kind="stable")[:, :top]

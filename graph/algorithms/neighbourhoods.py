@@ -162,7 +162,8 @@ def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collectio
     matrix.eliminate_zeros()
     sizes = np.sqrt((matrix * matrix).sum(axis=1)) if metric == "COSINE" else matrix.sum(axis=1)
     if options["first"] is not None:
-        first, second = options["first"], options["second"]
+        first = options["first"]
+        second = options["second"]
         if second is None or len(first) != len(second):
             raise CypherArgumentError(
                 "Pairwise similarity needs two lists of nodes of equal length."
@@ -210,7 +211,9 @@ def _similar_pairs(
         kept = (scores >= options["cutoff"]) & (first != second if top else first < second)
         if top:
             kept = _best(first, second, np.where(kept, sign * scores, np.inf), products.indptr, top)
-        first, second, scores = first[kept], second[kept], scores[kept]
+        first = first[kept]
+        second = second[kept]
+        scores = scores[kept]
         budget.charge(24 * len(first))
         yield first, second, scores
 

@@ -88,7 +88,8 @@ class Neighbours:
         if account.debt >= self._copy_rows and not account.is_copying:
             account.is_copying = True
             account.copy = self._copied()
-            account.debt, account.is_copying = 0, False
+            account.debt = 0
+            account.is_copying = False
         return account.copy.lists if account.copy else None
 
     def pieces(self, nodes: IntArray) -> Iterator[tuple[int, FlatAdjacency, IntArray]]:
@@ -118,13 +119,16 @@ class Neighbours:
             rows, edges, ends = self.root.expand(nodes[start:stop], self.direction, self.types)
             self.budget.expect(3 * rows.nbytes)
             if self.labels is not None and not (kept := self.includes(ends)).all():
-                rows, edges, ends = rows[kept], edges[kept], ends[kept]
+                rows = rows[kept]
+                edges = edges[kept]
+                ends = ends[kept]
             yield start, np.diff(rows.searchsorted(np.arange(stop - start + 1))), edges, ends
 
     @cached_property
     def _account(self) -> _Account | None:
         """The selection's cache entry; None if the root is mutable or has a user's own writes."""
-        root, whole = self.root, stored_root(self.root)
+        root = self.root
+        whole = stored_root(self.root)
         epochs = whole.topology.epoch, whole.table.epoch, whole.labels_members.epoch
         if whole.epoch in epochs or (root.restrictions is not None and not rules_by_names(root)):
             return None
@@ -141,7 +145,8 @@ class Neighbours:
     @cached_property
     def _copy_rows(self) -> int:
         """An upper bound on the nodes and relationships that are read to build a flat copy."""
-        whole, types = stored_root(self.root), self.types
+        whole = stored_root(self.root)
+        types = self.types
         count = whole.relationship_count if types is None else sum(map(whole.type_count, types))
         return whole.node_count + count * (2 if self.direction == "both" else 1)
 
@@ -150,8 +155,10 @@ class Neighbours:
         size_bytes = 8 * self._copy_rows + _NUMBERED_BYTES * whole.node_count
         if not COPIES.has_room(size_bytes, size_bytes):
             return None
-        ids, counts = [np.empty(0, np.int64)], [np.zeros(1, np.int64)]
-        relationships, neighbours = [np.empty(0, np.int32)], [np.empty(0, np.int32)]
+        ids = [np.empty(0, np.int64)]
+        counts = [np.zeros(1, np.int64)]
+        relationships = [np.empty(0, np.int32)]
+        neighbours = [np.empty(0, np.int32)]
         start: int | None = 0
         while start is not None:
             nodes, start = whole.alive.scan(start, _PIECE_ROWS)

@@ -67,7 +67,9 @@ class ValuesBuilder:
         *,
         floats: bool = False,
     ) -> None:
-        self._name, self._budget, self._unfit = name, budget, unfit
+        self._name = name
+        self._budget = budget
+        self._unfit = unfit
         self._vector_type = np.float64 if floats else None
         self._pages: list[tuple[Array, Values]] = []  # (node positions, their values)
 
@@ -85,7 +87,8 @@ class ValuesBuilder:
         missing = values.null_mask()
         if default is not None and missing.any():
             self.put(positions[missing], Vector.constant(default, int(missing.sum())))
-        positions, values = positions[~missing], values.take(~missing)
+        positions = positions[~missing]
+        values = values.take(~missing)
         self._budget.charge(16 * len(positions))
         if not len(positions):
             return
@@ -136,7 +139,8 @@ class ValuesBuilder:
             return found.compress(chosen)
         places = np.concatenate([places for places, _ in lists])
         sizes = np.concatenate([page.lengths for _, page in lists])
-        lengths, starts = np.full(len(chosen), -1, np.int32), np.zeros(len(chosen), np.int64)
+        lengths = np.full(len(chosen), -1, np.int32)
+        starts = np.zeros(len(chosen), np.int64)
         lengths[places], starts[places] = sizes, np.cumsum(sizes) - sizes
         items = _joined([page.items for _, page in lists])
         if (np.diff(places) <= 0).any() or not chosen[places].all():

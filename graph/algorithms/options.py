@@ -100,7 +100,8 @@ def _graph(value: Any) -> tuple[tuple[int, ...], tuple[int, ...]] | None:
     """Convert a subgraph option to its node ids and relationship ids; None if it is invalid."""
     if not isinstance(value, Mapping):
         return None
-    nodes, edges = value.get("nodes"), value.get("edges")
+    nodes = value.get("nodes")
+    edges = value.get("edges")
     if not isinstance(nodes, list) or not isinstance(edges, list):
         return None
     if {type(v) for v in nodes} - {NodeRef} or {type(v) for v in edges} - {RelationshipRef}:

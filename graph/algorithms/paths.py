@@ -61,7 +61,8 @@ def _by_neighbour(graph: Graph, options: Options, budget: Budget) -> SubgraphNet
 
 def visits(ids: IntArray, tree: SearchTree) -> Columns:
     """Convert a search tree to result columns. The tree's nodes are indexes into ``ids``."""
-    nodes, parents = ids[tree.nodes], tree.links.parents
+    nodes = ids[tree.nodes]
+    parents = tree.links.parents
     return {"node": nodes, "depth": tree.depths, "parent": (nodes[parents], parents >= 0)}
 
 
@@ -99,7 +100,8 @@ def shortest_paths(
     """
     network = _weighted(graph, options["direction"], budget)
     search = CheapestPaths(network, np.inf if options["cost"] is None else options["cost"])
-    given, targets = options["sources"], options["targets"]
+    given = options["sources"]
+    targets = options["targets"]
     sources = np.arange(graph.count) if given is None else given
     is_all_pairs = given is None and targets is None
     columns = routes(search, sources, targets, budget, wanted, to_itself=not is_all_pairs)
@@ -124,7 +126,8 @@ def routes(
 
     Nodes and relationships keep the numbering of the searched network.
     """
-    with_paths, held = "path" in wanted or "costs" in wanted, HeldMemory(budget)
+    with_paths = "path" in wanted or "costs" in wanted
+    held = HeldMemory(budget)
     rows: list[tuple[IntArray, IntArray, FloatArray]] = [(NO_IDS, NO_IDS, np.zeros(0))]
     ways: list[tuple[IntArray, IntArray, IntArray, FloatArray]] = [(NO_IDS, *rows[0])]
     for done, tree in enumerate(search.trees(sources, targets)):
@@ -160,10 +163,12 @@ def yens(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
     Raises:
         CypherArgumentError: the source or the target is not one node, or a weight is negative.
     """
-    sources, targets = options["sources"], options["targets"]
+    sources = options["sources"]
+    targets = options["targets"]
     if sources is None or targets is None or len(sources) != 1 or len(targets) != 1:
         raise CypherArgumentError("Yen's algorithm takes one node as source and one as target.")
-    source, target = int(sources[0]), int(targets[0])
+    source = int(sources[0])
+    target = int(targets[0])
     network = _weighted(graph, options["direction"], budget)
     found = []
     for route in islice(cheapest_simple_paths(network, source, target), options["k"]):

@@ -36,7 +36,9 @@ FloatArray = npt.NDArray[np.float64]
 Options = Mapping[str, Any]
 Columns = dict[str, Any]
 
-OUT, IN, BOTH = "OUT", "IN", "BOTH"
+OUT = "OUT"
+IN = "IN"
+BOTH = "BOTH"
 # The number of relationships that are read at a time. It is large enough to amortise the call
 # overhead, and small enough that a heartbeat does not wait for the GIL.
 PAGE_ROWS = 65_536  # randomized: 1..16
@@ -290,7 +292,9 @@ def relationship_pages(
             if not kept.all():
                 if on_left_out is not None:
                     on_left_out(ids[~kept].item(0))
-                near, far, ids = near[kept], far[kept], ids[kept]
+                near = near[kept]
+                far = far[kept]
+                ids = ids[kept]
             yield near, far, {name: read(ids) for name, read in readers.items()}
 
 

@@ -68,7 +68,8 @@ def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[
         start[options["sources"]] = 1 / len(options["sources"])
     damping = options["damping"]
     scores = start
-    iterations, converged = 0, False
+    iterations = 0
+    converged = False
     while iterations < options["iterations"] and not converged:
         budget.check()
         budget.progress = iterations / options["iterations"]
@@ -87,7 +88,8 @@ def _unscaled_pagerank(graph: Graph, options: Options, budget: Budget) -> Column
     only if that exceeds the tolerance. The start counts as an iteration. A node without outgoing
     relationships passes on nothing, and negative weights count as 0.
     """
-    count, damping = graph.count, options["damping"]
+    count = graph.count
+    damping = options["damping"]
     out, passed_on = _transitions(graph, budget, refuses_negative=False)
     shares = np.divide(damping, out, out=np.zeros(count), where=out > 0)
     scores = np.full(count, 1 - damping)
@@ -119,7 +121,8 @@ def _transitions(
     out = np.zeros(graph.count)
     # Cache the pages if they fit in half of the free memory, which speeds up every later pass.
     kept: list[Graph] = []
-    size, room = 0, budget.spare_bytes() // 2
+    size = 0
+    room = budget.spare_bytes() // 2
     for page in graph.pages():
         if refuses_negative and page.weights is not None and (page.weights < 0).any():
             raise CypherArgumentError("PageRank does not support negative weights.")
@@ -172,7 +175,8 @@ def closeness(graph: Graph, options: Options, budget: Budget, wanted: Collection
     it, or 0 if no node reaches it. ``wasserman_faust`` multiplies the score by the fraction of
     nodes that reach it, so that nodes of small components do not rank first.
     """
-    count, direction = graph.count, options["direction"]
+    count = graph.count
+    direction = options["direction"]
     along = graph.rows(direction)
     against = graph.rows({OUT: IN, IN: OUT, BOTH: BOTH}[direction])
     budget.charge(40 * len(along.neighbours) + 48 * count)
@@ -227,7 +231,8 @@ def _pushed(rows: Rows, starts: Any, lengths: Any, words: _Words) -> tuple[Any, 
     targets = rows.neighbours[spans(starts, lengths)]
     given = np.repeat(words, lengths)
     order = np.argsort(targets, kind="stable")
-    targets, given = targets[order], given[order]
+    targets = targets[order]
+    given = given[order]
     begins = np.flatnonzero(run_starts(targets))
     return targets[begins], np.bitwise_or.reduceat(given, begins)
 
@@ -252,7 +257,8 @@ def betweenness(graph: Graph, options: Options, budget: Budget, wanted: Collecti
     matrix = (
         graph.counted(options["direction"]) if is_multigraph else graph.simple(options["direction"])
     )
-    sample, seed = options["sample"], options.get("seed")
+    sample = options["sample"]
+    seed = options.get("seed")
     if sample is None or sample >= count:
         chosen = np.arange(count)
     elif seed is None:
@@ -298,7 +304,9 @@ def _cheapest(graph: Graph, direction: str) -> tuple[Any, FloatArray]:
 
     matrix = graph.matrix(direction).tocoo()
     apart = matrix.row != matrix.col
-    near, far, weights = matrix.row[apart], matrix.col[apart], matrix.data[apart]
+    near = matrix.row[apart]
+    far = matrix.col[apart]
+    weights = matrix.data[apart]
     if bool((weights <= 0).any()):
         raise CypherArgumentError("Betweenness takes only weights that are greater than 0.")
     order = np.argsort(weights)
@@ -324,14 +332,16 @@ def _weighted_dependencies(
     count = matrix.shape[0]
     block = max(1, _BLOCK_CELLS // (matrix.nnz + count + 1))
     budget.charge(64 * (matrix.nnz + count) * min(block, len(sources)))
-    near, far = np.repeat(np.arange(count), np.diff(matrix.indptr)), matrix.indices
+    near = np.repeat(np.arange(count), np.diff(matrix.indptr))
+    far = matrix.indices
     scores = np.zeros(count)
     for start in range(0, len(sources), block):
         budget.check()
         budget.progress = start / len(sources)
         chosen = sources[start : start + block]
         costs = csgraph.dijkstra(matrix, indices=chosen)
-        before, after = costs[:, near], costs[:, far]
+        before = costs[:, near]
+        after = costs[:, far]
         search, edge = np.nonzero((before + matrix.data == after) & (before < after))
         ends = (search * count + near[edge], search * count + far[edge])
         acyclic = sparse.csr_array((ways[edge], ends), shape=(costs.size, costs.size))
@@ -346,9 +356,11 @@ def _accumulated(acyclic: Any, first: npt.NDArray[Any], budget: Budget) -> Float
     """Count the paths from ``first`` in topological order, and add up dependencies in reverse."""
     size = acyclic.shape[0]
     waiting = np.bincount(acyclic.indices, minlength=size)
-    paths, found = np.zeros(size), np.zeros(size)
+    paths = np.zeros(size)
+    found = np.zeros(size)
     paths[first] = 1
-    front, steps = first, []
+    front = first
+    steps = []
     while len(front):
         budget.check()
         starts = acyclic.indptr[front]
@@ -374,7 +386,8 @@ class _SearchBatch:
     """
 
     def __init__(self, matrix: Any, against: Any, sources: npt.NDArray[Any]) -> None:
-        self.matrix, self.against = matrix, against
+        self.matrix = matrix
+        self.against = against
         self.width = len(sources)
         self.shape = (matrix.shape[0], self.width)
         cells = matrix.shape[0] * self.width
@@ -426,7 +439,8 @@ class _SearchBatch:
             return cells, paths[cells]
         targets = self._targets(front, starts, lengths)
         new = self.levels[targets] < 0
-        targets, given = targets[new], np.repeat(self.paths[front], lengths)[new]
+        targets = targets[new]
+        given = np.repeat(self.paths[front], lengths)[new]
         cells, places = numbered(targets)
         return cells, _sums(places, given, len(cells))
 

@@ -31,8 +31,11 @@ def sample_neighbourhoods(
     Returns four arrays: all nodes, starting with the given ones; the sampled relationships; and for
     each relationship, the index of the sampled neighbour and that of the expanded node.
     """
-    rng, done = np.random.default_rng(seed), 0
-    relationships, sources, targets = [_EMPTY], [_EMPTY], [_EMPTY]
+    rng = np.random.default_rng(seed)
+    done = 0
+    relationships = [_EMPTY]
+    sources = [_EMPTY]
+    targets = [_EMPTY]
     for fan_out in fan_outs:
         if done == len(nodes):
             break
@@ -78,14 +81,16 @@ def _draw(
 def random_walks(graph: Neighbours, nodes: IntArray, steps: int, seed: int) -> IntArray:
     """Return one walk per start node, as a row of ``steps + 1`` ids; -1 follows a dead end."""
     graph.budget.charge((_ROW_BYTES + 8 * steps) * len(nodes))
-    rng, lists = np.random.default_rng(seed), None
+    rng = np.random.default_rng(seed)
+    lists = None
     walks = np.full((steps + 1, len(nodes)), -1, np.int64)
     walks[0], walking = nodes, np.arange(len(nodes))
     for row in walks[1:]:
         if not len(nodes):
             break
         graph.budget.check()
-        draws, lists = rng.random(len(nodes)), lists or graph.flat()
+        draws = rng.random(len(nodes))
+        lists = lists or graph.flat()
         nodes, goes_on = _step(lists, nodes, draws) if lists else _step_slowly(graph, nodes, draws)
         if goes_on is not None:
             walking = walking[goes_on]

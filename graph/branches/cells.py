@@ -83,11 +83,14 @@ def _changed_sparse(
     """For ``old`` and for ``new``, list the (ids, name numbers) of the cells that may differ."""
     nothing: IntArray = np.empty(0, dtype=np.int64)
     sides = [[(nothing, nothing)], [(nothing, nothing)]]
-    before, after, empty = old.chunks.copy(), new.chunks.copy(), SparseChunk(None, NO_ROWS)
+    before = old.chunks.copy()
+    after = new.chunks.copy()
+    empty = SparseChunk(None, NO_ROWS)
     diverged = _first_difference(old.heap, new.heap)
     repacked = packings[0].differences(packings[1])
     for number in sorted(before.keys() | after.keys()):
-        first, second = before.get(number, empty), after.get(number, empty)
+        first = before.get(number, empty)
+        second = after.get(number, empty)
         # Skip a shared chunk, unless it was opened from blocks and the two catalogs number their
         # names differently. The same bytes may then stand for different labels or keys.
         if first is second and (renamed is None or first.stored is None):
@@ -112,7 +115,8 @@ def _changed_sparse(
 
 
 def _are_stored_alike(first: SparseChunk, second: SparseChunk) -> bool:
-    one, other = first.rows.block, second.rows.block
+    one = first.rows.block
+    other = second.rows.block
     if one is None or other is None or one.name != other.name:
         return False
     return first.edits().encode() == second.edits().encode()
@@ -133,7 +137,8 @@ def changed_cells(
         diverged = _first_difference(old.heap, new.heap)
     repacked = packings[0].differences(packings[1])
     for number in sorted(before.keys() | after.keys()):
-        first, second = before.get(number), after.get(number)
+        first = before.get(number)
+        second = after.get(number)
         if first is second:
             continue
         if first is None or second is None or number in repacked:
@@ -154,7 +159,8 @@ def _first_difference(first: Heap, second: Heap) -> int | None:
     """
     if first is second:
         return None
-    start, stop = 1, min(first.filled(), second.filled())
+    start = 1
+    stop = min(first.filled(), second.filled())
     for one, other in zip(first.written.pages, second.written.pages, strict=False):
         if one.block.name != other.block.name:
             break
@@ -170,7 +176,8 @@ def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> boo
     """Whether digests, or stored blocks and patches, prove two chunks equal. No cell is read."""
     if first.digest is not None and first.digest == second.digest:
         return True
-    one, other = first.stored, second.stored
+    one = first.stored
+    other = second.stored
     if one is None or other is None or not one_heap:
         return False
     return (one.base.name, one.patch) == (other.base.name, other.patch)
@@ -181,7 +188,8 @@ def _changed_offsets(first: CellChunk, second: CellChunk, diverged: int | None) 
     other_patch, other_arrays = second.layers()
     if arrays is other_arrays and diverged is None:
         return differing_offsets(patch, other_patch)
-    arrays, other_arrays = first.arrays, second.arrays
+    arrays = first.arrays
+    other_arrays = second.arrays
     differs = np.logical_or.reduce([a != b for a, b in zip(arrays, other_arrays, strict=True)])
     if diverged is not None:
         differs |= (arrays[0] >= STRING) & (arrays[1] >= diverged)

@@ -65,7 +65,8 @@ class Diff(Struct, frozen=True):
         With ``restrictions``, each side is what that user sees, and equal sides give no row.
         """
         old, new = (restricted(root, restrictions, writes=False) for root in (self.old, self.new))
-        before, after = rules_of(old), rules_of(new)
+        before = rules_of(old)
+        after = rules_of(new)
         for name in sorted(before.keys() | after.keys()):
             if before.get(name) != after.get(name):
                 yield DiffRow(before.get(name), after.get(name))
@@ -130,7 +131,8 @@ def _entity_diff(
             properties[key] = ids
     existence = (old.alive, new.alive) if of_nodes else (old.table, new.table)
     ids = changed_cells(existence[0], existence[1], check, (before.packing, after.packing))
-    were, are = alive(old, ids, of_nodes), alive(new, ids, of_nodes)
+    were = alive(old, ids, of_nodes)
+    are = alive(new, ids, of_nodes)
     return EntityDiff(ids[are & ~were], ids[were & ~are], properties, labels)
 
 

@@ -152,9 +152,11 @@ def merge(
     ``assigned`` makes the merge a revert, and has what the parent's later commits have set.
     ``has_undone`` says whether the parent has had a revert or a reset. It is seldom called.
     """
-    sides, changed = Sides(base, parent, branch), diff(base, branch, check)
+    sides = Sides(base, parent, branch)
+    changed = diff(base, branch, check)
     visible = VisibleChanges(sides, restrictions)
-    nodes, relationships = visible.of(changed.nodes, True), visible.of(changed.relationships, False)
+    nodes = visible.of(changed.nodes, True)
+    relationships = visible.of(changed.relationships, False)
     planned = BranchMerge(sides, visible, winner, check, is_revert=assigned is not None)
     work = _Merger(planned, assigned or Assignments(), has_undone)
     work.schema()
@@ -197,7 +199,9 @@ class _Merger:
         self._assigned = assigned
         self.shared = Assignments()  # the changes that both sides have made
         self._base, self._parent, self._branch = planned.sides
-        self._planned, self._check, self._data = planned, planned.check, planned.data
+        self._planned = planned
+        self._check = planned.check
+        self._data = planned.data
         self._branch_wins = planned.winner is not None and planned.winner.side is Side.BRANCH
 
     def _conflicts(
@@ -226,9 +230,12 @@ class _Merger:
         planned = self._planned
         base, parent, branch = map(rules_of, planned.sides)
         added = [rule for name, rule in parent.items() if rule != base.get(name)]
-        kept, defined = dict(parent), []
+        kept = dict(parent)
+        defined = []
         for name in base | branch:
-            old, ours, theirs = base.get(name), parent.get(name), branch.get(name)
+            old = base.get(name)
+            ours = parent.get(name)
+            theirs = branch.get(name)
             if theirs == ours != old:
                 self.shared.rules.add(name)
             if theirs in (old, ours):
@@ -409,7 +416,10 @@ class _Merger:
 
     def change(self, changed: EntityDiff, of_nodes: bool, left_out: IntArray) -> None:
         """Merge the branch's changes to properties and labels, except for the ids ``left_out``."""
-        base, parent, branch, data = self._base, self._parent, self._branch, self._data
+        base = self._base
+        parent = self._parent
+        branch = self._branch
+        data = self._data
         for label, ids in changed.labels.items():
             has = branch.has_label(ids, label)
             column = Column(True, "label", label)
@@ -451,7 +461,8 @@ class _Merger:
             needed = _union(self._held(nodes, True), *parent.relationship_ends(held))
             stays = np.isin(nodes, needed)
             held = _union(held, self._incident(parent, nodes[stays]))
-            nodes, relationships = nodes[~stays], _without(relationships, held)
+            nodes = nodes[~stays]
+            relationships = _without(relationships, held)
         deleted = _union(relationships, self._incident(parent, nodes))
         for ids in pages(deleted, _RELATIONSHIPS_PER_STEP):
             self._data.delete_relationships(ids)

@@ -54,7 +54,8 @@ def check_constraints(planned: BranchMerge) -> None:
     parent = planned.sides.parent
     if not (planned.constraints or parent.schema.is_closed or planned.twins):
         return
-    merged, dropped = parent.fork(), WriteSet()
+    merged = parent.fork()
+    dropped = WriteSet()
     for rule in sorted(parent.schema.constraints.values(), key=lambda one: not one.is_dependent):
         drop_rule(dropped, rule)
     for index in parent.indexes():
@@ -62,13 +63,15 @@ def check_constraints(planned: BranchMerge) -> None:
             drop_rule(dropped, index)
     merged.apply(dropped)
     merged.apply(planned.data)
-    found, rounds = list(_violations(planned, merged)), 0
+    found = list(_violations(planned, merged))
+    rounds = 0
     while planned.winner is not None and rounds < _ROUNDS_MAX:
         resolution = _Resolution(planned, planned.winner, merged).of(found, rounds == 0)
         if resolution.empty:
             break
         merged.apply(resolution)
-        found, rounds = list(_violations(planned, merged)), rounds + 1
+        found = list(_violations(planned, merged))
+        rounds = rounds + 1
     found += _graph_type_violations(planned, merged)
     planned.add_conflicts(found, len(found))
     if rounds:
@@ -103,7 +106,8 @@ def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
 
 def _graph_type_violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
     """Yield the missing labels, and the undeclared names if the parent's schema is closed."""
-    parent, rules = planned.sides.parent, {rule.name: rule for rule, _ in planned.constraints}
+    parent = planned.sides.parent
+    rules = {rule.name: rule for rule, _ in planned.constraints}
     if parent.schema.is_closed:
         rules[CLOSED_SCHEMA.name] = CLOSED_SCHEMA
     schema = Schema(None, rules)
@@ -146,7 +150,8 @@ def _shared_keys(
 
     The constraint holds in ``side``, from which only the entities ``changed`` differ.
     """
-    index, of_nodes = side.schema.indexes[rule.name], rule.entity == NODE
+    index = side.schema.indexes[rule.name]
+    of_nodes = rule.entity == NODE
 
     def keys_in(root: Root, ids: IntArray) -> Iterator[tuple[int, Any]]:
         for page in pages(ids[root.members(rule, ids)]):
@@ -168,7 +173,8 @@ def _shared_keys(
             continue
         ours, theirs = ([e for e in group if keys.get(e) == key] for keys in (in_parent, in_branch))
         is_duplicate = len(ours) == len(theirs) == 1 and sorted(ours + theirs) == group
-        reason, other = Reason.DUPLICATE if is_duplicate else Reason.CONSTRAINT, (ours or group)[0]
+        reason = Reason.DUPLICATE if is_duplicate else Reason.CONSTRAINT
+        other = (ours or group)[0]
         for each in group:
             if each != other:
                 yield Conflict(reason, of_nodes, each, rule.name, other, rule)
@@ -186,7 +192,9 @@ class _Resolution:
     """
 
     def __init__(self, planned: BranchMerge, winner: Winner, merged: Root) -> None:
-        self._planned, self._winner, self._merged = planned, winner, merged
+        self._planned = planned
+        self._winner = winner
+        self._merged = merged
         self._values: dict[tuple[bool, str], dict[int, Any]] = {}
         self._labels: dict[tuple[bool, str], list[int]] = {}  # (whether to add, label) -> node ids
         self._folded: dict[int, int] = {}  # maps each removed duplicate to its surviving node
@@ -200,7 +208,8 @@ class _Resolution:
         duplicates = [each for each in conflicts if each.reason is Reason.DUPLICATE]
         # Resolve duplicate relationships first, since combining two nodes gives the moved
         # relationships new ids.
-        of_nodes, taken = all(each.of_nodes for each in duplicates), set[int]()
+        of_nodes = all(each.of_nodes for each in duplicates)
+        taken = set[int]()
         for _, is_node, theirs, _, ours, rule in duplicates:
             assert ours is not None and theirs is not None and isinstance(rule, ConstraintInfo)
             if is_node is of_nodes and taken.isdisjoint((ours, theirs)):
@@ -227,7 +236,8 @@ class _Resolution:
             self._fold(winner, loser, overwrites=True)
 
     def _fold(self, source: int, target: int, *, overwrites: bool) -> None:
-        going, staying = self._merged.node(source), self._merged.node(target)
+        going = self._merged.node(source)
+        staying = self._merged.node(target)
         if not self._planned.visible.admits([source, target], going.properties, True):
             return
         self._folded[source] = target
@@ -247,7 +257,8 @@ class _Resolution:
         return set(_shapes(self._merged, ids, self._merged.relationship_ends(ids)))
 
     def _write_set(self) -> WriteSet:
-        data, merged = WriteSet(allows_nested=True), self._merged
+        data = WriteSet(allows_nested=True)
+        merged = self._merged
         for (of_nodes, key), given in self._values.items():
             put = data.set_node_property if of_nodes else data.set_relationship_property
             put(np.array(list(given)), key, Vector.objects(list(given.values())))

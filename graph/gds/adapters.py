@@ -102,7 +102,8 @@ _WEIGHT = option(WEIGHT, "string")
 _ORIENTATION = choice("orientation", "NATURAL", ("NATURAL", "REVERSE", "UNDIRECTED"))
 _SEED = option("seedProperty", "string")
 _CONSECUTIVE = option("consecutiveIds", "boolean", False)
-_SOURCE, _TARGET = option("sourceNode", "any"), option("targetNode", "any")
+_SOURCE = option("sourceNode", "any")
+_TARGET = option("targetNode", "any")
 _RANDOM_SEED = ("randomSeed", {"default": None})
 _ITERATIONS = ("maxIterations", {"high": inf})
 _TOLERANCE = ("tolerance", {"high": inf})
@@ -176,7 +177,9 @@ def _degree(run: Invocation) -> AlgorithmResult:
 )
 def _page_rank(run: Invocation) -> AlgorithmResult:
     scaled = statistics.scaler_of(run.configuration["scaler"])
-    given, sources, biases = run.configuration["sourceNodes"], None, None
+    given = run.configuration["sourceNodes"]
+    sources = None
+    biases = None
     if isinstance(given, list | tuple) and given and all(type(each) is list for each in given):
         if not all(len(each) == 2 and type(each[1]) in (int, float) for each in given):
             raise refusal("`sourceNodes` must be nodes, or pairs of a node and its bias.")
@@ -218,7 +221,8 @@ def _groups(
     """Build a result from each node's group id. ``noun`` is "community" or "component"."""
     _, numbers = numbered(groups)
     sizes = np.bincount(numbers)
-    configuration, stored = run.configuration, f"{noun}Id"
+    configuration = run.configuration
+    stored = f"{noun}Id"
     columns = {
         "nodeId": run.selection.ids,
         stored: numbers if configuration["consecutiveIds"] else groups,
@@ -243,7 +247,9 @@ def _groups(
     size_option="minComponentSize",
 )
 def _components(run: Invocation) -> AlgorithmResult:
-    graph, seeds, threshold = run.graph(), run.seeds(), run.configuration["threshold"]
+    graph = run.graph()
+    seeds = run.seeds()
+    threshold = run.configuration["threshold"]
     if threshold and run.configuration[WEIGHT] is None:
         raise refusal(f"`threshold` needs a `{WEIGHT}`.")
 
@@ -575,7 +581,9 @@ def _all_pairs(run: Invocation) -> AlgorithmResult:
 @GDS_ALGORITHMS.add("bfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
 @GDS_ALGORITHMS.add("dfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
 def _traversal(run: Invocation) -> AlgorithmResult:
-    graph, sources, depth = run.graph(), _source(run), run.configuration["maxDepth"]
+    graph = run.graph()
+    sources = _source(run)
+    depth = run.configuration["maxDepth"]
     targets = graph.ids[run.positions("targetNodes", run.configuration["targetNodes"])]
     if run.entry == "dfs":  # GDS visits the last neighbour first, so reverse the numbering
         last = graph.count - 1

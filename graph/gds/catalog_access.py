@@ -55,7 +55,8 @@ class UserCatalog:
 
     def visible(self) -> list[StoredProjection]:
         """All projections that the caller may see, the oldest first."""
-        user, sees_all = self.identity, self.caller.administers and not self.visibility()
+        user = self.identity
+        sees_all = self.caller.administers and not self.visibility()
         found = [each for each in self._entries.values() if each.owner != DRAFT_OWNER]
         return [each for each in found if sees_all or each.owner == user]
 
@@ -74,7 +75,8 @@ class UserCatalog:
                 "Only administrators who see the whole graph may use the projections of "
                 "other users."
             )
-        found, name_of = self._entries.get((self.identity, name)), self.caller.name_of
+        found = self._entries.get((self.identity, name))
+        name_of = self.caller.name_of
         if found is not None and not owner:
             return found
         others = [each for each in self.visible() if each.name == name]

@@ -58,7 +58,9 @@ def _description(call: Call, stored: StoredProjection) -> dict[str, Any]:
     names = {"graphName": stored.name, "database": call.budget.caller.database}
     if not UserCatalog(call.execution.context).may_read(projection):
         return dict.fromkeys(("degreeDistribution", *_DESCRIPTION)) | names
-    header, nodes, count = projection.header, projection.node_count, projection.relationship_count()
+    header = projection.header
+    nodes = projection.node_count
+    count = projection.relationship_count()
     oriented = _schema(projection)
     plain = {name: each["properties"] for name, each in oriented["relationships"].items()}
     return {
@@ -103,7 +105,8 @@ def _schema(projection: PackedProjection) -> dict[str, Any]:
 
 
 def _degrees(projection: PackedProjection) -> dict[str, Any]:
-    budget, degrees = projection.budget, np.zeros(projection.node_count, dtype=np.int64)
+    budget = projection.budget
+    degrees = np.zeros(projection.node_count, dtype=np.int64)
     used = budget.used_bytes
     for name, part in projection.types.items():
         if part.header["undirected"]:

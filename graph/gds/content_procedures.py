@@ -66,7 +66,8 @@ def _with_constants(chunks: Iterator[Chunk], **constants: str) -> Iterator[Chunk
 def _property_of(projection: PackedProjection, key: str, labels: Any) -> tuple[Array, Array]:
     """Return the positions of the nodes with one of ``labels``, and their values for ``key``."""
     values = projection.values(key)
-    having, names = projection.properties[key].header["labels"], _names("nodeLabels", labels)
+    having = projection.properties[key].header["labels"]
+    names = _names("nodeLabels", labels)
     chosen = having if "*" in names else projection.chosen("node label", projection.labels, names)
     if lacking := [label for label in chosen if label not in having]:
         raise refusal(f"The label `{lacking[0]}` of `{projection.name}` has no property `{key}`.")
@@ -139,7 +140,8 @@ def _one_type(projection: PackedProjection, name: Any) -> str:
 
 def _stream_relationships(call: Call, name: Any, keys: Any, types: Any, given: Any) -> Rows:
     projection, _ = _open(call, name, given)
-    wanted, named = _names("relationshipProperties", keys), _names("relationshipTypes", types)
+    wanted = _names("relationshipProperties", keys)
+    named = _names("relationshipTypes", types)
     chosen: Sequence[str] = projection.chosen("relationship type", projection.types, named)
     # '*' selects the types that have all wanted properties. If no type has them, all are kept, so
     # that reading the first one raises the error.
@@ -192,7 +194,8 @@ def _drop_relationships(call: Call, name: Any, type_name: Any) -> Rows:
 def _to_undirected(call: Call, name: Any, given: Any) -> Rows:
     projection, configuration = _open(call, name, given, *_TO_UNDIRECTED)
     source = _one_type(projection, configuration["relationshipType"])
-    target, way = configuration["mutateRelationshipType"], configuration["aggregation"]
+    target = configuration["mutateRelationshipType"]
+    way = configuration["aggregation"]
     header = projection.types[source].header
     if not target or header["undirected"]:
         raise refusal(
@@ -206,7 +209,8 @@ def _to_undirected(call: Call, name: Any, given: Any) -> Rows:
         raise refusal(f"`aggregation` must be one of {', '.join(AGGREGATIONS)}, not {way!r:.80}.")
     with running(call.execution, "ToUndirected", configuration) as job:
         found = projection.relationships(source, header["properties"])
-        found.undirected, found.aggregated = True, False
+        found.undirected = True
+        found.aggregated = False
         for key in found.properties:
             if ways.get(key) == "COUNT":
                 found.properties[key] = np.ones(len(found.sources))

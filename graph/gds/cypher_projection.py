@@ -63,13 +63,15 @@ class _ProjectedRelationships:
     """Collects the relationships of one type: the ids of their ends, and their properties."""
 
     def __init__(self) -> None:
-        self.sources, self.targets = array("q"), array("q")
+        self.sources = array("q")
+        self.targets = array("q")
         self.values: dict[str, array[float]] = {}
         self.waiting: list[Mapping[str, Any]] = []
 
     def settle(self) -> None:
         """Convert the buffered property maps of the latest relationships to columns."""
-        waiting, self.waiting = self.waiting, []
+        waiting = self.waiting
+        self.waiting = []
         for key in dict.fromkeys(key for each in waiting for key in each):
             column = self.values.setdefault(key, array("d"))
             _pad(column, len(self.sources) - len(waiting))
@@ -139,7 +141,8 @@ class RowCollector:
 
     def settle(self) -> None:
         """Convert the buffered rows to columns. Call this after each chunk."""
-        waiting, self._waiting = self._waiting, []
+        waiting = self._waiting
+        self._waiting = []
         numbers = np.arange(len(self._described) - len(waiting), len(self._described))
         for key in dict.fromkeys(key for each in waiting for key in each):
             builder = self._values.setdefault(key, ValuesBuilder(key, self._budget, unfit_property))
@@ -214,13 +217,15 @@ def _node_ids(values: Vector, what: str) -> tuple[Array, Array, bool]:
     """
     present = ~values.null_mask()
     if values.kind in (Kind.NODE, Kind.INT):
-        ids, are_nodes = values.data, values.kind is Kind.NODE
+        ids = values.data
+        are_nodes = values.kind is Kind.NODE
     else:
         given = boxed(values)
         if {type(each) for each in given} - {NodeRef, int, type(None)}:
             raise refusal(f"The {what} of a projection must be a node or an integer.")
         numbers = [each.id if type(each) is NodeRef else each or 0 for each in given]
-        ids, are_nodes = np.array(numbers, dtype=np.int64), int not in map(type, given)
+        ids = np.array(numbers, dtype=np.int64)
+        are_nodes = int not in map(type, given)
     if (ids[present] < 0).any():
         raise refusal(f"The {what} of a projection must not have a negative id.")
     return ids, present, are_nodes or not present.any()
@@ -267,7 +272,8 @@ class _ProjectionBuilder:
         rows.settle()
 
     def finish(self) -> dict[str, Any]:
-        execution, configuration = self._execution, self._configuration
+        execution = self._execution
+        configuration = self._configuration
         query = configuration["query"] = execution.budget.caller.query
         with running(execution, "Loading", configuration):
             draft = self._rows.draft(configuration["undirectedRelationshipTypes"])

@@ -9,7 +9,8 @@ from rayft.graph.values.vector import Chunk
 
 Rows = Iterable[Mapping[str, Any] | Chunk]
 # The values of ``changes``: a procedure writes to the projection catalog or to the database.
-CATALOG, DATABASE = "catalog", "database"
+CATALOG = "catalog"
+DATABASE = "database"
 
 
 def procedure(

@@ -106,7 +106,8 @@ def aggregated(given: Relationships, ways: Mapping[str, str], budget: Budget) ->
     For COUNT, the values must be 1 or 0 already. GDS merges the two directions of an undirected
     self-loop, so SUM and COUNT take it twice.
     """
-    sources, targets = given.sources, given.targets
+    sources = given.sources
+    targets = given.targets
     if given.undirected:
         sources, targets = np.minimum(sources, targets), np.maximum(sources, targets)
     with budget.reserving(40 * len(sources)):
@@ -114,7 +115,8 @@ def aggregated(given: Relationships, ways: Mapping[str, str], budget: Budget) ->
         order = np.argsort(pairs, kind="stable")
         starts = np.flatnonzero(np.diff(pairs[order], prepend=-1))
     budget.check()
-    first, properties = order[starts], {}
+    first = order[starts]
+    properties = {}
     for name, values in given.properties.items():
         reduction = _REDUCTIONS.get(ways.get(name, ""))
         if reduction is None or not len(starts):

@@ -53,7 +53,8 @@ def _projection(
     configuration = native_configuration(nodes, relationships, rest)
     if node_count is None and count is None:
         node_count, count = counts_of(call.root, configuration)
-    node_count, count = node_count or 0, count or 0
+    node_count = node_count or 0
+    count = count or 0
     node_keys, keys = (
         len({name for entry in configuration[key].values() for name in entry["properties"]})
         for key in ("nodeProjection", "relationshipProjection")
@@ -102,7 +103,8 @@ def estimate_run(
     weights = blank(count) if configuration.get(WEIGHT) else None
     shape = Graph(blank(node_count), blank(count), blank(count), None, weights)
     if ALGORITHMS[algorithm.entry].is_paged(call.budget, *counts):
-        shape, count = Graph(shape.ids, blank(0), blank(0)), 0
+        shape = Graph(shape.ids, blank(0), blank(0))
+        count = 0
     sizes["unpacked graph"] = 8 * node_count + (8 if weights is None else 16) * count
     sizes["algorithm"] = int(Job(algorithm.entry, shape, options, frozenset()).memory_bytes)
     yield _row(call, algorithm.name, counts, sizes, sum(sizes.values()))

@@ -68,7 +68,8 @@ class Invocation:
             return graph
         budget = self.call.budget
         used = budget.used_bytes - (0 if kept is None else kept[2].size_bytes)
-        selection, checked = self.selection, partial(_checked, weight, positive)
+        selection = self.selection
+        checked = partial(_checked, weight, positive)
         count = selection.projection.relationship_count(selection.types)
         if ALGORITHMS[self.entry].is_paged(budget, selection.count, count):
             pages = partial(selection.pages, weight, both_ways=both_ways)
@@ -97,7 +98,8 @@ class Invocation:
         numbers = [each.id if type(each) is NodeRef else each for each in values]
         if not all(type(each) is int for each in numbers):
             raise refusal(f"`{name}` must be given as nodes or their ids, not as {given!r:.80}.")
-        ids, wanted = self.selection.ids, np.array(numbers, dtype=np.int64)
+        ids = self.selection.ids
+        wanted = np.array(numbers, dtype=np.int64)
         places = np.searchsorted(ids, wanted)
         for number, place in zip(numbers, places.tolist(), strict=True):
             if place == len(ids) or ids[place] != number:

@@ -23,7 +23,8 @@ class RunningJob:
 
     def lap_ms(self) -> int:
         """The milliseconds since the job began, or since the last call."""
-        before, self._lap = self._lap, self._budget.seconds()
+        before = self._lap
+        self._lap = self._budget.seconds()
         return int((self._lap - before) * 1000)
 
     def shown(self) -> list[Any]:
@@ -38,7 +39,8 @@ def running(execution: Execution, task: str, configuration: Configuration) -> It
     budget = execution.budget
     if not configuration["jobId"]:
         configuration["jobId"] = f"{execution.context.random.getrandbits(128):032x}"
-    job, show = RunningJob(configuration["jobId"], task, budget), budget.caller.show_job
+    job = RunningJob(configuration["jobId"], task, budget)
+    show = budget.caller.show_job
     budget.progress = 0.0
     show(job)
     try:

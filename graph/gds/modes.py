@@ -69,7 +69,8 @@ class _AlgorithmMode:
             self._not_honoured["writeToResultStore"] = False
 
     def procedures(self) -> Iterator[Procedure]:
-        algorithm, mode = self._algorithm, self._mode
+        algorithm = self._algorithm
+        mode = self._mode
         outputs = dict(algorithm.streamed)
         if mode != "stream":
             outputs = {**algorithm.statistics, **dict.fromkeys(_TIMES, "integer")}
@@ -99,7 +100,8 @@ class _AlgorithmMode:
         return estimate_run(call, self._algorithm, graph, *self._read(given, sized))
 
     def _run(self, call: Call, name: Any, given: Any) -> Rows:
-        algorithm, mode = self._algorithm, self._mode
+        algorithm = self._algorithm
+        mode = self._mode
         configuration, passed = self._read(given, self._required)
         with running(call.execution, algorithm.name, configuration) as job:
             selection = _selection(call, name, configuration)
@@ -119,7 +121,8 @@ class _AlgorithmMode:
             result = algorithm.compute(run)
             held = call.budget.used_bytes - _shared_bytes(call) - used
             times["computeMillis"] = job.lap_ms()
-            call.budget.progress, written = 1.0, 0
+            call.budget.progress = 1.0
+            written = 0
             if mode == "mutate":
                 written, parts = result.mutate(selection, configuration)
                 catalog_access.alter(call.execution, projection.stored, parts)

@@ -150,7 +150,8 @@ def project(
     execution: Execution, name: Any, nodes: Any, relationships: Any, given: Any
 ) -> Iterator[dict[str, Any]]:
     """Make a native projection, and yield the row that describes it."""
-    root, budget = execution.context.root, execution.budget
+    root = execution.context.root
+    budget = execution.budget
     UserCatalog(execution.context).check_free(name)
     configuration = native_configuration(nodes, relationships, given)
     budget.allow_for_graph(*counts_of(root, configuration))
@@ -173,7 +174,8 @@ def project(
 
 
 def _read_nodes(execution: Execution, labels: Entries) -> ProjectionDraft:
-    root, budget = execution.context.root, execution.budget
+    root = execution.context.root
+    budget = execution.budget
     found = {
         name: node_ids(root, None if entry["label"] == "*" else [entry["label"]], budget)
         for name, entry in labels.items()
@@ -260,7 +262,8 @@ def _aggregations(entry: Configuration) -> dict[str, str]:
 
 
 def _read_values(root: GraphReads, entry: Configuration, way: str, ids: Array) -> Array:
-    key, default = entry["property"], entry["defaultValue"]
+    key = entry["property"]
+    default = entry["defaultValue"]
     if key == "*":
         return np.ones(len(ids))
     values = root.relationship_property(ids, key)

@@ -34,7 +34,10 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # The label or type of entities that were projected with '*', or that have none.
 ALL = "__ALL__"
-_GRAPH, _LABEL, PROPERTY, TYPE = "graph", "label:", "property:", "type:"
+_GRAPH = "graph"
+_LABEL = "label:"
+PROPERTY = "property:"
+TYPE = "type:"
 
 
 @dataclass(slots=True)
@@ -107,7 +110,8 @@ def type_part(
     name: str, pages: Iterable[Relationships], node_count: int, state: str, budget: Budget
 ) -> dict[str, bytes]:
     """Encode the part for a relationship type. ``pages`` must not be empty."""
-    sorter, count = Sorter(budget, (("sources", False),)), 0
+    sorter = Sorter(budget, (("sources", False),))
+    count = 0
     for page in pages:
         count += page.count
         ends = {"sources": page.sources, "targets": page.targets}
@@ -119,7 +123,8 @@ def type_part(
             raise LimitError(
                 f"A projected type can have at most {POSITIONS_MAX // 2:,} relationships."
             )
-    degrees, arrays = np.zeros(node_count, np.int32), {"targets": GrowingArray("<i4", budget)}
+    degrees = np.zeros(node_count, np.int32)
+    arrays = {"targets": GrowingArray("<i4", budget)}
     arrays |= {PROPERTY + k: GrowingArray(v.dtype.str, budget) for k, v in page.properties.items()}
     for chunk in sorter.drain(repeat(PAGE_ROWS)):
         np.add.at(degrees, chunk.columns["sources"].data, np.int32(1))
@@ -189,7 +194,8 @@ class PackedProjection:
 
     def relationships(self, name: str, properties: Sequence[str] = ()) -> Relationships:
         """The relationships of a type. Raises ``GraphError`` if it lacks one of ``properties``."""
-        part, budget = self.types[name], self.budget
+        part = self.types[name]
+        budget = self.budget
         for key in properties:
             self.chosen(f"property of `{name}`", part.header["properties"], (key,), wildcard=False)
         size_bytes = 8 * (1 + len(properties)) * part.shape("targets")[0]
@@ -206,13 +212,15 @@ class PackedProjection:
 
     def pages(self, name: str, weight: str | None) -> Iterator[Graph]:
         """Like ``relationships``, but only a page of them is unpacked at a time."""
-        part, budget = self.types[name], self.budget
+        part = self.types[name]
+        budget = self.budget
         weights: Iterator[Array | None] = repeat(None)
         if weight is not None:
             known = part.header["properties"]
             self.chosen(f"property of `{name}`", known, (weight,), wildcard=False)
             weights = part.pages(PROPERTY + weight, PAGE_ROWS)
-        degrees, targets = part.array("degrees", budget), part.pages("targets", PAGE_ROWS)
+        degrees = part.array("degrees", budget)
+        targets = part.pages("targets", PAGE_ROWS)
         for rows, _, counts in segments(degrees, repeat(PAGE_ROWS)):
             budget.check()
             sources = np.arange(rows.start, rows.stop, dtype=np.int32).repeat(counts)
@@ -279,7 +287,8 @@ class ProjectionSubset:
                     kept = (near != far) | (not (is_back and header["aggregated"]))
                     if places is not None:
                         kept &= self.members[near] & self.members[far]
-                        near, far = places[near], places[far]
+                        near = places[near]
+                        far = places[far]
                     weights = None if page.weights is None else page.weights[kept]
                     yield Graph(self.ids, near[kept], far[kept], None, weights)
 
@@ -299,7 +308,8 @@ class ProjectionSubset:
         targets = np.concatenate([each.targets for each in found])
         if not self._whole:
             places = np.cumsum(self.members, dtype=np.int32) - 1
-            sources, targets = places[sources], places[targets]
+            sources = places[sources]
+            targets = places[targets]
         weights = None
         if weight is not None:
             weights = np.concatenate([np.empty(0), *[r.properties[weight] for r in found[1:]]])

@@ -34,7 +34,9 @@ class GrowingArray:
     """A one-dimensional array that is appended to in pieces, and kept compressed."""
 
     def __init__(self, dtype: str, budget: Budget) -> None:
-        self.dtype, self.shape, self._budget = np.dtype(dtype), (0,), budget
+        self.dtype = np.dtype(dtype)
+        self.shape = (0,)
+        self._budget = budget
         self._waiting: Array = np.empty(0, dtype)
         self._planes: list[deque[bytes]] = [deque() for _ in range(self.dtype.itemsize)]
 
@@ -45,7 +47,8 @@ class GrowingArray:
             self._compress()
 
     def _compress(self) -> None:
-        piece, self._waiting = self._waiting, self._waiting[:0]
+        piece = self._waiting
+        self._waiting = self._waiting[:0]
         for held, plane in zip(self._planes, _planes(piece, self.dtype), strict=True):
             held.append(zstandard.compress(plane.data, _LEVEL))
             self._budget.charge(len(held[-1]))
@@ -73,7 +76,8 @@ def pack(
     header: Mapping[str, Any], arrays: Mapping[str, Array | GrowingArray], budget: Budget
 ) -> bytes:
     """Encode a part, and charge its size. ``header`` holds values that JSON can express."""
-    stored, listed = [], []
+    stored = []
+    listed = []
     for name, array in arrays.items():
         budget.check()
         dtype = array.dtype.newbyteorder("<")

@@ -124,13 +124,15 @@ class NodeResult(AlgorithmResult):
             )
 
     def write(self, call: Call, configuration: Configuration) -> int:
-        key, columns = configuration["writeProperty"], self.columns
+        key = configuration["writeProperty"]
+        columns = self.columns
         return write_node_properties(call, [(columns["nodeId"], key, columns[self.stored])])
 
     def mutate(
         self, selection: ProjectionSubset, configuration: Configuration
     ) -> tuple[int, dict[str, bytes]]:
-        name, values = configuration["mutateProperty"], self.columns[self.stored]
+        name = configuration["mutateProperty"]
+        values = self.columns[self.stored]
         budget = selection.projection.budget
         return len(values), property_part(name, selection.labels, values, MUTATED, budget)
 
@@ -147,7 +149,8 @@ class PairResult(AlgorithmResult):
     def _relationships(
         self, mode: str, configuration: Configuration
     ) -> tuple[Array, Array, dict[str, Array]]:
-        columns, key = self.columns, configuration[f"{mode}Property"]
+        columns = self.columns
+        key = configuration[f"{mode}Property"]
         return columns["node1"], columns["node2"], {key: columns["similarity"]}
 
 

@@ -94,7 +94,8 @@ class _Table(NamedTuple):
 
 def _write(call: Call, tables: list[_Table]) -> int:
     """Write tables, or leave them to the caller in parts. Return the number of rows written."""
-    parts, bytes_max = call.budget.write_parts, call.budget.write_bytes_max
+    parts = call.budget.write_parts
+    bytes_max = call.budget.write_bytes_max
     tables = [table for table in tables if len(table.ends[0])]
     if parts is not None and bytes_max is not None:
         root = call.changes.root
@@ -108,7 +109,8 @@ def _write(call: Call, tables: list[_Table]) -> int:
 
 
 def _parts(table: _Table, rows_max: int, root: Root) -> Iterator[WritePart]:
-    count, size = len(table.ends[0]), min(table.pieces()[0].stop, rows_max)
+    count = len(table.ends[0])
+    size = min(table.pieces()[0].stop, rows_max)
     for start in range(0, count, rows_max):
         stop = min(start + rows_max, count)
         kept = [root.nodes_alive(ids[start:stop]) for ids in table.ends]
@@ -143,7 +145,8 @@ def write_relationships(
     def step(root: Root, allocator: IdAllocator, rows: slice) -> WriteSet:
         kept = root.nodes_alive(sources[rows]) & root.nodes_alive(targets[rows])
         count = int(np.count_nonzero(kept))
-        first, made = allocator.relationships(count), WriteSet()
+        first = allocator.relationships(count)
+        made = WriteSet()
         columns = {
             key: node_values.as_vector(values[rows][kept]) for key, values in properties.items()
         }
@@ -176,7 +179,8 @@ def without_deleted_nodes(write_set: WriteSet, root: Root) -> WriteSet:
         isinstance(s, CreateNodes | NewNode) for s in write_set.steps
     ):
         return write_set
-    steps, changed = [], False
+    steps = []
+    changed = False
     for step in write_set.steps:
         if is_blind_step(step) and not (alive := root.nodes_alive(step.ids)).all():
             changed = True

@@ -197,8 +197,10 @@ def _entries(piece: Chunked, packing: Packing, rows: _Rows, scan: _Scan) -> IntA
 def _of_packed_chunk(piece: Chunked, arrays: Arrays, pack: Pack) -> bytes:
     """Hash the chunks that a packed chunk would unpack to. Return their numbers and digests."""
     held = arrays[0].nonzero()[0]
-    ids, fields = pack.ids.take(held), [array.take(held) for array in arrays]
-    numbers, offsets = ids >> CHUNK_BITS, ids & CHUNK_MASK
+    ids = pack.ids.take(held)
+    fields = [array.take(held) for array in arrays]
+    numbers = ids >> CHUNK_BITS
+    offsets = ids & CHUNK_MASK
     starts = np.diff(numbers, prepend=-1).nonzero()[0]
     if isinstance(piece, Column | Bitmap):
         heap = piece.heap if isinstance(piece, Column) else None
@@ -219,7 +221,8 @@ def _of_relationship_ranges(starts: IntArray, columns: IntArray) -> Iterator[byt
 
 def _table(state: _Hash, table: CellTable[Any], names: int, scan: _Scan) -> None:
     """Hash each key's or label's cell count and chunk digests. ``names`` is the catalog's size."""
-    is_labels, counts = isinstance(table, Labels), np.zeros(names, "<i8")
+    is_labels = isinstance(table, Labels)
+    counts = np.zeros(names, "<i8")
     parts = [np.empty((0, 4), "<i8")]
     sparse_names, totals = table.sparse.all_totals()
     counts[sparse_names] = totals
@@ -235,7 +238,8 @@ def _table(state: _Hash, table: CellTable[Any], names: int, scan: _Scan) -> None
     entries = np.concatenate(parts)  # rows of (key or label id, chunk number, digest)
     entries = entries[np.lexsort((entries[:, 1], entries[:, 0]))]
     lengths = np.bincount(entries[:, 0], minlength=names)
-    heads, starts = np.column_stack([counts, lengths]).ravel(), 3 * (lengths.cumsum() - lengths)
+    heads = np.column_stack([counts, lengths]).ravel()
+    starts = 3 * (lengths.cumsum() - lengths)
     state.update(np.insert(entries[:, 1:].ravel(), starts.repeat(2), heads).tobytes())
 
 
@@ -249,13 +253,15 @@ def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew
     kept: IntArray | None = None if anew else chunk.digests
     if kept is not None and is_hashed:
         return kept
-    arrays, found = chunk.arrays(), bytearray()
+    arrays = chunk.arrays()
+    found = bytearray()
     if kept is not None:
         edited = chunk.edits().names
         found += kept[~np.isin(kept[:, 0], edited)].tobytes()
         arrays = arrays.take(np.isin(arrays.names, edited))
     arrays = arrays.take(arrays.names.argsort(kind="stable"))
-    ids, names = table.packing.ids_in(number, arrays.offsets), arrays.names.astype(np.int64)
+    ids = table.packing.ids_in(number, arrays.offsets)
+    names = arrays.names.astype(np.int64)
     numbers = ids >> CHUNK_BITS
     starts = (np.diff(names, prepend=-1) | np.diff(numbers, prepend=-1)).nonzero()[0]
     hashed = _of_ranges(starts, ids & CHUNK_MASK, arrays.tags, arrays.cells, heap)
@@ -276,7 +282,8 @@ def _of_ranges(
         if sizes_of(heap, numbers).sum() <= _HELD_BYTES_MAX:
             values = heap.peek(numbers).tolist()
     for start, stop in pairwise([*starts.tolist(), len(tags)]):
-        state, all_tags = hashlib.blake2b(digest_size=DIGEST_BYTES), np.zeros(CHUNK_IDS, np.uint8)
+        state = hashlib.blake2b(digest_size=DIGEST_BYTES)
+        all_tags = np.zeros(CHUNK_IDS, np.uint8)
         all_tags[offsets[start:stop]] = some = tags[start:stop]
         state.update((np.packbits(all_tags) if heap is None else all_tags).tobytes())
         if values is not None:
@@ -337,7 +344,8 @@ def _float_lists(state: _Hash, heap: Heap, numbers: IntArray) -> bool:
 
     Returns False, and feeds nothing, unless all values are packed lists of one length.
     """
-    batches, widths = [numbers[part] for part in portions(sizes_of(heap, numbers))], set()
+    batches = [numbers[part] for part in portions(sizes_of(heap, numbers))]
+    widths = set()
     for batch in batches:
         if (matrix := heap_matrix(heap, batch)) is None:
             return False

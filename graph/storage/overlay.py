@@ -110,7 +110,8 @@ class Overlay:
         self.write_set = WriteSet([], [], allows_nested=allows_nested)
         self.counters = Counters()
         self._changed = False
-        self._nodes, self._relationships = _EntityOverlay(), _EntityOverlay()
+        self._nodes = _EntityOverlay()
+        self._relationships = _EntityOverlay()
         # Maps a node, then a label, to True if the label was added and False if it was removed.
         self._labels: dict[int, dict[str, bool]] = {}
         # Maps a label to the nodes that were given it. A node stays listed even if it loses it.

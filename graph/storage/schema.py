@@ -55,11 +55,25 @@ if TYPE_CHECKING:
     from rayft.graph.storage.index.entries import Index
 
 
-NODE, RELATIONSHIP = "node", "relationship"
-LABEL, LOOKUP, RANGE, TEXT, POINT = "label", "lookup", "range", "text", "point"
-VECTOR, FULLTEXT, TTL = "vector", "fulltext", "ttl"
-UNIQUE, EXISTS, KEY, TYPE = "unique", "exists", "key", "type"
-IMPLIED, SOURCE, TARGET, DECLARED, CLOSED = "implied", "source", "target", "declared", "closed"
+NODE = "node"
+RELATIONSHIP = "relationship"
+LABEL = "label"
+LOOKUP = "lookup"
+RANGE = "range"
+TEXT = "text"
+POINT = "point"
+VECTOR = "vector"
+FULLTEXT = "fulltext"
+TTL = "ttl"
+UNIQUE = "unique"
+EXISTS = "exists"
+KEY = "key"
+TYPE = "type"
+IMPLIED = "implied"
+SOURCE = "source"
+TARGET = "target"
+DECLARED = "declared"
+CLOSED = "closed"
 # Indexes that only procedures and SEARCH use; the planner never chooses them.
 SEARCHED = (VECTOR, FULLTEXT)
 WITH_OPTIONS = (*SEARCHED, TTL)
@@ -306,7 +320,9 @@ class Schema:
         self.vectors: tuple[Index, ...] = ()
         self.guarded = Guarded({}, {}, {}, {})
         self.guarded_unique = Guarded({}, {}, {}, {})  # counts only uniqueness and key constraints
-        self.count, self.key, self.has_required = 0, 0, False
+        self.count = 0
+        self.key = 0
+        self.has_required = False
         self._last_place = self._required_count = self.dependent_count = 0
         self.key_constraint_count = 0
         self.enforcing: MutableMapping[str, tuple[ConstraintInfo, ...]] = {}
@@ -329,7 +345,8 @@ class Schema:
         twin._described, twin._rules = forked(self._described), forked(self._rules)
         twin.guarded = Guarded(*map(forked, self.guarded))
         twin.guarded_unique = Guarded(*map(forked, self.guarded_unique))
-        twin.enforcing, twin._declarations = forked(self.enforcing), {}
+        twin.enforcing = forked(self.enforcing)
+        twin._declarations = {}
         return twin
 
     def _add_index(self, index: Index) -> None:

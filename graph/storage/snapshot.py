@@ -260,7 +260,8 @@ def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
     if len(parts) == 1:
         yield encoded(numbers)
         return
-    head, length_bytes = encoded(numbers[:0]), 4 if kind is Kind.STRING else 0
+    head = encoded(numbers[:0])
+    length_bytes = 4 if kind is Kind.STRING else 0
     yield head
     if length_bytes:  # the lengths of all strings come first
         for some in parts:
@@ -454,7 +455,8 @@ class _SnapshotLoader:
             data = reader.raw(reader.end - reader.position)
             self.root.triggers = self.root.triggers.with_part(data)
         else:
-            root, of_nodes = self.root, tag == _Tag.NODE_COLUMN
+            root = self.root
+            of_nodes = tag == _Tag.NODE_COLUMN
             columns = root.own_node_columns() if of_nodes else root.own_relationship_columns()
             self._property(columns, _name(reader, root.key_names), reader)
         if reader.position != reader.end:
@@ -465,7 +467,9 @@ class _SnapshotLoader:
         root.next_node_id, root.next_relationship_id = reader.i64(), reader.i64()
         if not (0 <= root.next_node_id <= ID_MAX and 0 <= root.next_relationship_id <= ID_MAX):
             raise CorruptionError("the counter for new node or relationship ids is out of range")
-        labels, types, keys = _get_texts(reader), _get_texts(reader), _get_texts(reader)
+        labels = _get_texts(reader)
+        types = _get_texts(reader)
+        keys = _get_texts(reader)
         root.add_names(labels, types, keys)
         if [len(root.label_names), len(root.type_names), len(root.key_names)] != [
             len(labels),
@@ -525,12 +529,14 @@ class _SnapshotLoader:
         if np.count_nonzero(tags) > DENSE_CELLS_MIN * len(numbers):
             self._column(columns.array_to_load(key), numbers, tags, reader)
             return
-        rows, chunks = np.flatnonzero(tags), np.array(numbers, dtype=np.int64)
+        rows = np.flatnonzero(tags)
+        chunks = np.array(numbers, dtype=np.int64)
         if not all(number < ID_MAX >> CHUNK_BITS for number in numbers) or len({*numbers}) < len(
             numbers
         ):
             raise CorruptionError("a chunk occurs twice or is out of range")
-        ids, held = (chunks[rows >> CHUNK_BITS] << CHUNK_BITS) + rows % CHUNK_IDS, TaggedCells()
+        ids = (chunks[rows >> CHUNK_BITS] << CHUNK_BITS) + rows % CHUNK_IDS
+        held = TaggedCells()
         cells = _read_cells(held, tags[rows], reader)
         if columns.write(key, ids, held.vector_of(tags[rows], cells)):
             raise CorruptionError("an entity has a property twice")

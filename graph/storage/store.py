@@ -90,13 +90,15 @@ class Root(SingleReads):
         """
         if not (write_set.projections or write_set.triggers or write_set.sources):
             return apply(self, write_set, partial)
-        projections, triggers = self.projections, self.triggers
+        projections = self.projections
+        triggers = self.triggers
         if write_set.projections:
             projections = projections.changed(write_set.projections)
         if write_set.triggers:
             triggers = triggers.changed(write_set.triggers)
         counters = apply(self, write_set, partial) if write_set.steps else Counters()
-        self.projections, self.triggers = projections, triggers
+        self.projections = projections
+        self.triggers = triggers
         if write_set.sources:
             self.sources = self.sources.changed(write_set.sources)
         return counters

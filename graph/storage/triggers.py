@@ -76,7 +76,8 @@ class Backlog(Struct, frozen=True, array_like=True):
         return Backlog(pages, self.count + 1, self.size_bytes + len(firing.events))
 
     def without_first(self) -> Backlog:
-        rest, later = self.pages[0][1:], self.pages[1:]
+        rest = self.pages[0][1:]
+        later = self.pages[1:]
         pages = (rest, *later) if rest else later
         return Backlog(pages, self.count - 1, self.size_bytes - len(self.first.events))
 

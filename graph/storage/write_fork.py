@@ -56,7 +56,8 @@ class WriteFork:
     def _commutes_with(self, write_set: WriteSet) -> bool:
         if self._changes_catalog and write_set.projections:
             return False
-        own, other = self._steps, write_set.steps
+        own = self._steps
+        other = write_set.steps
         return not (_may_meet(self._blind_keys, other) or _may_meet(_blind_keys(other), own))
 
     def in_place_of(self, head: Root) -> Root | None:

@@ -425,7 +425,9 @@ class WriteSet:
         targets: npt.ArrayLike,
         properties: dict[str, Vector],
     ) -> None:
-        rows, starts, ends = _ids(ids), _ids(sources), _ids(targets)
+        rows = _ids(ids)
+        starts = _ids(sources)
+        ends = _ids(targets)
         if not len(rows) == len(starts) == len(ends):
             raise GraphError(
                 f"{len(rows)} relationships need as many sources and targets, but got "

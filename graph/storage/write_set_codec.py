@@ -114,7 +114,9 @@ _INT_DTYPES = (np.dtype("<i1"), np.dtype("<i2"), np.dtype("<i4"), np.dtype("<i8"
 _NARROW_ROWS_MIN = 16  # randomized: 1..4
 # The header of a one-row column: its kind, the flag for no nulls, and other constant fields.
 _INTEGER_HEAD = bytes([Kind.INT, 0, len(_INT_DTYPES) - 1])
-_STRING_KIND, _FLOAT_KIND, _OBJECT_KIND = int(Kind.STRING), int(Kind.FLOAT), int(Kind.OBJECT)
+_STRING_KIND = int(Kind.STRING)
+_FLOAT_KIND = int(Kind.FLOAT)
+_OBJECT_KIND = int(Kind.OBJECT)
 _ONE_ID = bytes([_RANGE]) + _U32.pack(1)
 
 _ColumnWriter = Callable[[bytearray, Vector], None]
@@ -145,8 +147,12 @@ _CHANGE_TAGS: dict[type, int] = {
     RelationshipDeleted: _TAGS[DeleteRelationships],
 }
 _CHANGE_TYPES = {tag: kind for kind, tag in _CHANGE_TAGS.items()}
-_LATER_INDEX, _LATER_CONSTRAINT, _SEARCHED_INDEX = 13, 14, 15
-_CAPTURE, _LOG_SETTINGS, _CATALOG_CHANGE = 16, 17, 18
+_LATER_INDEX = 13
+_LATER_CONSTRAINT = 14
+_SEARCHED_INDEX = 15
+_CAPTURE = 16
+_LOG_SETTINGS = 17
+_CATALOG_CHANGE = 18
 _TRIGGER_CHANGE = 24
 _DEPENDENT_CONSTRAINT = 25
 _RESTORES_RELATIONSHIPS = 26
@@ -382,7 +388,9 @@ class _MatrixWriter:
 
     def pieces(self, out: bytearray) -> list[_Piece]:
         """Return the parts of ``out``, with the matrix data between them."""
-        view, start, pieces = memoryview(out), 0, list[_Piece]()
+        view = memoryview(out)
+        start = 0
+        pieces = list[_Piece]()
         for position, numbers in self._numbers:
             pieces += view[start:position], numbers
             start = position
@@ -422,7 +430,8 @@ def write_vector(out: bytearray, vector: Vector) -> None:
 def _write_integers(out: bytearray, data: npt.NDArray[Any]) -> None:
     width = 3
     if len(data) >= _NARROW_ROWS_MIN:
-        low, high = int(data.min()), int(data.max())
+        low = int(data.min())
+        high = int(data.max())
         while (
             width and -(1 << (8 << (width - 1)) - 1) <= low and high < 1 << (8 << (width - 1)) - 1
         ):
@@ -486,7 +495,8 @@ def decode(data: bytes) -> WriteSet:
         raise CorruptionError("a write set is damaged: its checksum does not match")
     if count > WRITE_SET_OPERATIONS_MAX:
         raise CorruptionError(f"a write set of {count} operations is too large")
-    write_set, position = WriteSet([], []), _HEADER.size
+    write_set = WriteSet([], [])
+    position = _HEADER.size
     try:
         for _ in range(count):
             kind = _CHANGE_TYPES.get(data[position])
@@ -557,7 +567,8 @@ def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
     key, start = _read_name(data, position)
     if data.startswith(_INTEGER_HEAD, start):
         return key, _I64.unpack_from(data, start + 3)[0], start + 11
-    kind, has_nulls = data[start], data[start + 1]
+    kind = data[start]
+    has_nulls = data[start + 1]
     if kind == _STRING_KIND and not has_nulls:
         stop = start + 6 + _U32.unpack_from(data, start + 2)[0]
         return key, data[start + 6 : stop].decode("utf-8", "surrogatepass"), stop
@@ -618,7 +629,8 @@ def _read_operation(reader: ByteReader, tag: int) -> Operation:
 def _read_relationships(reader: ByteReader) -> CreateRelationships:
     ids = reader.ids()
     type_name = reader.name()
-    sources, targets = reader.ids(), reader.ids()
+    sources = reader.ids()
+    targets = reader.ids()
     if not len(ids) == len(sources) == len(targets):
         raise CorruptionError("a write set has different numbers of relationship ids and end nodes")
     return CreateRelationships(ids, type_name, sources, targets, reader.properties(len(ids)))
@@ -631,7 +643,9 @@ def _read_schema_operation(reader: ByteReader, kind: type, tag: int) -> Operatio
         return DropIndex(name, flag)
     if kind is DropConstraint:
         return DropConstraint(name, flag)
-    index_kind, entity, label = reader.name(), reader.name(), reader.name()
+    index_kind = reader.name()
+    entity = reader.name()
+    label = reader.name()
     properties = reader.names()
     if kind is CreateIndex:
         searched = tag == _SEARCHED_INDEX
@@ -735,7 +749,8 @@ class ByteReader:
 
     def vector(self, rows: int) -> Vector:
         """Read a property column of ``rows`` rows."""
-        tag, flags = self.u8(), self.u8()
+        tag = self.u8()
+        flags = self.u8()
         if tag == _MATRIX_KIND:
             return self._matrix(rows)
         if tag == Kind.OBJECT:
@@ -773,7 +788,8 @@ class ByteReader:
         raise CorruptionError(f"unknown kind {tag} of a property column")
 
     def _matrix(self, rows: int) -> Vector:
-        width, present = self.u32(), self.array(np.uint8, rows) == 0
+        width = self.u32()
+        present = self.array(np.uint8, rows) == 0
         if width not in MATRIX_WIDTHS:
             raise CorruptionError(f"a column of float lists has the invalid width {width}")
         floats = self.array("<f4", int(present.sum()) * width)

@@ -281,7 +281,8 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
     in the batch's rows only if ``parameters`` are given and are all scalars. Anchors need
     ``parameters``, too.
     """
-    shape, statement = prepared.shape, prepared.shape.statement
+    shape = prepared.shape
+    statement = prepared.shape.statement
     if not isinstance(statement, s.Query) or shape.analysed.only_gds_writes:
         return ReadSet()
     found = ReadSet(given=isinstance(shape, PieceShape), mentioned={_ANY})

@@ -34,7 +34,8 @@ def may_split(prepared: Prepared) -> bool:
 
     A statement that only changes projections is checked as it runs (``UserCatalog``).
     """
-    shape, statement = prepared.shape, prepared.shape.statement
+    shape = prepared.shape
+    statement = prepared.shape.statement
     if not shape.analysed.only_gds_writes or shape.pieces:
         return False
     if prepared.only_catalog:
@@ -99,7 +100,8 @@ class SplitWrite:
         """Extend the error that aborts the statement to say how much stays written."""
         if self._result.parts[0].is_projection:
             return error if self.batches < len(self._result.parts) else _after_commit(error)
-        rows, message = [part.rows for part in self._result.parts], error.message
+        rows = [part.rows for part in self._result.parts]
+        message = error.message
         if self.batches and error.parts is not None:  # its outcome would be that nothing was done
             message = f"{error.parts.cause} {error.parts.remedy}".rstrip()
         return GraphError(

@@ -559,7 +559,8 @@ class Transaction:
         command = prepared.schema_command
         execution = self._execution(prepared, parameters)
         given = schema_commands.evaluated_options(command, execution.context)
-        root, nested = stored_root(self.root), self.limits.nested_properties
+        root = stored_root(self.root)
+        nested = self.limits.nested_properties
         if command.target == "ttl":
             step = ttl_commands.ttl_write_set(
                 command.action, given, root.schema, execution.context.now

@@ -30,11 +30,13 @@ from rayft.graph.values.vector import IntArray
 # its subgraph.
 _WORK_MAX = 1 << 18  # randomized: 2_000..0
 _WORK_PER_ELEMENT = 16
-_WORK_PER_CHECK, _QUEUED_BYTES = 512, 200
+_WORK_PER_CHECK = 512
+_QUEUED_BYTES = 200
 # The cost of one such step, in the units of ``limits.py``.
 _STEP_WORK = 2_000
 # Special moves in the queue that follow no edge: starting at a source, and ending the path.
-_BEGIN, _FINISH = -1, -2
+_BEGIN = -1
+_FINISH = -2
 
 
 class RankedPath(NamedTuple):
@@ -76,10 +78,15 @@ class CheapestFirst:
 
     def search(self, paths: PathSet, costs: Fold) -> Iterator[RankedPath]:
         graph, starts, last, rest = _estimated(paths, costs)
-        positions, offsets, heads = graph.nodes.data, graph.offsets.data, graph.targets.data
-        entries, terms, estimates = graph.relationships.data, costs.terms.data, rest.data
+        positions = graph.nodes.data
+        offsets = graph.offsets.data
+        heads = graph.targets.data
+        entries = graph.relationships.data
+        terms = costs.terms.data
+        estimates = rest.data
         hops = None if paths.maximum is None else paths.hops_to_ends().data
-        trail, held = _Trail(paths), HeldMemory(paths.budget)
+        trail = _Trail(paths)
+        held = HeldMemory(paths.budget)
         # A queue entry has the priority, a tie-breaker that prefers the newest entry, the partial
         # path's label, the next move, and the node that this move reaches.
         firsts = zip((costs.first + rest.take(starts)).tolist(), starts.tolist(), strict=True)
@@ -92,7 +99,8 @@ class CheapestFirst:
         while queue and queue[0][0] <= self.ceiling:
             if work >= check_at:
                 paths.spend(_STEP_WORK * (work - checked))
-                checked, check_at = work, work + _WORK_PER_CHECK
+                checked = work
+                check_at = work + _WORK_PER_CHECK
                 paths.budget.check()
                 held.resize(_QUEUED_BYTES * (len(queue) + trail.count))
                 if work > work_max:
@@ -104,10 +112,12 @@ class CheapestFirst:
                 yield RankedPath(cost, trail.origin, trail.entries.copy(), positions[node])
                 continue
             label = before if entry == _BEGIN else trail.extend(entry)
-            length, estimate = len(trail.entries), estimates[node]
+            length = len(trail.entries)
+            estimate = estimates[node]
             for move in range(offsets[node], offsets[node + 1]):
                 work += 1
-                entry, head = entries[move], heads[move]
+                entry = entries[move]
+                head = heads[move]
                 slack = estimates[head] + terms[entry] - estimate
                 is_near = hops is None or length + hops[positions[head]] < (paths.maximum or 0)
                 if slack < inf and is_near and trail.allows(entry):
@@ -117,7 +127,8 @@ class CheapestFirst:
 
 
 def _estimated(paths: PathSet, costs: Fold) -> _Estimated:
-    subgraph, budget = paths.subgraph, paths.budget
+    subgraph = paths.subgraph
+    budget = paths.budget
     last = np.where(paths.ends, 0.0 if costs.last is None else costs.last, inf)
     if (costs.terms >= 0).all() and (last >= 0).all():
         paths.spend(2 * ENTRY_WORK * subgraph.size)
@@ -131,7 +142,8 @@ def _estimated(paths: PathSet, costs: Fold) -> _Estimated:
         graph = replace(subgraph, nodes=np.arange(len(last)), relationships=entries)
         return _Estimated(graph, paths.sources, last, rest)
     states = unfolded(paths)
-    moves, finals = states.moves, states.accepting.nonzero()[0]
+    moves = states.moves
+    finals = states.accepting.nonzero()[0]
     last = np.where(states.accepting, last.take(states.positions), inf)
     seeds = zip(finals.tolist(), last.take(finals).tolist(), strict=True)
     paths.spend(MOVE_WORK * (len(moves.heads) + len(finals)))
@@ -147,8 +159,10 @@ class _Trail:
     """
 
     def __init__(self, paths: PathSet) -> None:
-        subgraph, by_node = paths.subgraph, paths.unique == "nodes"
-        self._paths, self._may_repeat = paths, paths.unique == "nothing"
+        subgraph = paths.subgraph
+        by_node = paths.unique == "nodes"
+        self._paths = paths
+        self._may_repeat = paths.unique == "nothing"
         self._marks = (subgraph.targets if by_node else subgraph.relationships).data
         self._steps: dict[int, tuple[int, int]] = {}  # label -> (parent label, last edge)
         self._label = self.origin = -1
@@ -160,7 +174,8 @@ class _Trail:
         """Make another partial path the current one, and return the work that this took."""
         if label == self._label:
             return 0
-        self._label, self.entries = label, []
+        self._label = label
+        self.entries = []
         while label in self._steps:
             label, entry = self._steps[label]
             self.entries.append(entry)

@@ -28,7 +28,9 @@ class PairSearch:
     __slots__ = ("_backward", "_forward", "_last_target", "_length_max", "_tree")
 
     def __init__(self, forward: Network, backward: Network, length_max: int | None) -> None:
-        self._forward, self._backward, self._length_max = forward, backward, length_max
+        self._forward = forward
+        self._backward = backward
+        self._length_max = length_max
         # The last complete search: whether it went backwards, its start, and its result.
         self._tree: tuple[bool, int, SearchTree] | None = None
         self._last_target = -1
@@ -60,7 +62,8 @@ class PairSearch:
     def _search(self, source: int, target: int) -> PathRef | SearchTree | None:
         if (tree := self.known_tree(source, target)) is not None:
             return tree
-        backwards, self._last_target = target == self._last_target, target
+        backwards = target == self._last_target
+        self._last_target = target
         ahead = BreadthFirst(self._forward, [source], with_paths=True)
         back = BreadthFirst(self._backward, [target], with_paths=True)
         length = work = 0

@@ -25,7 +25,8 @@ from rayft.graph.values.vector import IntArray
 
 # SciPy's cost per node and edge of a subgraph: ``_PREPARING_WORK`` to set up a search, and
 # ``FULL_SEARCH_WORK`` to search the whole subgraph.
-_PREPARING_WORK, FULL_SEARCH_WORK = 0.125, 4
+_PREPARING_WORK = 0.125
+FULL_SEARCH_WORK = 4
 # A depth-limited search extrapolates its total work from the work so far, by at most this factor.
 _FORECAST_MAX = 8
 # A search that has reached ``_TRIMMED_NODES_MIN`` nodes searches backwards from its end nodes, to
@@ -35,8 +36,12 @@ _TRIMMED_NODES_MIN = 4_096  # randomized: 0..16
 _TRIMMING_WORK = 50  # randomized: 1e6..1
 # A lazy search yields its partial tree each time the tree has grown by this factor.
 _GROWTH = 4  # randomized: 2..3
-_NARROW_NODE_BYTES, _WIDE_NODE_BYTES, _UNCHARGED_BYTES_MAX = 48, 24, 1 << 16
-_LEVEL_BYTES, _INCIDENT_BYTES, _LOGGED_STEP_BYTES = 100, 400, 96
+_NARROW_NODE_BYTES = 48
+_WIDE_NODE_BYTES = 24
+_UNCHARGED_BYTES_MAX = 1 << 16
+_LEVEL_BYTES = 100
+_INCIDENT_BYTES = 400
+_LOGGED_STEP_BYTES = 96
 
 Level = list[int] | IntArray
 # The edges by which a level was reached. After an expansion in plain Python, this lists all edges
@@ -89,7 +94,8 @@ class BreadthFirst:
         log: _StepLog | None = None,
     ) -> None:
         self._log = log
-        self.network, self.numbers = network, NodeNumbers(network)
+        self.network = network
+        self.numbers = NodeNumbers(network)
         self.frontier: Level
         if isinstance(starts, list) or len(starts) <= network.narrow_nodes_max:
             self.frontier = self.numbers.add_few(_listed(starts))
@@ -113,7 +119,8 @@ class BreadthFirst:
         network = self.network
         if not self.is_narrow():
             return self._advance_wide(goals)
-        incident, entries_max = network.incident, network.narrow_entries_max
+        incident = network.incident
+        entries_max = network.narrow_entries_max
         incidents: list[Incident] = []
         neighbours: list[int] = []
         for node in _listed(self.frontier):
@@ -172,7 +179,8 @@ class BreadthFirst:
     def way_back(self, node: int) -> tuple[list[int], list[int]]:
         """The nodes and relationships from a node of the frontier back to a start."""
         assert self._steps is not None, "the search keeps no paths"
-        nodes, relationships = [node], []
+        nodes = [node]
+        relationships = []
         for depth in range(self.depth, 0, -1):
             if isinstance(steps := self._steps[depth - 1], list):
                 place = 0
@@ -274,7 +282,8 @@ def _trees(
     """Yield the search tree at ``report_at`` nodes, at growing sizes after that, and at the end."""
     search = BreadthFirst(network, starts, with_paths=with_paths)
     starts = np.asarray(search.frontier, dtype=np.int64)
-    begun, scipy_work = network.work - earlier_work, inf
+    begun = network.work - earlier_work
+    scipy_work = inf
     if isinstance(network, SubgraphNetwork):
         # SciPy cannot stop early. So a search that may stop early switches to SciPy only when its
         # work equals that of a complete search.
@@ -381,7 +390,8 @@ def leading_to(network: Network, ends: IntArray, work_max: int) -> IntArray | No
     """
     # Ignore the filter and weights: they might raise an error on an edge that no walk follows.
     back = network.without_rules().reversed()
-    search, work_max = BreadthFirst(back, ends), back.work + work_max
+    search = BreadthFirst(back, ends)
+    work_max = back.work + work_max
     while len(search.frontier):
         if back.work + back.frontier_node_work * len(search.frontier) > work_max:
             return None
@@ -396,7 +406,8 @@ def _reached_part(
     depth_max: int | None,
     ends: IntArray | None,
 ) -> Subgraph:
-    whole, inner_depth_max = compact.subgraph, None if depth_max is None else depth_max - 1
+    whole = compact.subgraph
+    inner_depth_max = None if depth_max is None else depth_max - 1
     positions = whole.positions(starts)
     positions = positions[positions >= 0]
     inner = np.sort(breadth_first_tree(compact, positions, inner_depth_max, with_paths=False).nodes)
@@ -407,5 +418,6 @@ def _reached_part(
     part = whole.leaving(inner)
     if (part.positions(starts) >= 0).all():
         return part
-    sources, targets = part.nodes.take(part.sources()), part.nodes.take(part.targets)
+    sources = part.nodes.take(part.sources())
+    targets = part.nodes.take(part.targets)
     return Subgraph.of_steps(sources, part.relationships, targets, starts)

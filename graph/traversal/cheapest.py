@@ -38,7 +38,8 @@ _NODE_BYTES = 250
 _SEARCH_WORK = 60_000  # randomized: 1e9..1
 _REACHED_WORK = 200
 # The work and memory per source and subgraph node, when a block of sources is searched in one call.
-_BLOCK_NODE_WORK, _BLOCK_NODE_BYTES = 10, 64
+_BLOCK_NODE_WORK = 10
+_BLOCK_NODE_BYTES = 64
 
 
 class CheapestPaths:
@@ -50,7 +51,8 @@ class CheapestPaths:
     __slots__ = ("_backward", "_cost_max", "_last", "_last_pair", "network")
 
     def __init__(self, network: Network, cost_max: float = inf) -> None:
-        self.network, self._cost_max = network, max(cost_max, 0.0)
+        self.network = network
+        self._cost_max = max(cost_max, 0.0)
         # The cached last search: its source, its tree, and whether the tree is complete.
         self._last: tuple[int, SearchTree, bool] | None = None
         self._last_pair = -1, -1
@@ -74,7 +76,8 @@ class CheapestPaths:
         if (back := self._backward.tree(target, np.array([source])).path_to(source)) is None:
             return None
         path = PathRef(back.nodes[::-1], back.relationships[::-1])
-        nodes, ids = np.array(path.nodes), np.array(path.relationships, dtype=np.int64)
+        nodes = np.array(path.nodes)
+        ids = np.array(path.relationships, dtype=np.int64)
         # Sum the weights from source to target, so that the cost rounds as in a forward search.
         return path, self.network.weights(nodes[:-1], ids, nodes[1:]).cumsum()[-1:].sum().item()
 
@@ -101,7 +104,8 @@ class CheapestPaths:
 
         The sources are searched one by one, until passing them to SciPy in batches is cheaper.
         """
-        network, done = self.network, 0
+        network = self.network
+        done = 0
         saving = 0  # the work that batching the sources in SciPy would have saved so far
         while done < len(sources):
             compact = network if isinstance(network, SubgraphNetwork) else network.compact()
@@ -153,7 +157,8 @@ def _search(
     ``radius`` is the cost up to which an earlier attempt has searched without an answer.
     """
     search: _Dijkstra | Relaxation = _Dijkstra(network, source, targets, cost_max)
-    begun, scipy_at = network.work - earlier_work, inf
+    begun = network.work - earlier_work
+    scipy_at = inf
     if isinstance(network, SubgraphNetwork):
         scipy_at = begun + network.scipy_work(_PREPARING_WORK, by_weight=True)
     while len(search.waiting):
@@ -184,7 +189,8 @@ def _by_scipy(
 ) -> SearchTree:
     if network.subgraph.size <= _SMALL_SIZE_MAX:
         return scipy_dijkstra(network, source, cost_max)
-    factor, reached = 3.0, 0
+    factor = 3.0
+    reached = 0
     while True:
         is_large = 32 * reached > len(network.subgraph.nodes)
         is_last = targets is None or is_large or not radius
@@ -206,7 +212,8 @@ class _Dijkstra:
     def __init__(
         self, network: Network, source: int, targets: IntArray | None, cost_max: float
     ) -> None:
-        self._network, self._cost_max = network, cost_max
+        self._network = network
+        self._cost_max = cost_max
         self._held = HeldMemory(network.budget)
         # The targets that are not settled yet.
         self._targets = None if targets is None else set(targets.tolist())
@@ -220,9 +227,13 @@ class _Dijkstra:
 
     def advance(self) -> None:
         """Settle a few nodes."""
-        network, queue, labels = self._network, self.waiting, self._labels
-        targets, cost_max = self._targets or set(), self._cost_max
-        known, entries = len(labels), 0
+        network = self._network
+        queue = self.waiting
+        labels = self._labels
+        targets = self._targets or set()
+        cost_max = self._cost_max
+        known = len(labels)
+        entries = 0
 
         def upcoming() -> list[int]:
             return [node for _, _, node in queue]

@@ -36,7 +36,8 @@ def scipy_breadth_first(
     if len(starts) == 1:
         origin = starts.item()
     else:  # SciPy takes one start, so an extra node leads to all starts
-        origin, count = count, count + 1
+        origin = count
+        count = count + 1
         targets = np.concatenate((targets, starts), dtype=np.int32)
         offsets = np.concatenate((offsets, [len(targets)]), dtype=np.int32)
     ones = np.broadcast_to(1.0, len(targets))
@@ -52,7 +53,8 @@ def scipy_breadth_first(
         size = _FIRST_NODES + len(starts)
         while len(known := _depths(order[:size], before, len(starts), depth_max)) == size:
             size *= 8
-        order, depths = order[: len(known)].astype(np.int64), known
+        order = order[: len(known)].astype(np.int64)
+        depths = known
     if subgraph.weights is not None:
         subgraph = replace(subgraph, weights=None)
     links = partial(_links, subgraph, order, before)
@@ -67,7 +69,9 @@ def _depths(order: Positions, before: Positions, start_count: int, depth_max: in
     # the number of children of the first n nodes. ``following`` holds these running sums.
     children[:1] += start_count
     following = children.cumsum(out=children).data
-    end, ends, count = start_count, [0, start_count], len(order)
+    end = start_count
+    ends = [0, start_count]
+    count = len(order)
     for _ in range(depth_max):
         if end == count:
             break

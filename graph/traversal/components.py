@@ -23,7 +23,8 @@ def strong_components(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
     """The component number of each node. No edge leads to a component with a lower number."""
     held = HeldMemory(budget)
     held.add(_ELEMENT_BYTES * subgraph.size)
-    sources, count = subgraph.sources(), len(subgraph.nodes)
+    sources = subgraph.sources()
+    count = len(subgraph.nodes)
     # Histories and hierarchies are often created in a topological order.
     if (sources < subgraph.targets).all():
         return np.arange(count)
@@ -67,7 +68,8 @@ def _by_scipy(subgraph: Subgraph, sources: IntArray, budget: SearchBudget) -> In
     pairs |= subgraph.targets
     pairs.sort()
     repeated = (pairs[1:] == pairs[:-1]).nonzero()[0]
-    targets, offsets = subgraph.targets, subgraph.offsets
+    targets = subgraph.targets
+    offsets = subgraph.offsets
     if len(repeated):
         targets = np.delete(pairs, repeated).astype(np.int32)
         offsets = (offsets - repeated.searchsorted(offsets)).astype(np.int32)
@@ -79,10 +81,13 @@ def _by_scipy(subgraph: Subgraph, sources: IntArray, budget: SearchBudget) -> In
 
 
 def _by_tarjan(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
-    count, offsets, targets = len(subgraph.nodes), subgraph.offsets.data, subgraph.targets.data
+    count = len(subgraph.nodes)
+    offsets = subgraph.offsets.data
+    targets = subgraph.targets.data
     numbers = np.zeros(count, dtype=np.int64)
     # Tarjan's low-link of each node: 0 before its visit, and ``done`` once it has a component.
-    low, done = np.zeros(count, dtype=np.int64).data, count + 1
+    low = np.zeros(count, dtype=np.int64).data
+    done = count + 1
     pending: list[int] = []
     visits = completed = 0
     for root in range(count):

@@ -26,22 +26,28 @@ def delta_stepping(
     network: SubgraphNetwork, source: int, targets: IntArray | None, cost_max: float
 ) -> SearchTree:
     """Find the cheapest paths up to ``cost_max``, or up to the cost of the farthest target."""
-    count, held = len(network.subgraph.nodes), HeldMemory(network.budget)
+    count = len(network.subgraph.nodes)
+    held = HeldMemory(network.budget)
     held.add(NODE_BYTES * count)
-    costs, before = np.full(count, np.inf), np.full(count, -1, dtype=np.int32)
-    marks, waiting = np.empty(count, dtype=np.int64), np.array([source])
+    costs = np.full(count, np.inf)
+    before = np.full(count, -1, dtype=np.int32)
+    marks = np.empty(count, dtype=np.int64)
+    waiting = np.array([source])
     costs[source] = 0.0
     while len(waiting):
-        parts, spent = [NO_IDS], costs.take(waiting)
+        parts = [NO_IDS]
+        spent = costs.take(waiting)
         if len(waiting) > _ROUND_NODES_MIN:
             middle = len(waiting) // 2
             is_near = spent <= np.partition(spent, middle)[middle]
             parts = [waiting.compress(~is_near)]
-            waiting, spent = waiting.compress(is_near), spent.compress(is_near)
+            waiting = waiting.compress(is_near)
+            spent = spent.compress(is_near)
         for places, entries, ends in network.expand(waiting):
             totals = spent.take(places) + network.weights(NO_IDS, entries, NO_IDS)
             better = (totals < costs.take(ends)).nonzero()[0]
-            ends, totals = ends.take(better), totals.take(better)
+            ends = ends.take(better)
+            totals = totals.take(better)
             np.minimum.at(costs, ends, totals)
             best = ((totals == costs.take(ends)) & (totals <= cost_max)).nonzero()[0]
             parts.append(ends.take(best))

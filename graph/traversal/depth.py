@@ -19,7 +19,9 @@ def depth_first_trees(
     network: Network, start: int, depth_max: int | None
 ) -> Iterator[tuple[SearchTree, int]]:
     """Yield ever larger trees in preorder, each with the index of its first new node."""
-    incident, held, seen = network.incident, HeldMemory(network.budget), set[int]()
+    incident = network.incident
+    held = HeldMemory(network.budget)
+    seen = set[int]()
     visits: list[tuple[int, int, int, int]] = []  # (node, parent index, relationship, depth)
     table = np.zeros((4, 0), dtype=np.int64)  # the visits that were already yielded
     stack: list[tuple[int, Iterator[tuple[int, int]]]] = [(-1, iter([(-1, start)]))]
@@ -38,6 +40,7 @@ def depth_first_trees(
             stack.pop()
         known = table.shape[1]
         if visits and (not stack or len(seen) >= _GROWTH * known or len(visits) >= _VISITS_MAX):
-            table, visits = np.concatenate((table, np.array(visits).T), axis=1), []
+            table = np.concatenate((table, np.array(visits).T), axis=1)
+            visits = []
             links = ParentLinks(table[1], table[2].take)
             yield SearchTree(network.budget, table[0], links, depths=table[3]), known

@@ -45,10 +45,12 @@ class Distances:
         self._backward = network.reversed()
         self._search = BreadthFirst(self._backward, [target])
         # ``_beyond`` is the lower bound on the distance of all nodes that are not reached yet.
-        self._numbers, self._beyond = self._search.numbers, 1
+        self._numbers = self._search.numbers
+        self._beyond = 1
         self._trees: Iterator[tuple[SearchTree, int]] | None = None
         self._ends: IntArray = np.ones(1, dtype=np.int64)  # the number of nodes up to each depth
-        self._credit, self._spent = _FIRST_WORK, 0
+        self._credit = _FIRST_WORK
+        self._spent = 0
         self._next_work = step_work(self._backward, np.array([target]))
 
     def at_least(self, nodes: IntArray) -> IntArray:
@@ -121,7 +123,8 @@ def behind_bridges(network: StoredNetwork, origin: int, target: int) -> IntArray
         before = sizes[level].cumsum() - sizes[level]
         eldest = parents[level].searchsorted(parents[level])
         numbers[level] = numbers[parents[level]] + 1 + before - before[eldest]
-    low, high = numbers.copy(), numbers.copy()
+    low = numbers.copy()
+    high = numbers.copy()
     for here, relationships, there in steps_within(network, tree, len(ends)):
         others = relationships != over[here]
         np.minimum.at(low, here[others], numbers[there[others]])
@@ -134,7 +137,8 @@ def behind_bridges(network: StoredNetwork, origin: int, target: int) -> IntArray
     behind = np.zeros(len(sizes), dtype=np.bool_)
     for level in levels:
         network.budget.check()
-        first, end = numbers[level], numbers[level] + sizes[level]
+        first = numbers[level]
+        end = numbers[level] + sizes[level]
         is_bridge = (low[level] >= first) & (high[level] < end)
         has_origin = (first <= origin_number) & (origin_number < end)
         behind[level] = behind[parents[level]] | (is_bridge & ~has_origin)

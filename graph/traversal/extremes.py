@@ -73,9 +73,12 @@ def best_of_walks(
     A node may be yielded more than once.
     """
     subgraph = replace(paths.subgraph, relationships=np.arange(len(paths.subgraph.targets)))
-    starts, goals = paths.sources, paths.ends
+    starts = paths.sources
+    goals = paths.ends
     if by_source:
-        subgraph, starts, goals = subgraph.transposed(), goals.nonzero()[0], np.zeros_like(goals)
+        subgraph = subgraph.transposed()
+        starts = goals.nonzero()[0]
+        goals = np.zeros_like(goals)
         goals[paths.sources] = True
         measures = [(_turned(fold, paths), wanted) for fold, wanted in measures]
     for search in _searches(paths, subgraph, starts, goals):
@@ -151,7 +154,8 @@ def _searched(
     by_source: bool,
 ) -> Searched:
     """Describe a finished search. Each first step begins at a copy of its start node."""
-    graph, count = search.subgraph, len(search.subgraph.nodes)
+    graph = search.subgraph
+    count = len(search.subgraph.nodes)
     graph = replace(graph, nodes=np.arange(count))
     if search.entries is None:
         return Searched(graph, search.seeds, outputs, best, 0, by_source)
@@ -171,12 +175,15 @@ def _best(
     search: _ExtremeWalkSearch, fold: Fold, wanted: str, paths: PathSet
 ) -> tuple[Numbers, BoolArray]:
     """Return each node's best value without ``fold.last``, and a mask of the nodes with one."""
-    values, subgraph = fold.first.take(search.origins), search.subgraph
+    values = fold.first.take(search.origins)
+    subgraph = search.subgraph
     if search.entries is not None:
         values = combined(fold.operator, values, fold.terms.take(search.entries))
-    seeds, values = search.seeds[_present(values)], values[_present(values)]
+    seeds = search.seeds[_present(values)]
+    values = values[_present(values)]
     subgraph = subgraph.where(_present(fold.terms).take(subgraph.relationships))
-    terms, values = _typed(fold.terms.take(subgraph.relationships)), _typed(values)
+    terms = _typed(fold.terms.take(subgraph.relationships))
+    values = _typed(values)
     is_plain = (fold.operator, wanted, search.steps_max) == ("+", "min", None)
     if is_plain and values.dtype == terms.dtype != object and (values >= 0).all():
         weighted = replace(subgraph, weights=terms.astype(np.float64))
@@ -191,9 +198,13 @@ def _relaxed(
     search: _ExtremeWalkSearch, fold: Fold, wanted: str, paths: PathSet
 ) -> tuple[Numbers, BoolArray]:
     """Run Bellman-Ford. Return each node's best value, and a mask of the nodes that have one."""
-    subgraph, heads, values, terms = search.subgraph, search.seeds, fold.first, fold.terms
+    subgraph = search.subgraph
+    heads = search.seeds
+    values = fold.first
+    terms = fold.terms
     if values.dtype != terms.dtype:
-        values, terms = values.astype(object), terms.astype(object)
+        values = values.astype(object)
+        terms = terms.astype(object)
     best = np.zeros(len(subgraph.nodes), dtype=values.dtype)
     is_known = np.zeros(len(best), dtype=np.bool_)
     step_work = ENTRY_WORK * (8 if values.dtype == object else 2)
@@ -202,7 +213,8 @@ def _relaxed(
         paths.spend(2 * ARRAY_STEP_WORK + step_work * len(heads))
         known = best.take(heads)
         gains = ~is_known.take(heads) | (values < known if wanted == "min" else values > known)
-        heads, values = heads[gains], values[gains]
+        heads = heads[gains]
+        values = values[gains]
         best[heads], is_known[heads] = values, True
         UFUNCS[wanted].at(best, heads, values)
         if steps == search.steps_max or not len(heads):
@@ -231,6 +243,7 @@ def combined(operator: str, left: Numbers, right: Numbers) -> Numbers:
     if left.dtype == right.dtype != object:
         found = UFUNCS[operator](left, right)
     else:
-        found, both = np.full(len(left), None), _present(left) & _present(right)
+        found = np.full(len(left), None)
+        both = _present(left) & _present(right)
         found[both] = UFUNCS[operator](left[both].astype(object), right[both].astype(object))
     return found

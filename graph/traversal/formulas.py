@@ -71,8 +71,11 @@ class _Replay:
     def __init__(
         self, paths: PathSet, fold: Fold, formula: Formula, wanted: str, searched: Searched
     ) -> None:
-        self._paths, self._formula, self._searched = paths, formula, searched
-        self._combine, self._sign = UFUNCS[fold.operator], -1.0 if wanted == "max" else 1.0
+        self._paths = paths
+        self._formula = formula
+        self._searched = searched
+        self._combine = UFUNCS[fold.operator]
+        self._sign = -1.0 if wanted == "max" else 1.0
         self._better = np.fmax if wanted == "max" else np.fmin
         self._held = HeldMemory(paths.budget)
         values = searched.best, fold.terms.astype(np.float64)
@@ -96,9 +99,13 @@ class _Replay:
 
     def from_inputs(self) -> FloatArray:
         """Follow the direction of the search, by rounds of relaxation."""
-        graph, nodes, outputs = self._graph, self._searched.inputs, self._searched.outputs
-        exact, values = np.full(len(graph.nodes), np.nan), self._formula.start[graph.nodes[nodes]]
-        final, steps = exact.copy(), 0
+        graph = self._graph
+        nodes = self._searched.inputs
+        outputs = self._searched.outputs
+        exact = np.full(len(graph.nodes), np.nan)
+        values = self._formula.start[graph.nodes[nodes]]
+        final = exact.copy()
+        steps = 0
         origin = self._any_input() if self._searched.by_source else None
         while len(nodes):
             before = exact.take(nodes)
@@ -110,7 +117,8 @@ class _Replay:
                 break
             rows, entries, heads = self._steps(graph, nodes)
             values = self._formula.extended(exact.take(nodes.take(rows)), entries)
-            nodes, steps = heads, steps + 1
+            nodes = heads
+            steps = steps + 1
         at_outputs: FloatArray = final.take(outputs)
         return at_outputs
 
@@ -119,20 +127,26 @@ class _Replay:
 
         Walks from different inputs are merged, so the input of the best one is not known.
         """
-        inputs, after = self._searched.inputs, self._formula.after
+        inputs = self._searched.inputs
+        after = self._formula.after
         if after is not None and not _are_all_equal(after.take(self._graph.nodes.take(inputs))):
             raise MustListError
         return inputs[:1]
 
     def from_outputs(self) -> FloatArray:
         """Go against the direction of the search. Each output *owns* the walks that begin there."""
-        graph, outputs = self._graph.transposed(), self._searched.outputs
+        graph = self._graph.transposed()
+        outputs = self._searched.outputs
         is_input = marked(self._searched.inputs, len(graph.nodes))
-        goals, exact = self._best.take(outputs), np.full(len(outputs), np.nan)
+        goals = self._best.take(outputs)
+        exact = np.full(len(outputs), np.nan)
         margins = _MARGIN * (np.abs(goals) + self._hidden)
         owners = np.isfinite(goals).nonzero()[0]
-        nodes, costs = outputs.take(owners), np.zeros(len(owners))
-        values, length, stalled = self._formula.start[graph.nodes[nodes]], 0, _Stalled()
+        nodes = outputs.take(owners)
+        costs = np.zeros(len(owners))
+        values = self._formula.start[graph.nodes[nodes]]
+        length = 0
+        stalled = _Stalled()
         steps_left = np.inf if self._formula.is_required else _OPTIONAL_STEPS_MAX
         while len(nodes):
             done = is_input.take(nodes).nonzero()[0]
@@ -144,11 +158,14 @@ class _Replay:
             if (steps_left := steps_left - len(nodes)) < 0:
                 exact[owners] = np.nan
                 break
-            owners, terms = owners.take(rows), self._terms.take(entries)
-            costs, margin = costs.take(rows) + terms, margins.take(owners)
+            owners = owners.take(rows)
+            terms = self._terms.take(entries)
+            costs = costs.take(rows) + terms
+            margin = margins.take(owners)
             values = self._formula.extended(values.take(rows), entries)
             kept = (costs + self._best.take(nodes) <= goals.take(owners) + margin).nonzero()[0]
-            keys, ranks = owners * len(graph.nodes) + nodes, self._sign * values
+            keys = owners * len(graph.nodes) + nodes
+            ranks = self._sign * values
             if (np.diff(owners.take(kept)) == 0).any():
                 kept = kept.take(_least_of_each(keys.take(kept), ranks.take(kept)))
             if (is_stalled := (np.abs(terms) <= margin).take(kept)).any():
@@ -156,7 +173,10 @@ class _Replay:
                 is_stalled[is_stalled] = ~stalled.improves(keys[some], ranks[some])
                 self._paths.spend(ENTRY_WORK * len(stalled.keys))
                 kept = kept[~is_stalled]
-            owners, nodes, costs, values = owners[kept], nodes[kept], costs[kept], values[kept]
+            owners = owners[kept]
+            nodes = nodes[kept]
+            costs = costs[kept]
+            values = values[kept]
             length += 1
         return exact
 
@@ -167,11 +187,13 @@ class _Replay:
         self._paths.spend(2 * ARRAY_STEP_WORK + 2 * ENTRY_WORK * count)
         self._held.resize(_WALK_BYTES * count)
         rows, taken = graph.entries_of(nodes)
-        entries, heads = graph.relationships.take(taken), graph.targets.take(taken)
+        entries = graph.relationships.take(taken)
+        heads = graph.targets.take(taken)
         return rows, entries.astype(np.int64), heads.astype(np.int64)
 
     def _finished(self, values: FloatArray, ends: IntArray, length: int) -> FloatArray:
-        formula, operands = self._formula, list[FloatArray | float]()
+        formula = self._formula
+        operands = list[FloatArray | float]()
         if formula.after is not None:
             operands.append(formula.after.take(self._graph.nodes.take(ends)))
         if formula.penalty:
@@ -185,12 +207,14 @@ class _Stalled:
     """Remembers the walks whose last step cost next to nothing, as they may go round in a cycle."""
 
     def __init__(self) -> None:
-        self.keys, self._ranks = NO_IDS, np.zeros(0)
+        self.keys = NO_IDS
+        self._ranks = np.zeros(0)
 
     def improves(self, keys: IntArray, ranks: FloatArray) -> BoolArray:
         """Record some walks. Return a mask of those that rank below all earlier ones of a key."""
         known = len(self.keys)
-        keys, ranks = np.append(self.keys, keys), np.append(self._ranks, ranks)
+        keys = np.append(self.keys, keys)
+        ranks = np.append(self._ranks, ranks)
         kept = _least_of_each(keys, ranks)
         self.keys, self._ranks = keys.take(kept), ranks.take(kept)
         return marked(kept[kept >= known] - known, len(keys) - known)
@@ -199,7 +223,8 @@ class _Stalled:
 def _least_of_each(keys: IntArray, ranks: FloatArray) -> IntArray:
     """For each key in ascending order, the first index at which it has its least rank."""
     order = keys.argsort(kind="stable")
-    ranks, is_first = ranks.take(order), np.diff(keys.take(order), prepend=-1) != 0
+    ranks = ranks.take(order)
+    is_first = np.diff(keys.take(order), prepend=-1) != 0
     groups = is_first.cumsum() - 1
     least = (ranks == np.fmin.reduceat(ranks, is_first.nonzero()[0]).take(groups)).nonzero()[0]
     firsts: IntArray = order.take(least[np.diff(groups.take(least), prepend=-1) != 0])

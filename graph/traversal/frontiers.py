@@ -93,10 +93,12 @@ class Stepper:
         minimum: int,
         maximum: int | None,
     ) -> None:
-        self._network_of, self._row_test = network_of, row_test
+        self._network_of = network_of
+        self._row_test = row_test
         self._first = network_of(0)
         self.root, self.budget = self._first.root, self._first.budget
-        self.minimum, self.maximum = minimum, maximum
+        self.minimum = minimum
+        self.maximum = maximum
         self.alike = row_test is None
         self.width = max(self.root.next_node_id, 1)
         self.visited = 0
@@ -142,7 +144,8 @@ class BatchCost:
     __slots__ = ("_levels", "_pairs")
 
     def __init__(self) -> None:
-        self._levels, self._pairs = 0, 0.0
+        self._levels = 0
+        self._pairs = 0.0
 
     def add_level(self, pairs: int, searches: int) -> None:
         """Add one level's cost, given its number of (search, node) pairs and of searches."""
@@ -182,7 +185,8 @@ class Frontiers:
         self._held.add(self.pairs.nbytes)
         self._recent = _merged(self._recent, self.pairs)
         if len(self._recent) > _RECENT_PAIRS_MAX:
-            self._older, self._recent = _merged(self._older, self._recent), NO_PAIRS
+            self._older = _merged(self._older, self._recent)
+            self._recent = NO_PAIRS
 
     def seen(self, pairs: IntArray) -> BoolArray:
         """Return a mask of the (search, node) ``pairs`` that are marked as visited."""
@@ -219,8 +223,11 @@ class Frontiers:
         Yields arrays of (searches, nodes, depths). Each search reports a node once, in the order of
         depth and then id. Set ``lazy`` if the caller may stop early.
         """
-        searches, starts = self.searches, self.nodes
-        depth, batch, is_batch = -1, BatchCost(), len(self._origins.rows) > 1
+        searches = self.searches
+        starts = self.nodes
+        depth = -1
+        batch = BatchCost()
+        is_batch = len(self._origins.rows) > 1
         while is_batch and len(self.pairs) and not (batch.is_deep or batch.is_large):
             if (depth := depth + 1) > 0:
                 self.advance()
@@ -287,22 +294,27 @@ def distances_between(
         return _distances_alone(stepper, origins, targets, limits * going, found)
     sides = [Frontiers(stepper, origins), Frontiers(stepper, origins, targets)]
     # ``common`` is the index of the shared side. ``owners`` has each origin's search on that side.
-    common, owners = 1, np.arange(len(found))
+    common = 1
+    owners = np.arange(len(found))
     if not origins.length and stepper.alike:
-        starts, ends = distinct(origins.nodes), distinct(targets)
+        starts = distinct(origins.nodes)
+        ends = distinct(targets)
         common, nodes = (0, starts) if len(starts) < len(ends) else (1, ends)
         owners = nodes.searchsorted(sides[common].nodes)
         some = Origins.at(origins.rows[: len(nodes)], nodes)
         sides[common] = Frontiers(stepper, some, nodes if common else None)
-    shared, own = sides[common], sides[1 - common]
+    shared = sides[common]
+    own = sides[1 - common]
     # The cheaper side advances next. The shared side has few relationships, but all searches wait
     # for each of its steps, so that waiting is added to its cost. This gives the other side turns,
     # in which searches at a dead end can finish.
-    waiting, waited = (len(found) - len(shared.nodes)) * _WAITING_COST, [0.0, 0.0]
+    waiting = (len(found) - len(shared.nodes)) * _WAITING_COST
+    waited = [0.0, 0.0]
     start_count = len(sides[0].nodes)
     for side in sides:
         side.remember()
-    distance, batch = 0, BatchCost()
+    distance = 0
+    batch = BatchCost()
     while going.any() and not batch.is_deep:
         own.keep(going)
         shared.keep(marked(owners[going], len(found)))
@@ -330,7 +342,8 @@ def _distances_alone(
     Rows that have the same node at one end share a search where possible.
     """
     searches = keys = (limits > 0).nonzero()[0]
-    near, far = origins.nodes, targets
+    near = origins.nodes
+    far = targets
     if len(searches) > 1 and stepper.alike and not origins.length:
         if len(distinct(far[searches])) < len(distinct(near[searches])):
             near, far = far, near
@@ -338,7 +351,8 @@ def _distances_alone(
         keys = near[searches]
     for start, stop in pairwise([*run_starts(keys).nonzero()[0].tolist(), len(keys)]):
         group = searches[start:stop]
-        network, limit = stepper.network_after(origins, group.item(0)), int(limits[group].max())
+        network = stepper.network_after(origins, group.item(0))
+        limit = int(limits[group].max())
         if len(group) == 1:
             search = PairSearch(network, network.reversed(), limit)
             found[group] = search.distance(origins.nodes[group].item(), targets[group].item())

@@ -75,7 +75,8 @@ def layout_of(
 ) -> Layout:
     """The cache entry for some types and directions. ``variant`` identifies filter and weights."""
     names = tuple([name for way in ways for name in way.types or ()])
-    stored, restrictions = stored_root(root), root.restrictions
+    stored = stored_root(root)
+    restrictions = root.restrictions
     rules = rules_by_data(root)
     if isinstance(root, RecordedReads) or (restrictions is not None and rules is None):
         return Layout()
@@ -108,7 +109,9 @@ def read_subgraph(root: GraphReads, ways: tuple[Way, ...], budget: SearchBudget)
         sources, ids, targets = map(np.concatenate, zip(*_pages(root, types, budget), strict=True))
         if types is None and len(root.type_names) > 1 and len(ids):
             order = stable_order(root.relationship_types(ids))
-            sources, ids, targets = sources[order], ids[order], targets[order]
+            sources = sources[order]
+            ids = ids[order]
+            targets = targets[order]
         parts.append((targets, ids, sources) if direction == "in" else (sources, ids, targets))
         if direction == "both":
             apart = sources != targets

@@ -28,7 +28,8 @@ from rayft.graph.values.vector import IntArray
 # Above this number of trails in one level, vectorized expansion is faster than plain Python.
 _TRAILS_MAX = 96  # randomized: 1..16
 _LOOKBACK_MAX = 512  # randomized: 1..16
-_TRAIL_BYTES, _EARLIER_STEP_BYTES = 200, 80
+_TRAIL_BYTES = 200
+_EARLIER_STEP_BYTES = 80
 # Simple paths are first enumerated without pruning, for up to this number of steps. That costs
 # about as much as computing the distances that pruning needs.
 _UNPRUNED_STEPS_MAX = 256  # randomized: 1..16
@@ -67,14 +68,17 @@ class NarrowTrails:
     def __init__(
         self, network: Network, earlier: Matrix, nodes: IntArray, *, repeats: bool
     ) -> None:
-        self._network, self._earlier, self._repeats = network, earlier, repeats
+        self._network = network
+        self._earlier = earlier
+        self._repeats = repeats
         self._held = HeldMemory(network.budget)
         self._held.add(_EARLIER_STEP_BYTES * earlier.size)
         self._earlier_sets = [set(trail) for trail in earlier.tolist()]
         # For each relationship in use, the number of the first trail that contains it.
         self._first_use: dict[int, int] = dict.fromkeys(earlier.ravel().tolist(), 0)
         # For each trail: the trail that it extends, its last relationship, and its initial trail.
-        self._parents, self._relationships = [-1] * len(nodes), [-1] * len(nodes)
+        self._parents = [-1] * len(nodes)
+        self._relationships = [-1] * len(nodes)
         self._origins = [*range(len(nodes))]
         self.frontier = nodes  # the end nodes of the longest trails, which are numbered last
         self.length = int(earlier.shape[1])
@@ -100,7 +104,8 @@ class NarrowTrails:
 
         Returns the end node and the length of each new trail.
         """
-        network, first_length = self._network, self.length + 1
+        network = self._network
+        first_length = self.length + 1
         compact = network.compact(network.node_work * trails_min)
         start = NO_IDS if compact is None else compact.subgraph.positions(self.frontier)
         if compact is None or (start < 0).any():
@@ -130,8 +135,10 @@ class NarrowTrails:
 
         Returns the added nodes. Adds nothing if the chain meets itself or an earlier trail.
         """
-        subgraph, entries = network.subgraph, []
-        starts, stops = subgraph.offsets.data, subgraph.offsets[1:].data
+        subgraph = network.subgraph
+        entries = []
+        starts = subgraph.offsets.data
+        stops = subgraph.offsets[1:].data
         if self._on_chain is None:
             self._on_chain = NodeNumbers(network)
             self._on_chain.add_few([position])
@@ -159,7 +166,8 @@ class NarrowTrails:
             self._parents += range(first - 1, first - 1 + len(ids))
             self._relationships += ids.tolist()
             self._origins += self._origins[-1:] * len(ids)
-        self._chained, self._on_chain = [], None
+        self._chained = []
+        self._on_chain = None
 
     def _levels(
         self,
@@ -172,10 +180,14 @@ class NarrowTrails:
         if self._chained and not incident(frontier.item())[0]:
             return NO_IDS, [0]
         self._unchain()
-        parents, relationships, origins = self._parents, self._relationships, self._origins
-        first_use, queue = self._first_use, frontier.tolist()
+        parents = self._parents
+        relationships = self._relationships
+        origins = self._origins
+        first_use = self._first_use
+        queue = frontier.tolist()
         count = level_end = len(parents)
-        first, enough = count - len(queue), count + trails_min
+        first = count - len(queue)
+        enough = count + trails_min
         levels_max = None if length_max is None else length_max - self.length
         sizes: list[int] = []
         for place, node in enumerate(queue, first):  # the queue grows meanwhile
@@ -207,9 +219,11 @@ class NarrowTrails:
             return False
         if relationship in self._earlier_sets[self._origins[place]]:
             return True
-        first, steps = self._first_use[relationship], 0
+        first = self._first_use[relationship]
+        steps = 0
         while place >= first and self._relationships[place] != relationship:
-            place, steps = self._parents[place], steps + 1
+            place = self._parents[place]
+            steps = steps + 1
         if steps > _LOOKBACK_MAX:  # arrays compare long trails faster
             self.is_wide = True
             self._network.budget.check()
@@ -218,9 +232,11 @@ class NarrowTrails:
     def relationships_of(self, places: IntArray) -> list[IntArray]:
         """Return the relationship ids of each trail whose number is in ``places``."""
         known: dict[int, IntArray] = dict(enumerate(self._earlier))
-        last, chained = len(self._parents) - 1, np.concatenate([NO_IDS, *self._chained])
+        last = len(self._parents) - 1
+        chained = np.concatenate([NO_IDS, *self._chained])
         for wanted in distinct(np.minimum(places, last)).tolist():
-            place, newer = wanted, []
+            place = wanted
+            newer = []
             while place not in known:
                 newer.append(self._relationships[place])
                 place = self._parents[place]
@@ -265,7 +281,8 @@ def _pruned_simple_paths(
     length_max = min(length_max, len(part.nodes))
     distances = np.full(len(part.nodes), length_max)
     distances.put(*reachable(compact.reversed(), np.array([goal]), length_max))
-    start, depths_max = part.position(source), length_max - distances
+    start = part.position(source)
+    depths_max = length_max - distances
     for path in _simple_paths(compact, compact.incident_ids, start, goal, depths_max.item):
         yield PathRef(tuple(part.nodes.take(path.nodes).tolist()), path.relationships)
 

@@ -71,7 +71,8 @@ class _SearchSide(Frontiers):
 
     def advance(self) -> None:
         stepper = self._stepper
-        origins, places = self._origins.take(self.searches), np.arange(len(self.nodes))
+        origins = self._origins.take(self.searches)
+        places = np.arange(len(self.nodes))
         steps = stepper.follow(origins, places, self.nodes, backwards=self._backwards)
         places, relationships, nodes = map(np.concatenate, zip(*steps, strict=True))
         pairs = self.searches[places] * stepper.width + nodes
@@ -102,7 +103,8 @@ class _SearchSide(Frontiers):
         """
         width = self._stepper.width
         bounds = pairs.searchsorted(np.arange(len(self._origins.rows) + 1) * width)
-        starts, counts = bounds[self.of_row[rows]], np.diff(bounds)[self.of_row[rows]]
+        starts = bounds[self.of_row[rows]]
+        counts = np.diff(bounds)[self.of_row[rows]]
         for piece in pieces(counts, _PROBES_MAX):
             self._stepper.budget.check()
             index = spans(starts[piece], counts[piece])
@@ -126,8 +128,10 @@ class _SearchSide(Frontiers):
         size = max(_PROBES_MAX // len(levels), 1)
         for start in range(0, len(rows), size):
             self._stepper.budget.check()
-            some, begun = rows[start : start + size], walks.slice(start, start + size)
-            nodes, relationships = list(begun.nodes.T), list(begun.relationships.T)
+            some = rows[start : start + size]
+            begun = walks.slice(start, start + size)
+            nodes = list(begun.nodes.T)
+            relationships = list(begun.relationships.T)
             for pairs, over, before in reversed(levels):
                 index = pairs.searchsorted(self.pairs_of(some, nodes[-1]))
                 nodes.append(before[index])
@@ -166,8 +170,10 @@ class ManySearches:
     def between(self, sources: IntArray, targets: IntArray) -> Iterator[Found]:
         """Yield the shortest paths from each source to its target. The two nodes must differ."""
         stepper = self._stepper
-        ahead, back = self._side(sources, backwards=False), self._side(targets, backwards=True)
-        going, length = np.arange(len(sources)), 0
+        ahead = self._side(sources, backwards=False)
+        back = self._side(targets, backwards=True)
+        going = np.arange(len(sources))
+        length = 0
         sharing = _ROWS_PER_SEARCH if min(len(ahead.nodes), len(back.nodes)) == 1 else 1
         while len(going) and length != stepper.maximum:
             costs = ahead.serve(going), back.serve(going)
@@ -188,7 +194,8 @@ class ManySearches:
 
     def everywhere(self, origins: IntArray, *, backwards: bool) -> Iterator[Found]:
         """Yield the shortest paths between each origin and all nodes, in pattern order."""
-        stepper, side = self._stepper, self._side(origins, backwards=backwards)
+        stepper = self._stepper
+        side = self._side(origins, backwards=backwards)
         rows = np.arange(len(origins))
         while len(side.pairs) and len(side.levels) != stepper.maximum:
             if not self._affords(side.serve(rows), rows):

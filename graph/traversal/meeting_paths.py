@@ -27,14 +27,17 @@ class MeetingPaths:
     """
 
     def __init__(self, first: PathSet, second: Subgraph, partner: int, minimum: int) -> None:
-        own, source, held = first.subgraph, first.sources.item(), HeldMemory(first.budget)
+        own = first.subgraph
+        source = first.sources.item()
+        held = HeldMemory(first.budget)
         held.add(_ELEMENT_BYTES * (own.size + second.size))
         shift = len(own.nodes)
         there = second.positions(own.nodes)
         common = (first.ends & (there >= 0)).nonzero()[0]
         # A half with minimum length 1 starts at a copy of its source. The copy has no edge to the
         # other subgraph, which forces at least one step.
-        start, end = shift + len(second.nodes), shift + len(second.nodes) + 1
+        start = shift + len(second.nodes)
+        end = shift + len(second.nodes) + 1
         leaving = np.arange(own.offsets[source], own.offsets[source + 1])
         arriving = np.arange(second.offsets[partner], second.offsets[partner + 1])
         backwards = shift + second.targets
@@ -61,9 +64,11 @@ class MeetingPaths:
 
         The results use the node and edge numbers of the first path set.
         """
-        own, ids = self._first.subgraph, self.paths.subgraph.relationships
+        own = self._first.subgraph
+        ids = self.paths.subgraph.relationships
         parts = [tuple(takewhile(_CROSSING.__ne__, ids[path.entries].tolist())) for path in found]
-        order, paths = own.relationships.argsort(), []
+        order = own.relationships.argsort()
+        paths = []
         for part in dict.fromkeys(parts):
             entries = order[own.relationships.searchsorted(part, sorter=order)].tolist()
             end = own.targets.item(entries[-1]) if entries else self._first.sources.item()

@@ -18,7 +18,10 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 # A label is usually the number of a bottleneck edge. The special labels mean: not reached, no
 # bottleneck, and the virtual edge to the first or to the second source.
-_UNREACHED, _FREE, _FIRST, _SECOND = -1, -2, -3, -4
+_UNREACHED = -1
+_FREE = -2
+_FIRST = -3
+_SECOND = -4
 _ENTRIES_PER_CHECK = 1 << 14
 
 
@@ -40,7 +43,8 @@ def meeting_nodes(
             if found[source]:
                 # A non-empty path can end at its own source only through a cycle. To test that
                 # case, redirect the source's incoming edges to a copy of it, and search again.
-                copy, offsets = len(found), np.append(subgraph.offsets, subgraph.offsets[-1:])
+                copy = len(found)
+                offsets = np.append(subgraph.offsets, subgraph.offsets[-1:])
                 targets = np.where(is_arrival, copy, subgraph.targets).astype(np.int32)
                 split = Subgraph(np.arange(copy + 1), offsets, targets, subgraph.relationships)
                 found[source] = meeting_nodes(split, sources, 0, budget)[copy]
@@ -53,7 +57,8 @@ def _without_bottleneck(
     labels = [_UNREACHED] * len(subgraph.nodes)
     labels[sources[0]] = _FIRST
     labels[sources[1]] = _FREE if sources[0] == sources[1] else _SECOND
-    tails, heads = subgraph.sources(), subgraph.targets
+    tails = subgraph.sources()
+    heads = subgraph.targets
     leaves = components.take(tails) != components.take(heads)
     entries = stable_order(2 * components.take(tails) + leaves)
     # An edge within a component has that component as its key. Edges between components have -1.
@@ -85,7 +90,9 @@ def _label_component(
     """
     given = {node: labels[node] for node in following if labels[node] != _UNREACHED}
     while True:
-        spread, freed, queue = given.copy(), [], [*given]
+        spread = given.copy()
+        freed = []
+        queue = [*given]
         for done, tail in enumerate(queue):  # the queue grows meanwhile
             if not done % _ENTRIES_PER_CHECK:
                 budget.check()

@@ -136,7 +136,8 @@ class SubgraphNetwork(Network):
         self.subgraph = subgraph
         self.held = HeldMemory(budget)
         self._is_isolated = is_isolated
-        self._offsets, self._targets = subgraph.offsets.data, subgraph.targets.data
+        self._offsets = subgraph.offsets.data
+        self._targets = subgraph.targets.data
         self._ids = subgraph.relationships.data
         self._reversed: SubgraphNetwork | None = None
 
@@ -145,16 +146,19 @@ class SubgraphNetwork(Network):
         return self._incident
 
     def _incident(self, node: int) -> Incident:
-        start, stop = self._offsets[node], self._offsets[node + 1]
+        start = self._offsets[node]
+        stop = self._offsets[node + 1]
         return range(start, stop), self._targets[start:stop]
 
     def incident_ids(self, node: int) -> Incident:
         """Like ``incident``, but return relationship ids instead of edge indexes."""
-        start, stop = self._offsets[node], self._offsets[node + 1]
+        start = self._offsets[node]
+        stop = self._offsets[node + 1]
         return self._ids[start:stop], self._targets[start:stop]
 
     def weighted(self, node: int, upcoming: Upcoming = tuple) -> WeightedSteps:
-        start, stop = self._offsets[node], self._offsets[node + 1]
+        start = self._offsets[node]
+        stop = self._offsets[node + 1]
         weights = self.subgraph.weights
         own = [1.0] * (stop - start) if weights is None else weights[start:stop].tolist()
         return range(start, stop), self._targets[start:stop], own

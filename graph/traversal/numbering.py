@@ -19,7 +19,8 @@ from rayft.graph.values.vector import IntArray
 _CELLS_PER_LOOKUP = 1_024  # randomized: 1..16
 # ``_NODE_BYTES`` is the memory of one node in the dictionary. The budget is charged in batches,
 # whenever more than ``_UNCHARGED_NODES_MAX`` nodes have been added.
-_NODE_BYTES, _UNCHARGED_NODES_MAX = 120, 2_048
+_NODE_BYTES = 120
+_UNCHARGED_NODES_MAX = 2_048
 
 
 class NodeNumbers:
@@ -52,7 +53,8 @@ class NodeNumbers:
             if self.count - self._charged > _UNCHARGED_NODES_MAX:
                 self._charge()
             return new
-        cells, new = self._table.data, []
+        cells = self._table.data
+        new = []
         for node, number in numbered:
             cells[node] = number
             new.append(node)

@@ -28,7 +28,9 @@ EXACT_FLOAT_MAX = 2.0**53
 # One operation on floats errs by at most half of this fraction of its result.
 ROUNDING = 2.0**-52
 # Limits on the effort for ``PathSet.paths_at_least``.
-_COUNTED_SOURCES, _COUNTED_STEPS, _COUNTED_PATHS_MAX = 16, 4_096, 1 << 32
+_COUNTED_SOURCES = 16
+_COUNTED_STEPS = 4_096
+_COUNTED_PATHS_MAX = 1 << 32
 
 
 class MustListError(Exception):
@@ -72,10 +74,13 @@ class PathSet:
         It counts the shortest paths to the nearest nodes. In a graph whose paths are too many to
         list, even those are usually many.
         """
-        offsets, targets = self.subgraph.offsets.data, self.subgraph.targets.data
+        offsets = self.subgraph.offsets.data
+        targets = self.subgraph.targets.data
         steps_left = _COUNTED_STEPS + len(targets) // 16
         level = dict.fromkeys(self.sources[:_COUNTED_SOURCES].tolist(), 1)
-        seen, total, depth = {*level}, 0, 0
+        seen = {*level}
+        total = 0
+        depth = 0
         while level and depth != self.maximum and total < _COUNTED_PATHS_MAX:
             following: dict[int, int] = {}
             for node, count in level.items():
@@ -85,7 +90,9 @@ class PathSet:
                     if head not in seen:
                         following[head] = following.get(head, 0) + count
             seen.update(following)
-            level, total, depth = following, total + sum(following.values()), depth + 1
+            level = following
+            total = total + sum(following.values())
+            depth = depth + 1
         return total
 
     def trimmed(self) -> PathSet:
@@ -190,7 +197,8 @@ def least_costs(
     The subgraph's weights must be finite and non-negative.
     """
     assert subgraph.weights is not None
-    count, entries = len(subgraph.nodes), len(subgraph.targets) + len(starts)
+    count = len(subgraph.nodes)
+    entries = len(subgraph.targets) + len(starts)
     with_origin = Subgraph(  # a virtual source node has an edge to each start
         np.arange(count + 1),
         np.concatenate((subgraph.offsets, [entries]), dtype=np.int32),

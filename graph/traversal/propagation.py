@@ -79,7 +79,8 @@ def propagate_best(
 ) -> Values:
     """The least or greatest value of the paths to each state. No factor may be negative."""
     values: Values = [None] * moves.states
-    combine, is_better = COMBINE[operator], gt if greatest else lt
+    combine = COMBINE[operator]
+    is_better = gt if greatest else lt
     for state, value in seeds:
         if (known := values[state]) is None or is_better(value, known):
             values[state] = value
@@ -97,7 +98,8 @@ def propagate_products(moves: Moves, seeds: _Seeds, terms: Numbers, budget: Sear
     values: Values = [None] * moves.states
     for state, value in seeds:
         values[state] = value if (known := values[state]) is None else known + value
-    low, high = -_EXACT_MAX, _EXACT_MAX
+    low = -_EXACT_MAX
+    high = _EXACT_MAX
     for page in _pages(moves, terms, budget):
         for tail, head, term in page:
             if (before := values[tail]) is not None:

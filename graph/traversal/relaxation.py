@@ -64,9 +64,13 @@ class Relaxation:
         ties: bool = False,
         test: PathTest | None = None,
     ) -> None:
-        self._network, self._cost_max, self._test = network, cost_max, test
-        self._by_length, self._ties = by_length, ties
-        self._held, self._numbers = HeldMemory(network.budget), NodeNumbers(network)
+        self._network = network
+        self._cost_max = cost_max
+        self._test = test
+        self._by_length = by_length
+        self._ties = ties
+        self._held = HeldMemory(network.budget)
+        self._numbers = NodeNumbers(network)
         self._numbers.add_few([source, *([] if targets is None else targets.tolist())])
         self._targets = None if targets is None else self._numbers.find(targets)
         # For each node number, ``_least`` has the least cost so far, and ``_best`` the path (label)
@@ -88,7 +92,9 @@ class Relaxation:
 
     def advance(self) -> None:
         """Extend a batch of queued paths by one step. The queue ``waiting`` must not be empty."""
-        chosen, rest, first_new = self.waiting, NO_IDS, self._count
+        chosen = self.waiting
+        rest = NO_IDS
+        first_new = self._count
         if not self._by_length and len(chosen) > _ROUND_LABELS_MIN:
             count = max(len(chosen) // 3, _ROUND_LABELS_MIN)
             order = self._costs.take(chosen).argpartition(count)
@@ -97,7 +103,9 @@ class Relaxation:
             parents = chosen.take(places)
             if self._test is not None and len(parents):
                 mask = self._test(self.labels(), parents, relationships, nodes)
-                parents, relationships, nodes = parents[mask], relationships[mask], nodes[mask]
+                parents = parents[mask]
+                relationships = relationships[mask]
+                nodes = nodes[mask]
             self._relax(parents, relationships, nodes)
         waiting = np.concatenate((rest, np.arange(first_new, self._count)))
         waiting = waiting[self._best.take(self._labels[_NUMBER].take(waiting)) == waiting]
@@ -122,14 +130,16 @@ class Relaxation:
         least = self._least = grown(self._least, self._numbers.count, np.nan)
         best = self._best = grown(self._best, self._numbers.count, -1)
         steps = (~(totals >= least.take(numbers)) & (totals <= self._cost_max)).nonzero()[0]
-        improved, costs = numbers.take(steps), totals.take(steps)
+        improved = numbers.take(steps)
+        costs = totals.take(steps)
         least.put(improved, costs)
         np.minimum.at(least, improved, costs)
         steps = steps[costs == least.take(improved)]
         improved = numbers.take(steps)
         best.put(improved[::-1], steps[::-1])  # of equally cheap steps, the first one stays
         steps = steps[best.take(improved) == steps]
-        start, stop = self._count, self._count + len(steps)
+        start = self._count
+        stop = self._count + len(steps)
         self._held.add(_LABEL_BYTES * len(steps))
         self._labels, self._costs = grown(self._labels, stop, 0), grown(self._costs, stop, 0)
         new = self._labels[:, start:stop]
@@ -142,7 +152,8 @@ class Relaxation:
 
     def labels(self) -> SearchTree:
         """The tree of all paths that were once the cheapest. A node may occur in it repeatedly."""
-        labels, costs = self._labels[:, : self._count], self._costs[: self._count]
+        labels = self._labels[:, : self._count]
+        costs = self._costs[: self._count]
         links = ParentLinks(labels[_PARENT], labels[_RELATIONSHIP].take)
         budget = self._network.budget
         return SearchTree(budget, labels[_NODE], links, depths=labels[_DEPTH], costs=costs)

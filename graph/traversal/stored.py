@@ -42,7 +42,8 @@ _RULE_WORK = 20
 # This fraction of earlier statements' work counts towards the cost of building a subgraph.
 _DEBT_SHARE = 1 / 4
 # The memory per edge while a subgraph is built, and the maximum number of edges in a subgraph.
-_BUILD_BYTES, _ENTRIES_MAX = 96, 1 << 24
+_BUILD_BYTES = 96
+_ENTRIES_MAX = 1 << 24
 # A plain Python step prefetches up to ``_AHEAD_NODES`` nodes or ``_AHEAD_ENTRIES`` edges. The cache
 # of prefetched edges is cleared when it exceeds ``_KNOWN_ENTRIES_MAX``.
 _AHEAD_NODES = 48  # randomized: 1..4
@@ -105,7 +106,10 @@ class StoredNetwork(Network):
         backwards: bool = False,
     ) -> None:
         super().__init__(budget)
-        self.root, self.ways, self.rules, self.backwards = root, ways, rules, backwards
+        self.root = root
+        self.ways = ways
+        self.rules = rules
+        self.backwards = backwards
         expanders = [root.expander(*way) for way in ways]
         self._expander = expanders[0] if len(ways) == 1 else partial(_along_all, expanders)
         self._reads_ahead = rules is None or rules.is_plain
@@ -233,7 +237,8 @@ class StoredNetwork(Network):
         if (known := self._known.get(node)) is not None:
             return known
         if self._known_entries > _KNOWN_ENTRIES_MAX:
-            self._known, self._known_entries = {}, 0
+            self._known = {}
+            self._known_entries = 0
         self._loads += 1
         # Prefetching ramps up slowly, because most searches soon end or switch to arrays.
         if self._reads_ahead and self._loads > 1:
@@ -258,7 +263,9 @@ class StoredNetwork(Network):
         self.count_wide_step(len(places))
         mask = self.allowed(nodes[places], relationships, neighbours, is_ahead=nodes_max > 1)
         if mask is not None:
-            places, relationships, neighbours = places[mask], relationships[mask], neighbours[mask]
+            places = places[mask]
+            relationships = relationships[mask]
+            neighbours = neighbours[mask]
         weights = self.weights(nodes[places], relationships, neighbours)
         # For a hub, return views of the arrays instead of building and caching Python lists.
         if len(nodes) == 1 and len(places) > _AHEAD_ENTRIES:
@@ -276,7 +283,8 @@ class StoredNetwork(Network):
         The nodes are visited breadth first, beginning with ``wanted``.
         """
         found: dict[int, Incident] = {}
-        queue, entries_max = [*wanted], max(_AHEAD_ENTRIES, 4 * nodes_max)
+        queue = [*wanted]
+        entries_max = max(_AHEAD_ENTRIES, 4 * nodes_max)
         for node in queue:  # the queue grows meanwhile
             if node in found or node in self._known:
                 continue
@@ -318,7 +326,8 @@ class StoredNetwork(Network):
 
     def _find_layouts(self) -> tuple[Layout, Layout]:
         """Look up the cached subgraphs, and compute after how much work to build a missing one."""
-        root, rules = self.root, self.rules
+        root = self.root
+        rules = self.rules
         plain = ruled = layout_of(root, self.ways)
         if rules is not None:
             ruled = Layout()
@@ -341,14 +350,16 @@ class StoredNetwork(Network):
 
         It affects only the choice of the search method, and no result.
         """
-        root, total = stored_root(self.root), 0
+        root = stored_root(self.root)
+        total = 0
         for direction, types in self.ways:
             count = root.relationship_count if types is None else sum(map(root.type_count, types))
             total += 2 * count if direction == "both" else count
         return total
 
     def _build(self, plain: Layout, ruled: Layout) -> SubgraphNetwork | None:
-        budget, entries = self.budget, self._entries_max()
+        budget = self.budget
+        entries = self._entries_max()
         if entries > _ENTRIES_MAX or 2 * _BUILD_BYTES * entries > budget.spare_bytes():
             return None
         budget.before_long_step()

@@ -136,7 +136,8 @@ class Subgraph:
         before = np.zeros(len(mask) + 1, dtype=np.int32)
         mask.cumsum(dtype=np.int32, out=before[1:])
         weights = None if self.weights is None else self.weights.take(kept)
-        offsets, targets = before.take(self.offsets), self.targets.take(kept)
+        offsets = before.take(self.offsets)
+        targets = self.targets.take(kept)
         return Subgraph(self.nodes, offsets, targets, self.relationships.take(kept), weights)
 
     def transposed(self) -> Subgraph:
@@ -195,6 +196,7 @@ def _grouped(
     targets = targets.astype(np.int32)
     if (sources[1:] < sources[:-1]).any():
         order = stable_order(sources)
-        targets, relationships = targets.take(order), relationships.take(order)
+        targets = targets.take(order)
+        relationships = relationships.take(order)
         weights = None if weights is None else weights.take(order)
     return Subgraph(nodes, offsets, targets, relationships, weights)

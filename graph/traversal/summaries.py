@@ -84,7 +84,8 @@ def summarise(paths: PathSet, request: SummaryRequest) -> list[Summary]:
 
 
 def _is_tree(paths: PathSet) -> bool:
-    targets, count = paths.subgraph.targets, len(paths.subgraph.nodes)
+    targets = paths.subgraph.targets
+    count = len(paths.subgraph.nodes)
     if len(paths.sources) > 1 or len(targets) != count - 1:
         return False
     return bool((np.bincount(np.append(targets, paths.sources), minlength=count) == 1).all())
@@ -116,10 +117,12 @@ def _propagated(paths: PathSet, request: SummaryRequest) -> Summary:
     if request.counts:
         counts, has_path = flow.counts()
     elif complete:
-        counts, has_path = NO_IDS, columns[complete[0]][1]
+        counts = NO_IDS
+        has_path = columns[complete[0]][1]
     else:
         is_reached = graph.reached(paths.budget, backwards=request.by_source)
-        counts, has_path = NO_IDS, is_reached.take(flow.outputs)
+        counts = NO_IDS
+        has_path = is_reached.take(flow.outputs)
     states = flow.outputs[has_path]
     used = graph.used.take(states).tolist() if request.trails else []
     return Summary(
@@ -138,11 +141,18 @@ class _Flow:
 
     def __init__(self, graph: StateGraph, paths: PathSet, *, by_source: bool) -> None:
         finals = graph.accepting.nonzero()[0]
-        self._ends, self._paths, self._by_source = graph.positions.take(finals), paths, by_source
-        self._moves, self._waves = graph.moves, waves_of(graph, paths.budget) or []
-        self._graph, self._inputs, self.outputs = graph, graph.starts, finals
+        self._ends = graph.positions.take(finals)
+        self._paths = paths
+        self._by_source = by_source
+        self._moves = graph.moves
+        self._waves = waves_of(graph, paths.budget) or []
+        self._graph = graph
+        self._inputs = graph.starts
+        self.outputs = finals
         if by_source:
-            self._moves, self._inputs, self.outputs = graph.moves.reversed(), finals, graph.starts
+            self._moves = graph.moves.reversed()
+            self._inputs = finals
+            self.outputs = graph.starts
             self._waves = [wave.reversed() for wave in reversed(self._waves)]
 
     def counts(self) -> tuple[IntArray, BoolArray]:
@@ -154,7 +164,8 @@ class _Flow:
 
     def told_apart(self, fold: Fold, of_states: FloatArray) -> tuple[Numbers, BoolArray]:
         """Like ``measured``, for a fold whose values the states have already, as floats."""
-        kind, values = fold.terms.dtype, of_states.take(self.outputs)
+        kind = fold.terms.dtype
+        values = of_states.take(self.outputs)
         # The operands of a minimum or maximum may be integers that no float holds.
         is_exact = fold.operator in ("+", "*") and not kind.hasobject and fold.first.dtype == kind
         if not is_exact or fold.last is not None:
@@ -171,7 +182,9 @@ class _Flow:
 
     def _searched(self, fold: Fold, wanted: str) -> Searched:
         """Find the best value of every state, which shows the paths that are nearly the best."""
-        graph, moves, paths = self._graph, self._graph.moves, self._paths
+        graph = self._graph
+        moves = self._graph.moves
+        paths = self._paths
         paths.spend(MOVE_WORK * len(moves.heads))
         best = propagate_best(
             self._moves,
@@ -195,7 +208,8 @@ class _Flow:
 
         With ``by_source``, values flow backwards, so the two arrays are swapped.
         """
-        first, last = fold.first, None if fold.last is None else fold.last.take(self._ends)
+        first = fold.first
+        last = None if fold.last is None else fold.last.take(self._ends)
         if self._by_source:
             first, last = fold.neutral(len(self._ends)) if last is None else last, first
         return Fold(fold.operator, first, fold.terms, last)
@@ -239,8 +253,11 @@ class _Flow:
 
     def _results(self, fold: Fold, wanted: str) -> Values:
         self._paths.spend(MOVE_WORK * (len(self._moves.heads) + len(self.outputs)))
-        seeds, last = self._seeds(fold), fold.last
-        moves, budget, outputs = self._moves, self._paths.budget, self.outputs.tolist()
+        seeds = self._seeds(fold)
+        last = fold.last
+        moves = self._moves
+        budget = self._paths.budget
+        outputs = self.outputs.tolist()
         if wanted == "sum" and fold.operator == "+":
             counts, totals = propagate_sums(moves, seeds, fold.terms, budget)
             added = [0] * len(outputs) if last is None else last.tolist()
@@ -258,7 +275,8 @@ class _Flow:
         values = [values[state] for state in outputs]
         if last is None:
             return values
-        combine, operands = COMBINE[fold.operator], zip(values, last.tolist(), strict=True)
+        combine = COMBINE[fold.operator]
+        operands = zip(values, last.tolist(), strict=True)
         return [None if a is None or b is None else combine(a, b) for a, b in operands]
 
 
@@ -277,7 +295,8 @@ def steps_on_paths(paths: PathSet) -> IntArray:
     sources. Raises ``MustListError`` if the answer depends on the trails within a large strongly
     connected component.
     """
-    subgraph, budget = paths.subgraph, paths.budget
+    subgraph = paths.subgraph
+    budget = paths.budget
     # Shortcut: if every edge leads to an end node, every edge lies on a trail. The shortest path to
     # the edge's start either can be extended by the edge, or already uses its relationship.
     is_used = paths.ends.take(subgraph.targets)
@@ -300,7 +319,8 @@ def counted_steps(paths: PathSet) -> tuple[IntArray, IntArray, IntArray]:
     Returns the sources, the edges, and one array with the counts of both, in that order. Zero
     counts are left out. An edge may occur several times, and its counts then add up.
     """
-    graph, ones = unfolded(paths), np.ones(len(paths.subgraph.targets), dtype=np.int64)
+    graph = unfolded(paths)
+    ones = np.ones(len(paths.subgraph.targets), dtype=np.int64)
 
     def counts_from(moves: Moves, states: IntArray) -> Numbers:
         paths.spend(2 * MOVE_WORK * len(moves.heads))
@@ -309,6 +329,7 @@ def counted_steps(paths: PathSet) -> tuple[IntArray, IntArray, IntArray]:
 
     before = counts_from(graph.moves, graph.starts)
     after = counts_from(graph.moves.reversed(), graph.accepting.nonzero()[0])
-    of_sources, of_moves = after[graph.starts], before[graph.moves.tails] * after[graph.moves.heads]
+    of_sources = after[graph.starts]
+    of_moves = before[graph.moves.tails] * after[graph.moves.heads]
     counts = _as_counts(np.concatenate((of_sources, of_moves)))
     return paths.sources[of_sources > 0], graph.moves.entries[of_moves > 0], counts[counts != 0]

@@ -35,7 +35,8 @@ class ShortestSteps:
     """The shortest-path DAG: all edges from each level of a breadth-first tree to the next."""
 
     def __init__(self, network: Network, tree: SearchTree) -> None:
-        self._budget, self._held = network.budget, HeldMemory(network.budget)
+        self._budget = network.budget
+        self._held = HeldMemory(network.budget)
         self.depth: int = tree.depths.item(-1)
         parts = [(NO_IDS, NO_IDS, NO_IDS)]
         for here, ids, there in steps_within(network, tree, self.depth):
@@ -44,7 +45,9 @@ class ShortestSteps:
             parts.append((tree.nodes[there[on]], ids[on], tree.nodes[here[on]]))
         there, ids, here = map(np.concatenate, zip(*parts, strict=True))
         order = there.argsort(kind="stable")
-        self._nodes, self._relationships, self._before = there[order], ids[order], here[order]
+        self._nodes = there[order]
+        self._relationships = ids[order]
+        self._before = here[order]
 
     def edges(self) -> Edges:
         """Return all edges as arrays of (sources, relationships, targets)."""
@@ -56,7 +59,8 @@ class ShortestSteps:
         All ``walks`` must end at nodes that are ``depth`` steps from the start.
         """
         rows_max = block_rows(self._budget, depth + walks.relationships.shape[1])
-        held, stack = HeldMemory(self._budget), [(depth, walks)]
+        held = HeldMemory(self._budget)
+        stack = [(depth, walks)]
         held.add(walks.nbytes)
         while stack:
             self._budget.check()
@@ -112,7 +116,8 @@ def shortest_subgraph(network: Network, source: int, target: int, maximum: int |
 
 
 def _halves(network: Network, source: int, target: int, maximum: int | None) -> _Halves | None:
-    ahead, back = BreadthFirst(network, [source]), BreadthFirst(network.reversed(), [target])
+    ahead = BreadthFirst(network, [source])
+    back = BreadthFirst(network.reversed(), [target])
     meeting = NO_IDS
     while not len(meeting):
         near, far = (back, ahead) if len(back.frontier) < len(ahead.frontier) else (ahead, back)
@@ -154,7 +159,9 @@ def all_cheapest(
 
     If ``maximum`` is set, ``tree`` must come from ``Relaxation.labels`` of a search ``by_length``.
     """
-    least, back, held = _LeastCosts(tree), network.reversed(), HeldMemory(network.budget)
+    least = _LeastCosts(tree)
+    back = network.reversed()
+    held = HeldMemory(network.budget)
     stack = [
         (Walks.of_length_zero(tree.nodes[part]), tree.costs[part], tree.costs[part])
         for part in np.array_split(places, max(len(places) // _BLOCK_ROWS, 1))
@@ -175,7 +182,8 @@ def all_cheapest(
             steps = steps[(walks.nodes[rows[steps]] != nodes[steps, None]).all(axis=1)]
             for start in range(0, len(steps), _BLOCK_ROWS):
                 part = steps[start : start + _BLOCK_ROWS]
-                longer, sums = walks.longer(rows[part], ids[part], nodes[part]), totals[rows[part]]
+                longer = walks.longer(rows[part], ids[part], nodes[part])
+                sums = totals[rows[part]]
                 done = nodes[part] == origin
                 if done.any():
                     yield longer.take(done).turned(), sums[done]
@@ -193,7 +201,8 @@ class _LeastCosts:
         # The sort is stable because, among paths with the same node and depth, the last is
         # cheapest.
         order = keys.argsort(kind="stable")
-        self._keys, self._costs = keys[order], tree.costs[order]
+        self._keys = keys[order]
+        self._costs = tree.costs[order]
 
     def of(self, nodes: IntArray, steps_max: int | None) -> FloatArray:
         """The least cost of reaching each node within ``steps_max`` steps; infinite if unknown."""

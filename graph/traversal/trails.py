@@ -76,13 +76,17 @@ class _Enumeration:
     __slots__ = ("_behind", "_distances", "_network", "_origin", "_work", "following")
 
     def __init__(self, network: StoredNetwork, origin: int, distances: Distances) -> None:
-        self._network, self._origin, self._distances = network, origin, distances
+        self._network = network
+        self._origin = origin
+        self._distances = distances
         self._behind: IntArray | None = None
-        self._work, self.following = 0, FAR
+        self._work = 0
+        self.following = FAR
 
     def of_length(self, length: int) -> Iterator[Walks]:
         """All trails of one length."""
-        network, budget = self._network, self._network.budget
+        network = self._network
+        budget = self._network.budget
         stack = [Walks.of_length_zero(np.array([self._origin], dtype=np.int64))]
         self.following, held = FAR, HeldMemory(budget)
         rows_max = block_rows(budget, length)
@@ -151,7 +155,8 @@ def _cycle_within(network: Network, tree: SearchTree, depth: int) -> int:
     branches = np.where(parents > 0, parents, np.arange(len(parents)))
     for _ in range(tree.depths.item(-1).bit_length()):
         branches = branches.take(branches)
-    labels, best = np.append(-1, relationships_at(branches[1:])), FAR
+    labels = np.append(-1, relationships_at(branches[1:]))
+    best = FAR
     for here, relationships, there in steps_within(network, tree, depth):
         label = np.where(here == 0, relationships, labels[here])
         closes = np.where(there == 0, here == 0, label != labels[there])

@@ -15,7 +15,8 @@ from rayft.graph.values.vector import IntArray
 
 # Up to this number of paths are reconstructed one by one in plain Python, rather than with arrays.
 _FEW_PATHS = 24  # randomized: 0..4
-_PLACE_BYTES, _PATH_STEP_BYTES = 32, 48
+_PLACE_BYTES = 32
+_PATH_STEP_BYTES = 48
 
 
 class PathArrays(NamedTuple):
@@ -72,9 +73,13 @@ class SearchTree:
         route: Callable[[int], tuple[IntArray, IntArray]] | None = None,
     ) -> None:
         self._route = route
-        self._budget, self._held = budget, HeldMemory(budget)
+        self._budget = budget
+        self._held = HeldMemory(budget)
         self._held.add(_PLACE_BYTES * len(nodes))
-        self.nodes, self._links, self._depths, self._costs = nodes, links, depths, costs
+        self.nodes = nodes
+        self._links = links
+        self._depths = depths
+        self._costs = costs
 
     @property
     def links(self) -> ParentLinks:
@@ -109,7 +114,8 @@ class SearchTree:
 
     def in_ids(self, subgraph: Subgraph) -> SearchTree:
         """Return this tree with the node and edge indexes of ``subgraph`` replaced by real ids."""
-        given, given_route = self._links, self._route
+        given = self._links
+        given_route = self._route
 
         def links() -> ParentLinks:
             parents, entries_at = given if isinstance(given, ParentLinks) else given()
@@ -139,13 +145,15 @@ class SearchTree:
             return np.concatenate([NO_IDS, *lines]), np.cumsum([*map(len, lines)], dtype=np.int64)
         ends = (self.depths.take(places) + 1).cumsum()
         self._budget.expect(_PATH_STEP_BYTES * ends.item(-1))
-        along, cursors = np.empty(ends[-1], dtype=np.int64), ends - 1
+        along = np.empty(ends[-1], dtype=np.int64)
+        cursors = ends - 1
         while len(places):
             self._budget.check()
             along[cursors] = places
             places = parents.take(places)
             going = places >= 0
-            places, cursors = places[going], cursors[going] - 1
+            places = places[going]
+            cursors = cursors[going] - 1
         return along, ends
 
     def paths(self, places: IntArray) -> PathArrays:

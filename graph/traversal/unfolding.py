@@ -36,8 +36,10 @@ _SURPLUS_ENTRIES_MAX = 48  # randomized: 8..0
 _COMPONENT_ENTRIES_MAX = 2_048
 # Limits on the transitions between states: those within components (about a second of work), and
 # the total after states have been copied for each length.
-_INNER_MOVES_MAX, _MOVES_MAX = 1 << 20, 1 << 24
-_STATE_BYTES, _MOVE_BYTES = 400, 96
+_INNER_MOVES_MAX = 1 << 20
+_MOVES_MAX = 1 << 24
+_STATE_BYTES = 400
+_MOVE_BYTES = 96
 _STATES_PER_CHECK = 512
 # The work for each state within a component, in the units of ``limits.py``. Copying its trail adds
 # one unit for each byte.
@@ -74,7 +76,8 @@ class StateGraph:
 
         With ``backwards``, mark the states from which an accepting state is reachable instead.
         """
-        offsets, heads = self.offsets().astype(np.int32), self.moves.heads.astype(np.int32)
+        offsets = self.offsets().astype(np.int32)
+        heads = self.moves.heads.astype(np.int32)
         graph = Subgraph(np.arange(len(self.positions)), offsets, heads, self.moves.entries)
         if backwards:
             return reached_mask(graph.transposed(), self.accepting.nonzero()[0], budget)
@@ -105,7 +108,8 @@ def unfolded(paths: PathSet, apart: Sequence[Fold] = ()) -> StateGraph:
 
 def _of_nodes(paths: PathSet) -> StateGraph:
     """Build the state graph with one state for each node. It may have cycles."""
-    subgraph, count = paths.subgraph, len(paths.subgraph.nodes)
+    subgraph = paths.subgraph
+    count = len(paths.subgraph.nodes)
     heads = subgraph.targets.astype(np.int64)
     moves = Moves(count, subgraph.sources(), heads, np.arange(len(heads)))
     unused = np.zeros(count, dtype=np.int64)
@@ -141,7 +145,9 @@ def _with_trails(
     graph: StateGraph, paths: PathSet, components: IntArray, is_inner: BoolArray
 ) -> StateGraph:
     """Remove cycles by adding states for the trails within each strongly connected component."""
-    count, inner, outer = len(components), graph.moves.take(is_inner), graph.moves.take(~is_inner)
+    count = len(components)
+    inner = graph.moves.take(is_inner)
+    outer = graph.moves.take(~is_inner)
     sizes = np.bincount(components.take(inner.tails), minlength=count)
     surplus = sizes - np.bincount(components, minlength=count)
     if sizes.max() > _COMPONENT_ENTRIES_MAX or surplus.max() > _SURPLUS_ENTRIES_MAX:
@@ -170,7 +176,9 @@ def _inner_states(
         raise MustListError
     paths.spend(4 * MOVE_WORK * len(inner.tails))
     steps = _marked_steps(inner, components, by_node=paths.unique == "nodes")
-    count, held, size_bytes = len(components), HeldMemory(paths.budget), 0
+    count = len(components)
+    held = HeldMemory(paths.budget)
+    size_bytes = 0
     numbers: dict[tuple[int, int], int] = {}  # (node, bit set of used edges or nodes) -> state
     trails: list[tuple[int, ...]] = [()]
     moves: list[int] = []
@@ -231,10 +239,16 @@ def _by_value(
 
     The states are copied in the order of their ``depths``, so all moves to a state are known then.
     """
-    offsets, terms = graph.offsets(), [_as_keys(fold) for fold in apart]
-    states, values = graph.starts, [fold.first.astype(np.float64) for fold in apart]
-    levels, parts, count, moves_count = [(states, values)], list[Moves](), len(states), 0
-    waiting, waiting_values = Moves.joined(0, ()), [each[:0] for each in values]
+    offsets = graph.offsets()
+    terms = [_as_keys(fold) for fold in apart]
+    states = graph.starts
+    values = [fold.first.astype(np.float64) for fold in apart]
+    levels = [(states, values)]
+    parts = list[Moves]()
+    count = len(states)
+    moves_count = 0
+    waiting = Moves.joined(0, ())
+    waiting_values = [each[:0] for each in values]
     held = HeldMemory(paths.budget)
     while True:
         degrees = offsets[1:].take(states) - offsets.take(states)
@@ -252,11 +266,13 @@ def _by_value(
         extended = _extended(apart, terms, values, degrees, taken.entries)
         values = [*map(np.append, waiting_values, extended)]
         is_due = depths.take(waiting.heads) == depths.take(waiting.heads).min()
-        due, waiting = waiting.take(is_due), waiting.take(~is_due)
+        due = waiting.take(is_due)
+        waiting = waiting.take(~is_due)
         values, waiting_values = [v[is_due] for v in values], [v[~is_due] for v in values]
         firsts, numbers = _merged(due.heads, values)
         parts.append(due._replace(heads=count + numbers))
-        states, values = due.heads.take(firsts), [each.take(firsts) for each in values]
+        states = due.heads.take(firsts)
+        values = [each.take(firsts) for each in values]
         levels.append((states, values))
         count += len(states)
     moves = Moves.joined(0, parts)
@@ -276,9 +292,14 @@ def _by_length(
     shortest = 0 if graph.accepting.take(graph.starts).any() else 1
     if is_open and paths.minimum <= shortest:
         return graph
-    offsets, terms = graph.offsets(), [_as_keys(fold) for fold in apart]
-    states, values = graph.starts, [fold.first.astype(np.float64) for fold in apart]
-    levels, parts, count, moves_count = [(states, values)], list[Moves](), len(states), 0
+    offsets = graph.offsets()
+    terms = [_as_keys(fold) for fold in apart]
+    states = graph.starts
+    values = [fold.first.astype(np.float64) for fold in apart]
+    levels = [(states, values)]
+    parts = list[Moves]()
+    count = len(states)
+    moves_count = 0
     held = HeldMemory(paths.budget)
     while len(states) and len(parts) != maximum:
         degrees = offsets[1:].take(states) - offsets.take(states)
@@ -298,7 +319,8 @@ def _by_length(
         values = _extended(apart, terms, values, degrees, taken.entries)
         firsts, numbers = _merged(taken.heads, values)
         parts.append(Moves(0, tails, count + numbers, taken.entries))
-        states, values = taken.heads.take(firsts), [each.take(firsts) for each in values]
+        states = taken.heads.take(firsts)
+        values = [each.take(firsts) for each in values]
         levels.append((states, values))
         count += len(states)
     return _copied(graph, levels, Moves.joined(0, parts), paths.minimum)

@@ -39,7 +39,8 @@ def waves_of(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
 def _consecutive_waves(moves: Moves) -> list[Moves] | None:
     """Split the moves into waves without reordering, which suits states numbered by level."""
     first_incomplete = np.minimum.accumulate(moves.heads[::-1])[::-1]
-    waves, start = list[Moves](), 0
+    waves = list[Moves]()
+    start = 0
     while start < len(moves.heads):
         if start < _WAVE_MOVES_MIN * (len(waves) - _SMALL_WAVES):
             return None
@@ -52,9 +53,12 @@ def _consecutive_waves(moves: Moves) -> list[Moves] | None:
 
 def _earliest_waves(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
     moves = graph.moves
-    offsets, waiting = graph.offsets(), np.bincount(moves.heads, minlength=moves.states)
-    ready, degrees = (waiting == 0).nonzero()[0], np.diff(offsets)
-    waves, credit = list[Moves](), _SMALL_WAVES * _WAVE_MOVES_MIN
+    offsets = graph.offsets()
+    waiting = np.bincount(moves.heads, minlength=moves.states)
+    ready = (waiting == 0).nonzero()[0]
+    degrees = np.diff(offsets)
+    waves = list[Moves]()
+    credit = _SMALL_WAVES * _WAVE_MOVES_MIN
     while len(ready) and credit >= 0:
         budget.check()
         waves.append(wave := moves.take(spans(offsets.take(ready), degrees.take(ready))))
@@ -77,7 +81,8 @@ def propagate_in_waves(
     Returns None if floats would not be exact. ``fold.first`` has a value for each of the states
     ``inputs``, and ``fold.last`` for each of the ``outputs``.
     """
-    is_total, combine = wanted == "sum", UFUNCS[fold.operator]
+    is_total = wanted == "sum"
+    combine = UFUNCS[fold.operator]
     kind = fold.terms.dtype
     if kind.hasobject or any(each.dtype != kind for each in fold.operands):
         return None
@@ -89,7 +94,8 @@ def propagate_in_waves(
     elif is_total:
         return None
     merge = np.add if is_total else np.fmax if wanted == "max" else np.fmin
-    values, terms = np.full(waves[0].states, 0.0 if is_total else np.nan), fold.terms.astype(float)
+    values = np.full(waves[0].states, 0.0 if is_total else np.nan)
+    terms = fold.terms.astype(float)
     merge.at(values, inputs, fold.first.astype(float))
     is_known = np.zeros(len(values), dtype=np.bool_)
     is_known[inputs] = True
@@ -97,6 +103,7 @@ def propagate_in_waves(
         budget.check()
         merge.at(values, heads, combine(values.take(tails), terms.take(entries)))
         is_known[heads[is_known.take(tails)]] = True
-    found, is_known = values.take(outputs), is_known.take(outputs)
+    found = values.take(outputs)
+    is_known = is_known.take(outputs)
     found = np.where(is_known, found if fold.last is None else combine(found, fold.last), 0)
     return (found.astype(kind), is_known) if (np.abs(found) < EXACT_FLOAT_MAX).all() else None

@@ -59,9 +59,11 @@ def cheapest_simple_paths(
 
     ``source`` and ``target`` are positions in the subgraph, but the paths hold real ids.
     """
-    search, subgraph = _YenSearch(network, target), network.subgraph
+    search = _YenSearch(network, target)
+    subgraph = network.subgraph
     for path in search.paths(source):
-        nodes, ids = subgraph.nodes[path.nodes], subgraph.relationships[path.steps]
+        nodes = subgraph.nodes[path.nodes]
+        ids = subgraph.relationships[path.steps]
         yield PathRef(tuple(nodes.tolist()), tuple(ids.tolist())), search.costs(path)
 
 
@@ -73,7 +75,8 @@ class _YenSearch:
         weights = subgraph.weights
         self._weights = np.ones(len(subgraph.targets)) if weights is None else weights
         self._against = network.reversed()
-        self._target, self._budget = target, network.budget
+        self._target = target
+        self._budget = network.budget
         self._held = HeldMemory(network.budget)
         self._held.add(32 * len(subgraph.nodes))
         self._tree = self._tree_without([])
@@ -148,7 +151,8 @@ class _YenSearch:
 
     def _along(self, branch: _Deviation, tree: _ShortestPathTree) -> _CandidatePath | None:
         """Take the best first step of a branch, and follow ``tree`` from there."""
-        nodes, steps = branch.path.nodes[: branch.length + 1], branch.path.steps[: branch.length]
+        nodes = branch.path.nodes[: branch.length + 1]
+        steps = branch.path.steps[: branch.length]
         rest, step = self._first_step(branch, marked(nodes, len(tree.costs)), tree)
         if rest == np.inf:
             return None
@@ -165,11 +169,13 @@ class _YenSearch:
 
     def _tree_without(self, nodes: list[int]) -> _ShortestPathTree:
         """Compute the shortest-path tree to the target, avoiding ``nodes``."""
-        network, size = self._against, len(self._subgraph.nodes)
+        network = self._against
+        size = len(self._subgraph.nodes)
         if nodes:
             is_open = ~marked(nodes, size)
             network = network.over(network.subgraph.where(is_open[network.subgraph.targets]))
         tree = CheapestPaths(network).tree(self._target)
-        costs, following = np.full(size, np.inf), np.full(size, -1)
+        costs = np.full(size, np.inf)
+        following = np.full(size, -1)
         costs[tree.nodes], following[tree.nodes] = tree.costs, tree.nodes[tree.links.parents]
         return _ShortestPathTree(costs, following)

@@ -25,7 +25,8 @@ def pieces(sizes: npt.NDArray[Any], total_max: int) -> Iterator[slice]:
 
     A row that exceeds the limit gets a slice of its own.
     """
-    ends, start = sizes.cumsum(), 0
+    ends = sizes.cumsum()
+    start = 0
     while start < len(ends):
         done = ends[start - 1] if start else 0
         stop = max(int(ends.searchsorted(done + total_max, side="right")), start + 1)
@@ -61,7 +62,8 @@ def stable_order(keys: Sequence[npt.NDArray[Any]]) -> IntArray:
     rows = len(keys[0])
     if rows < _PACKED_ROWS_MIN:
         return np.lexsort(keys[::-1])
-    shift, order = rows.bit_length(), None
+    shift = rows.bit_length()
+    order = None
     for digit in _digits(keys, 63 - shift):
         packed = digit if order is None else digit.take(order)
         packed <<= shift
@@ -77,7 +79,8 @@ def _digits(keys: Sequence[npt.NDArray[Any]], bits: int) -> Iterator[IntArray]:
 
     Each key contributes only as many bits as its range of values needs.
     """
-    digit, used = np.zeros(len(keys[0]), np.int64), 0
+    digit = np.zeros(len(keys[0]), np.int64)
+    used = 0
     for key in keys[::-1]:
         if key.dtype.kind == "f":
             key = (key + 0.0).view(np.int64)  # the addition turns -0.0 into 0.0
@@ -90,9 +93,11 @@ def _digits(keys: Sequence[npt.NDArray[Any]], bits: int) -> Iterator[IntArray]:
             some = min(width, bits - used)
             digit |= (rest & ((1 << some) - 1)) << used
             rest >>= some
-            width, used = width - some, used + some
+            width = width - some
+            used = used + some
             if used == bits:
                 yield digit
-                digit, used = np.zeros(len(key), np.int64), 0
+                digit = np.zeros(len(key), np.int64)
+                used = 0
     if used:
         yield digit

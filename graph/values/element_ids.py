@@ -6,7 +6,8 @@ the database, so that an id of one database finds nothing in another. While a gr
 form. Programs may have stored such ids, so every database accepts them.
 """
 
-_NODE, _RELATIONSHIP = "4", "5"
+_NODE = "4"
+_RELATIONSHIP = "5"
 # Any number with at most this many digits fits in 64 bits.
 _DIGITS_MAX = 18
 

@@ -306,7 +306,8 @@ def materialise_column(
             since_check = 0
     if not found_any:
         return values
-    node_ids, relationship_ids = sorted(nodes), sorted(relationships)
+    node_ids = sorted(nodes)
+    relationship_ids = sorted(relationships)
     node_of = dict(zip(node_ids, _fetched(root.nodes, node_ids, deadline_check), strict=True))
     found = _fetched(root.relationships, relationship_ids, deadline_check)
     relationship_of = dict(zip(relationship_ids, found, strict=True))

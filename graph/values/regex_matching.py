@@ -24,7 +24,8 @@ SECONDS_MAX = 2.0
 UNTIMED_STEPS_MAX = 500_000
 # A text of at most LOCKED_CHARS_MAX characters is first matched without releasing the interpreter
 # lock, with a timeout of LOCKED_SECONDS_MAX.
-LOCKED_CHARS_MAX, LOCKED_SECONDS_MAX = 10_000, 0.002
+LOCKED_CHARS_MAX = 10_000
+LOCKED_SECONDS_MAX = 0.002
 # The longest text that is searched without a timer.
 _SEARCHED_CHARS_MAX = 250
 # The maximum number of characters of a pattern that an error message shows.
@@ -134,14 +135,16 @@ def _filled(new: str, place: Any) -> Iterator[str]:
         if token["escaped"]:
             yield token["escaped"]
             continue
-        digits, name = token["number"], token["name"]
+        digits = token["number"]
+        name = token["name"]
         if not (digits or name):
             raise ValueError(
                 f"`{token[0]}` is incomplete. For the literal character, write \\{token[0]}."
             )
         # With fewer than 12 groups, $12 means group 1 followed by the digit 2.
         while digits and len(digits) > 1 and int(digits) > place.re.groups:
-            digits, at = digits[:-1], at - 1
+            digits = digits[:-1]
+            at = at - 1
         try:
             yield place[int(digits) if digits else name] or ""
         except IndexError:

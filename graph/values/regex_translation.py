@@ -139,7 +139,8 @@ class _Translator:
         return token
 
     def add_token(self, token: re.Match[str]) -> None:
-        kind, flags = token.lastgroup, self.groups[-1].flags
+        kind = token.lastgroup
+        flags = self.groups[-1].flags
         if kind == "quoted":
             for character in token["quoted"]:
                 self.add_literal(character)
@@ -214,7 +215,8 @@ class _Translator:
         self.atoms += 1
         if self.atoms % RUN_ATOMS_MAX == 0:
             self.pieces.append(_BARRIER)
-        self.operand, self.previous = (len(self.pieces), self.size), "atom"
+        self.operand = (len(self.pieces), self.size)
+        self.previous = "atom"
         self.pieces.append(text)
         self.size += 1 + len(text) // 32  # a long class or anchor costs more memory and time
 
@@ -269,7 +271,8 @@ class _Translator:
         self.ways *= group.alternatives
         self.size += group.alternatives - 1
         self.pieces.append(")")
-        self.operand, self.previous = (group.start, group.size_before), "group"
+        self.operand = (group.start, group.size_before)
+        self.previous = "group"
 
     def character_class(self, opening: str, flags: frozenset[str]) -> str:
         """Translate the rest of a class that began with ``opening``: ``[`` or ``[^``."""

@@ -242,12 +242,14 @@ def compare(a: Any, b: Any, work: Work | None = None) -> int | None:
     if rank in (STRING, BOOLEAN, BYTES):
         return -1 if a < b else int(a > b)
     if ZONED_DATETIME <= rank <= LOCAL_TIME:
-        left, right = _temporal_key(rank, a), _temporal_key(rank, b)
+        left = _temporal_key(rank, a)
+        right = _temporal_key(rank, b)
         return -1 if left < right else int(left > right)
     if rank in (IDENTIFIER, POINT, DURATION):
         return 0 if equals(a, b) else None  # these types have equality, but no order
     if rank in (NODE, RELATIONSHIP, PATH):
-        left, right = order_key(a), order_key(b)
+        left = order_key(a)
+        right = order_key(b)
         return -1 if left < right else int(left > right)
     if rank == MAP:
         return _compare_maps(a, b, work or Work())
@@ -266,7 +268,8 @@ def compare(a: Any, b: Any, work: Work | None = None) -> int | None:
 
 def _compare_maps(a: dict[str, Any], b: dict[str, Any], work: Work) -> int | None:
     """Compare two maps by the number of keys, then by the keys, then by their values."""
-    left, right = (len(a), sorted(a)), (len(b), sorted(b))
+    left = (len(a), sorted(a))
+    right = (len(b), sorted(b))
     if left != right:
         return -1 if left < right else 1
     return compare([a[key] for key in left[1]], [b[key] for key in left[1]], work)
@@ -351,7 +354,8 @@ def _temporal_key(rank: int, value: Any) -> Any:
         return value.ticks
     if rank == ZONED_TIME:
         return time_key(value)
-    nanos, offset = local_nanos(value), offset_seconds(value)
+    nanos = local_nanos(value)
+    offset = offset_seconds(value)
     if offset is None:
         return nanos
     return nanos - offset * NANOS_PER_SECOND, offset, zone_name(value.tzinfo) or ""

@@ -14,9 +14,11 @@ from rayft.graph.errors import too_large
 from rayft.graph.values import Node, NumberVector, Relationship
 from rayft.graph.values.references import ELEMENTS_MAX, NESTING_LEVELS_MAX
 
-_CONTAINERS, _LISTS = frozenset((list, tuple, dict)), frozenset((list, tuple))
+_CONTAINERS = frozenset((list, tuple, dict))
+_LISTS = frozenset((list, tuple))
 # The approximate number of members to sample in each list or map, and the maximum sampling depth.
-_SAMPLED_MEMBERS, _SAMPLED_LEVELS = 3, 4
+_SAMPLED_MEMBERS = 3
+_SAMPLED_LEVELS = 4
 
 
 def _references(sample: list[Any]) -> list[int]:

@@ -83,7 +83,8 @@ class TextVector(Vector):
     def __init__(
         self, codes: IntArray, dictionary: Dictionary, objects: npt.NDArray[Any] | None = None
     ) -> None:
-        self.kind, self.valid = Kind.STRING, None
+        self.kind = Kind.STRING
+        self.valid = None
         self.codes = codes
         self.dictionary = dictionary
         self._objects = objects
@@ -142,10 +143,12 @@ def coded_texts(texts: list[str]) -> Vector:
 
 def distinct_codes(codes: IntArray) -> tuple[IntArray, IntArray]:
     """Return the distinct codes in ascending order, and the index of each input among them."""
-    low, high = int(codes.min()), int(codes.max())
+    low = int(codes.min())
+    high = int(codes.max())
     if high - low > _PLACES_PER_ROW * len(codes):
         return np.unique(codes, return_inverse=True)
-    offsets, is_used = codes - low, np.zeros(high - low + 1, dtype=np.bool_)
+    offsets = codes - low
+    is_used = np.zeros(high - low + 1, dtype=np.bool_)
     is_used[offsets] = True
     used = np.flatnonzero(is_used)
     places = np.empty(len(is_used), dtype=np.int64)

@@ -31,9 +31,11 @@ TEXTS_MAX = 2_000
 
 def level_of(seconds: float) -> int:
     """The level of a statement that has used this much processor time."""
-    level, bound = 0, SLICE_SECONDS
+    level = 0
+    bound = SLICE_SECONDS
     while seconds >= bound:
-        level, bound = level + 1, bound * LEVEL_FACTOR
+        level = level + 1
+        bound = bound * LEVEL_FACTOR
     return level
 
 

@@ -55,7 +55,8 @@ class Usage:
 
     def add(self, tenant: Tenant, statement: str, seconds: float, *, is_short: bool) -> None:
         """Count processor time. ``is_short`` says that it was used outside of the query threads."""
-        key, table = (tenant, statement, is_short), self._table
+        key = (tenant, statement, is_short)
+        table = self._table
         table[key] = table.get(key, 0.0) + seconds
 
     def gives_way(self, tenant: Tenant) -> bool:
@@ -72,16 +73,20 @@ class Usage:
     def look(self, now: float, waits_since: float) -> None:
         """Update the figures, a few times a second. ``waits_since`` is that of the oldest job."""
         if (seconds := now - self._window_began) >= WINDOW_SECONDS:
-            table, self._table, self._window_began = dict(self._table), {}, now
+            table = dict(self._table)
+            self._table = {}
+            self._window_began = now
             is_busy = sum(table.values()) >= BUSY_FRACTION * seconds
             self._heaviest = _heaviest(table) if is_busy else None
             self._compare_tenants(table, seconds, now)
         if self._heaviest is not None and now - waits_since >= LATE_SECONDS:
-            self._late_from, self._late_until = min(self._late_from, now), now
+            self._late_from = min(self._late_from, now)
+            self._late_until = now
             if now - self._late_from >= OVERLOAD_SECONDS:
                 self.overload = Overload(self._late_from, *self._heaviest)
         elif self.overload is None or now - self._late_until >= OVERLOAD_SECONDS:
-            self.overload, self._late_from = None, inf
+            self.overload = None
+            self._late_from = inf
 
     def _compare_tenants(self, table: _Table, window_seconds: float, now: float) -> None:
         short: dict[Tenant, float] = {NOBODY: 0.0}

@@ -114,7 +114,8 @@ class _BackupSelection(Struct, frozen=True):
     is_whole: bool  # whether all databases are selected
 
     def manifest(self, wanted: BackupRequest) -> Manifest:
-        users, guarded = self.users, [self.parent] if self.parent else list(self.directory)
+        users = self.users
+        guarded = [self.parent] if self.parent else list(self.directory)
         if not wanted.users:
             users = denials_on(users, guarded, with_free_names=self.is_whole)
         return Manifest(
@@ -162,7 +163,9 @@ class Backups:
 
         This runs in the state machine's thread, at the log position ``place``.
         """
-        directory, only, parent = databases.directory.without_branches(), "", None
+        directory = databases.directory.without_branches()
+        only = ""
+        parent = None
         if context.request.database and context.database is not databases.system:
             only = context.database.name
             parent = context.database.parent.record if context.database.parent else None
@@ -199,7 +202,8 @@ class Backups:
         graph_of = partial(_graph_to_save, graphs)
 
         def file(created: str) -> Iterator[bytes]:
-            parameters, saved = parameters_of(context), directory
+            parameters = parameters_of(context)
+            saved = directory
             known = parameters.get("known")
             wanted = self._wanted(context, functions)
             manifest = None if wanted is None else selection.manifest(wanted)

@@ -69,7 +69,8 @@ class Binder:
 
         Statements that are already prepared keep the old functions.
         """
-        settings, runtime = self.settings, self._runtime
+        settings = self.settings
+        runtime = self._runtime
         failed_at: dict[str, float] = {}
 
         def on_unavailable(name: str) -> None:
@@ -110,7 +111,8 @@ class Binder:
     def context(self, request: Request, record: DatabaseRecord) -> StatementContext:
         """The context of a request's user in a database, without a transaction or a deadline."""
         key = record.number, request.login, request.token_user, request.impersonated
-        version, found = self.guard.version, self._contexts.get(key)
+        version = self.guard.version
+        found = self._contexts.get(key)
         if found is not None and found.version == version and found.database is record:
             return found
         user = Request(login=key[1], token_user=key[2], impersonated=key[3])
@@ -131,18 +133,22 @@ class Binder:
 
         Raises as the ``PrivilegeGuard`` does.
         """
-        shape, user, record = prepared.shape, context.user, context.database
+        shape = prepared.shape
+        user = context.user
+        record = context.database
         key = shape, record.number, user.login, user.token_user, user.impersonated
         bound = self._bindings.get(key)
         if bound is not None and bound.version == context.version and bound.record is record:
             return bound
-        rights, text = rights_for(prepared), shape.text or prepared.text
+        rights = rights_for(prepared)
+        text = shape.text or prepared.text
         self.guard.check_rights(user, record, rights)
         writes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
         query = self._queries.get(shape) or _masked(text)
         bound = Bound(context.version, record, frozenset(rights), writes, query)
         if len(self._bindings) >= BINDINGS_MAX or len(self._queries) > SHAPES_MAX:
-            self._bindings, self._queries = {}, {}
+            self._bindings = {}
+            self._queries = {}
         if len(text) <= KEPT_CHARS_MAX:  # the engine does not cache longer statements either
             self._bindings[key], self._queries[shape] = bound, query
         return bound

@@ -300,8 +300,11 @@ class ServerDatabase:
 
     def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
         """Reset the graph to ``root``, or else to the one in ``Databases.stored``."""
-        self.record, self._view, self.newest_file = record, None, inf
-        self.is_suspended, self.missed = False, None
+        self.record = record
+        self._view = None
+        self.newest_file = inf
+        self.is_suspended = False
+        self.missed = None
         self._databases.suspended.discard(record.number)
         self.set_saved()
         self.__dict__.pop("head", None)
@@ -318,7 +321,8 @@ class ServerDatabase:
     def replace_graph(self, root: Root | StoredRoot | None) -> None:
         """Like ``reset``, on a running server. Open transactions will conflict at COMMIT."""
         self.leader_view = self.proposed = self.ids = None
-        self.conflicts, self.unique_keys = ServerDatabase.conflicts, ServerDatabase.unique_keys
+        self.conflicts = ServerDatabase.conflicts
+        self.unique_keys = ServerDatabase.unique_keys
         self.reset(self.record, root)
 
     def take_graph_of(self, other: ServerDatabase) -> None:
@@ -352,7 +356,9 @@ class ServerDatabase:
     def drop(self) -> None:
         """Remove the graph from later checkpoints. Transactions that have it may still read it."""
         self._own = self._stored()
-        self.dropped, self.leader_view, self.proposed = True, None, None
+        self.dropped = True
+        self.leader_view = None
+        self.proposed = None
         self._databases.suspended.discard(self.record.number)
         self._databases.open.pop(self, None)
         self._databases.backlogged.pop(self, None)
@@ -387,7 +393,8 @@ class ServerDatabase:
     @property
     def is_frozen(self) -> bool:
         """Whether a move has stopped the writes to this database, or to its parent."""
-        transit, number = self._databases.transit, (self.parent or self).record.number
+        transit = self._databases.transit
+        number = (self.parent or self).record.number
         return transit is not None and (transit.stage, transit.move.database) == (
             MoveStage.FROZEN,
             number,
@@ -535,7 +542,8 @@ class ServerDatabase:
         """Make a version that this leader has produced the committed view, as of ``index``."""
         if (replaced := self._databases.replaced_views) is not None and self.leader_view:
             replaced.append((self, self.leader_view, index))
-        self._view, self.view_version = root, version
+        self._view = root
+        self.view_version = version
         self.leader_view = View(root, index, term, version, self.ids)
         if version == self.version:
             self.proposed = None
@@ -550,7 +558,9 @@ class ServerDatabase:
 
     def undo_to(self, root: Root) -> None:
         """Reset the head to ``root``, because the proposals after that graph were refused."""
-        self.head, self.proposed, self.missed = root.fork(), None, None
+        self.head = root.fork()
+        self.proposed = None
+        self.missed = None
         self.conflicts.recent.forget(self.version)
         self.undo_count += 1
 

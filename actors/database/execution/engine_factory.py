@@ -140,7 +140,8 @@ def _function(registration: Registration, code: _Code, new_queries: _NewQueries)
     has_graph = names[:1] == [READER]
 
     def call(context: Context, arguments: tuple[Any, ...]) -> Any:
-        function, count = code.function, len(arguments)
+        function = code.function
+        count = len(arguments)
         # Supply a ``GraphReader`` only if the call omits the ``graph`` argument. Up to 0.6.0 that
         # was an ordinary argument, and calls that pass it must keep working.
         if has_graph and count != most and (count < required or registration.reads):
@@ -159,13 +160,15 @@ def _function(registration: Registration, code: _Code, new_queries: _NewQueries)
 
 
 def _procedure(registration: Registration, code: _Code, new_queries: _NewQueries) -> Procedure:
-    name, outputs = registration.name, registration.outputs
+    name = registration.name
+    outputs = registration.outputs
 
     def run(call: Call, arguments: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
         execution = None if call.changes is None else call.execution
         queries = new_queries(cast(Root, call.root), call.budget, execution)
         first = (GraphReader(queries),) if registration.reads else ()
-        function, check = code.function, call.budget.check
+        function = code.function
+        check = call.budget.check
         rows = code.run(check, lambda: iter(function(*first, *arguments) or ()))
         while (row := code.run(check, lambda: next(rows, _END))) is not _END:
             yield _row(name, row, tuple(column for column, _ in outputs))

@@ -186,7 +186,8 @@ class Executor:
         if changed:
             self.names_version += 1
             for transaction in self.transactions.all():
-                request, database = transaction.request, transaction.database.record
+                request = transaction.request
+                database = transaction.database.record
                 error = self.guard.revocation(request, database, before)
                 if error is not None and not _waits_for_log(transaction):
                     self.transactions.abort(transaction, error)
@@ -277,7 +278,8 @@ class Executor:
         work.plan(context.prepared, context.parameters)
 
     def _parse(self, context: RequestContext) -> Prepared:
-        statement, transaction = context.statement, context.transaction
+        statement = context.statement
+        transaction = context.transaction
         assert statement is not None and transaction is not None, "the dispatcher has opened it"
         own = self.context_of(transaction)
         read_only = own.engine.read_only_engine is not None and _only_reads(transaction)
@@ -302,7 +304,8 @@ class Executor:
         context.is_decoded = True
 
     def _large_parameters(self, context: RequestContext) -> dict[str, Any]:
-        statement, prepared = context.statement, context.prepared
+        statement = context.statement
+        prepared = context.prepared
         assert statement is not None and prepared is not None
         if (name := rows_parameter(prepared)) is None:
             return parameters_of(context)
@@ -368,7 +371,8 @@ class Executor:
 
         Like every phase, it returns the next phase, a reply, or None if the request now waits.
         """
-        transaction, request = context.transaction, context.request
+        transaction = context.transaction
+        request = context.request
         assert transaction is not None, "the dispatcher has found it"
         if short and request.size > limits.SHORT_REQUEST_BYTES_MAX:
             return self._leave_short_lane(context)
@@ -411,14 +415,16 @@ class Executor:
 
         Returns None for any other transaction.
         """
-        workers, prepared = self.runtime.workers, context.prepared
+        workers = self.runtime.workers
+        prepared = context.prepared
         is_parallel = prepared is not None and prepared.is_parallel and prepared.kind == "read"
         is_first = is_parallel and type(context.request) is Begin
         return workers.common_view(context.transaction) if workers and is_first else None
 
     def _run_read(self, context: RequestContext, short: bool) -> Outcome:
         """Run a statement of a read-only transaction, and return the next phase."""
-        transaction, prepared = context.transaction, context.prepared
+        transaction = context.transaction
+        prepared = context.prepared
         assert transaction is not None and prepared is not None, "it is set up"
         work = transaction.work or _closed(transaction)
         if not short:
@@ -431,7 +437,9 @@ class Executor:
 
     def _run_recorded(self, context: RequestContext, short: bool) -> Outcome:
         """Run a statement in a transaction that may write. A COMMIT goes straight to locking."""
-        transaction, statement, prepared = context.transaction, context.statement, context.prepared
+        transaction = context.transaction
+        statement = context.statement
+        prepared = context.prepared
         assert transaction is not None, "it is set up"
         recording = transaction.recording or _closed(transaction)
         if recording.is_deferred and self._needs_replay(context, recording):
@@ -522,7 +530,8 @@ class Executor:
 
     def _answer(self, context: RequestContext, short: bool) -> Outcome:
         """Make the reply to a statement. This is its last phase."""
-        transaction, result = context.transaction, context.result
+        transaction = context.transaction
+        result = context.result
         assert transaction is not None and transaction.view is not None, "it is set up"
         if result is None:
             assert context.on_view is not None, "``refresh`` has set it"
@@ -546,7 +555,8 @@ class Executor:
 
     def _start(self, transaction: OpenTransaction) -> View:
         """Start or restart a transaction on its view. Its client must have seen no result yet."""
-        database, view = transaction.database, transaction.view
+        database = transaction.database
+        view = transaction.view
         assert view is not None, "the transaction has begun"
         if transaction.work is None and not transaction.autocommit:
             self.transactions.check_room(transaction)
@@ -555,7 +565,8 @@ class Executor:
             clock = None if transaction.autocommit else self.runtime.now
             transaction.work = own.new_transaction(view.root, clock=clock)
             return view
-        newest, begin = database.leader_view, transaction.request
+        newest = database.leader_view
+        begin = transaction.request
         if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
         assert view.ids is not None and type(begin) is Begin, "a leader's view"
@@ -564,7 +575,8 @@ class Executor:
         return view
 
     def _run_row_by_row(self, context: RequestContext) -> Result:
-        transaction, prepared = context.transaction, context.prepared
+        transaction = context.transaction
+        prepared = context.prepared
         assert transaction is not None and transaction.view is not None and prepared is not None
         work = (
             self.context_of(transaction)
@@ -593,7 +605,8 @@ class Executor:
 
     def context_of(self, transaction: OpenTransaction) -> StatementContext:
         """Return the transaction's cached ``StatementContext``, rebuilding it if it is outdated."""
-        found, record = transaction.context, transaction.database.record
+        found = transaction.context
+        record = transaction.database.record
         if found is not None and found.version == self.guard.version and found.database is record:
             return found
         found = self.binder.context(transaction.request, record)
@@ -683,9 +696,12 @@ class Executor:
         bytes_max: int = limits.FIRST_REPLY_BYTES_MAX,
     ) -> Reply:
         """Make the first reply of a result as of ``index``, and keep a cursor if rows are left."""
-        transaction, statement, clock = context.transaction, context.statement, self.runtime.clock
+        transaction = context.transaction
+        statement = context.statement
+        clock = self.runtime.clock
         assert transaction is not None and statement is not None, "it has run"
-        name, autocommit = transaction.database_name, transaction.autocommit
+        name = transaction.database_name
+        autocommit = transaction.autocommit
         seconds = clock() - context.received
         reply = whole_reply(
             context.request, statement, result, name, index, seconds, autocommit=autocommit
@@ -759,7 +775,8 @@ def _waits_for_log(transaction: OpenTransaction) -> bool:
     Its rights are checked when it gets that view. They must not be checked now, because the client
     may have begun it after the log entries that are being applied.
     """
-    begin, database = transaction.request, transaction.database
+    begin = transaction.request
+    database = transaction.database
     if type(begin) is not Begin or transaction.view or transaction.position or database.leader_view:
         return False
     return begin.read_only or database.record is SYSTEM
@@ -767,7 +784,8 @@ def _waits_for_log(transaction: OpenTransaction) -> bool:
 
 def _only_reads(transaction: OpenTransaction) -> bool:
     """Whether a transaction's access mode, its database or time travel rules out all writes."""
-    begin, database = transaction.request, transaction.database
+    begin = transaction.request
+    database = transaction.database
     if transaction.position or not database.takes_writes:
         return True
     if type(begin) is Begin and (begin.read_only or begin.catalog_only):

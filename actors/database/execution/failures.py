@@ -29,7 +29,8 @@ def failure(request: Request, error: BaseException) -> Reply:
         return error.reply(request.id, request.group)
     shown = for_client(error)
     detail = shown.detail if isinstance(shown, CypherError) else ""
-    code, message = shown.code.encode(), shown.message.encode()
+    code = shown.code.encode()
+    message = shown.message.encode()
     return Reply(
         request.id,
         Status.FAILED,

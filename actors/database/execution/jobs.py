@@ -38,7 +38,8 @@ def job_of[SomeJob: Job[Any]](
     kind: type[SomeJob], work: object, context: RequestContext
 ) -> SomeJob:
     """Make the job that does ``work`` for a request."""
-    transaction, request = context.transaction, context.request
+    transaction = context.transaction
+    request = context.request
     if transaction is None:  # such as an operator's question
         return kind(work, tenant_of(context), FINISHING)
     # A statement that has waited for locks may hold some, and its transaction has done work.

@@ -53,10 +53,12 @@ _MIB = 2**20
 _MACHINE_FRACTION = 0.9
 _OTHER_PROCESSES_BYTES = 384 * _MIB
 # Memory is measured again after this time, or once the reservations have grown by this many bytes.
-_MEASURE_SECONDS, _UNMEASURED_BYTES_MAX = 0.002, 1 << 18
+_MEASURE_SECONDS = 0.002
+_UNMEASURED_BYTES_MAX = 1 << 18
 # After returning memory or collecting garbage, that task pauses for this multiple of the time it
 # took. The second factor applies while memory is short.
-_REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
+_REST_TIMES = 100
+_REST_TIMES_WHEN_SHORT = 4
 _REST_SECONDS_MAX = 5.0
 # The pause factor when embedded in a user's program. It is lower because each thread there has its
 # own ``malloc`` arena, whose freed pages no other thread reuses.
@@ -140,7 +142,8 @@ class PoolReservation:
 
     def resize(self, size_bytes: int, /) -> None:
         """Set the size of the reservation. Raises ``GraphError`` if the statement must stop."""
-        more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
+        more = size_bytes - self.size_bytes
+        self.size_bytes = size_bytes
         if self.transaction is not None and size_bytes > self.transaction.peak_bytes:
             self.transaction.peak_bytes = size_bytes
             self.transaction.memory_fraction = size_bytes / self._pool.queries_bytes()
@@ -163,7 +166,8 @@ class _Chore:
     def __init__(self, work: Callable[[], None], clock: Callable[[], float]) -> None:
         self._work = work
         self._clock = clock
-        self._ended_at, self._seconds = -inf, 0.0
+        self._ended_at = -inf
+        self._seconds = 0.0
         self.due = False
 
     def run(self, rest_times: float) -> None:
@@ -171,7 +175,9 @@ class _Chore:
         least = min(rest_times, _REST_TIMES_WHEN_SHORT) * self._seconds
         rest = max(min(rest_times * self._seconds, _REST_SECONDS_MAX), least)
         if self.due and started - self._ended_at >= rest:
-            self.due, self._ended_at = False, inf  # keeps other threads from starting it
+            # Keeps other threads from starting it.
+            self.due = False
+            self._ended_at = inf
             self._work()
             self._ended_at = self._clock()
             self._seconds = self._ended_at - started
@@ -276,7 +282,8 @@ class MemoryPool:
     def decode[T](self, context: RequestContext, decode: Callable[[RequestContext], T]) -> T:
         """Decode a large request if there is room, and charge its memory to its transaction."""
         bytes_max = _DECODED_PER_BYTE * context.request.size
-        reservation, before = self.open_reservation(context.transaction), self.resident_bytes()
+        reservation = self.open_reservation(context.transaction)
+        before = self.resident_bytes()
         reservation.resize(bytes_max)
         decoded = decode(context)
         reservation.size_bytes = min(
@@ -301,7 +308,8 @@ class MemoryPool:
             return
         self._trim.due = True
         if self._excess(more_bytes) <= 0:
-            self._measured_at, self._unmeasured_bytes = now, 0
+            self._measured_at = now
+            self._unmeasured_bytes = 0
             return
         self._release(_REST_TIMES_WHEN_SHORT)
         self._shrink_readers(self.readers_bytes - self._excess(more_bytes))
@@ -310,7 +318,8 @@ class MemoryPool:
             self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
         excess = self._excess(more_bytes)
         if excess > (spare if self._is_freeing() else 0) and self._is_to_blame(asking):
-            size, asking.size_bytes = asking.total_bytes, max(asking.size_bytes - more_bytes, 0)
+            size = asking.total_bytes
+            asking.size_bytes = max(asking.size_bytes - more_bytes, 0)
             self._note_stop(size)
             raise self._error(size)
 
@@ -397,7 +406,8 @@ class MemoryPool:
 
     def _note_stop(self, size_bytes: int) -> None:
         self.stopped += 1
-        self._stopped_at, self._trim.due = self._clock(), True
+        self._stopped_at = self._clock()
+        self._trim.due = True
         log.warning(
             "a transaction is stopped for lack of memory",
             held_mib=size_bytes // _MIB,
@@ -446,7 +456,8 @@ class MemoryPool:
 
     def sweep(self, index: int) -> None:
         """Return freed memory to the system, and measure the data as of log index ``index``."""
-        log_bytes, resident = self.log_bytes, self.resident_bytes()
+        log_bytes = self.log_bytes
+        resident = self.resident_bytes()
         is_short = resident > LARGE_WRITES_FRACTION * self.limit_bytes
         rest_times = _REST_TIMES_WHEN_SHORT if is_short else _REST_TIMES
         self._collect.due |= self._suspects_garbage(resident, is_short)
@@ -459,7 +470,8 @@ class MemoryPool:
             is_idle = not written_bytes and not self._reservations
             self._trim.due = is_idle or resident > _AMPLE_FRACTION * self.limit_bytes
         self._trim.run(rest_times)
-        resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
+        resident = self.resident_bytes()
+        self._swept_log_bytes = log_bytes
         self.measured = MemoryMeasurement(
             self._data_bytes(resident, log_bytes), self.limit_bytes, index
         )

@@ -48,7 +48,8 @@ class OpenTransactions:
 
     def open(self, context: RequestContext) -> OpenTransaction:
         """Open the transaction that a request begins. Raises ``GraphError`` if there is no room."""
-        request, now = context.request, context.received
+        request = context.request
+        now = context.received
         transaction = OpenTransaction(
             context.gateway, request, context.database, now, context.deadline, now, running=request
         )
@@ -220,13 +221,15 @@ class OpenTransactions:
         """Close the transactions whose time is up, or that were not used for too long."""
         for transaction in self.all():
             if transaction.autocommit:
-                idle_max, late = limits.CURSOR_IDLE_SECONDS_MAX, False
+                idle_max = limits.CURSOR_IDLE_SECONDS_MAX
+                late = False
             else:
                 idle_max = limits.TRANSACTION_IDLE_SECONDS_MAX
                 late = transaction.deadline < now and transaction.stage is not Stage.EXECUTED
             idle_since = transaction.used_at
             if transaction.running is not None:
-                idle_since, idle_max = max(idle_since, transaction.deadline), FORGET_SECONDS
+                idle_since = max(idle_since, transaction.deadline)
+                idle_max = FORGET_SECONDS
             if late or idle_since + idle_max < now:
                 reason = timed_out if late else _why_idle(transaction)
                 self._remember(transaction, reason)

@@ -34,7 +34,8 @@ def caller_of(
     """
     request = transaction.request
     statement = statement_of(transaction.running or request)
-    base, record = transaction.database.base, transaction.database.record
+    base = transaction.database.base
+    record = transaction.database.record
     user = guard.user(request)
     past = None
     if window is not None and pasts is not None:

@@ -123,7 +123,9 @@ class QueryLog:
 
     def record(self, context: RequestContext, reply: Reply, now: float) -> None:
         """Count the reply to a request in its statement's totals."""
-        request, bound, run_seconds = context.request, context.bound, context.run_seconds
+        request = context.request
+        bound = context.bound
+        run_seconds = context.run_seconds
         if bound is not None:
             query = bound.query
             if not bound.writes:
@@ -166,7 +168,9 @@ class QueryLog:
                 self._finish(call, code if code == codes.TRANSACTION_TERMINATED else "")
         if now - self._second_began >= 1:
             with self._lock:
-                lines, self._lines, self._second_began = self._lines, {}, now
+                lines = self._lines
+                self._lines = {}
+                self._second_began = now
             for outcome, count in lines.items():
                 if count > LINES_PER_SECOND_MAX:
                     self._write(
@@ -207,7 +211,8 @@ class QueryLog:
                     advice_identity=entry.advice_identity,
                     weight=entry.weight + entry.seconds,
                 )
-            read_seconds, self.read_seconds = self.read_seconds, 0.0
+            read_seconds = self.read_seconds
+            self.read_seconds = 0.0
         return read_seconds, [(number, entry) for (number, _), entry in used]
 
     def merge(self, read_seconds: float, totals: list[tuple[int, TextTotals]]) -> None:
@@ -221,7 +226,8 @@ class QueryLog:
                 entry.max_seconds = max(entry.max_seconds, more.max_seconds)
                 entry.max_memory_bytes = max(entry.max_memory_bytes, more.max_memory_bytes)
                 if more.plan:
-                    entry.plan, entry.indexes = more.plan, more.indexes
+                    entry.plan = more.plan
+                    entry.indexes = more.indexes
                     entry.plan_identity = entry.advice_identity = 0
 
     def reset(self) -> None:
@@ -244,7 +250,8 @@ class QueryLog:
 
     def _finish(self, call: _LoggedCall, code: str) -> None:
         """Count a statement that has ended, and log it if it is slow or has an error code."""
-        context, query = call.context, call.query
+        context = call.context
+        query = call.query
         is_slow = call.seconds >= self._slow_seconds
         with self._lock:
             entry = self._entry(context.database.record.number, query) if query else TextTotals("")
@@ -262,7 +269,8 @@ class QueryLog:
             self._log(call, entry, code)
 
     def _entry(self, number: int, query: str) -> TextTotals:
-        entries, key = self._entries, (number, query)
+        entries = self._entries
+        key = (number, query)
         if key not in entries and len(entries) >= TEXTS_MAX:
             for entry in entries.values():
                 entry.weight = entry.weight * _DECAY + entry.seconds - entry.weighed_seconds
@@ -272,7 +280,8 @@ class QueryLog:
         return entries.get(key) or entries.setdefault(key, TextTotals(query))
 
     def _log(self, call: _LoggedCall, entry: TextTotals, code: str) -> None:
-        context, transaction = call.context, call.context.transaction
+        context = call.context
+        transaction = call.context.transaction
         terminated = code == codes.TRANSACTION_TERMINATED
         outcome = "terminated" if terminated else "failed" if code else "slow"
         with self._lock:

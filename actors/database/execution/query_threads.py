@@ -45,7 +45,9 @@ LONG_SLICES_SECONDS = 0.25
 WAIT_SECONDS_MAX = 5.0
 # The intervals at which the watcher looks at a task in its first slice, at any other task, and for
 # abandoned tasks.
-FIRST_WATCH_SECONDS, WATCH_SECONDS, SWEEP_SECONDS = 0.003, 0.01, 0.2
+FIRST_WATCH_SECONDS = 0.003
+WATCH_SECONDS = 0.01
+SWEEP_SECONDS = 0.2
 # Where the time of another thread cannot be read, a task that has not come to a checkpoint for this
 # long is taken to sleep.
 SILENT_SECONDS_MAX = 0.1
@@ -191,7 +193,8 @@ class QueryThreads:
 
     def _await_loop(self, seconds_max: float) -> float:
         """Sleep while the loop is busy, and return for how long."""
-        began, slept = server_clock(), 0.0
+        began = server_clock()
+        slept = 0.0
         while slept + GIVE_WAY_POLL_SECONDS <= seconds_max and self._is_loop_busy():
             time.sleep(GIVE_WAY_POLL_SECONDS)
             slept = server_clock() - began
@@ -246,7 +249,8 @@ class QueryThreads:
         return thread
 
     def _charge(self, thread: _QueryThread, job: LongJob[Task], cpu: float, now: float) -> None:
-        seconds, ends_slice = self._uncharged(thread, job, cpu), cpu >= thread.slice_cpu
+        seconds = self._uncharged(thread, job, cpu)
+        ends_slice = cpu >= thread.slice_cpu
         self._queue.charge(job, seconds, now, ends_slice=ends_slice)
         if ends_slice:
             thread.slice_cpu = cpu + SLICE_SECONDS * (4 if job.used >= LONG_SLICES_SECONDS else 1)
@@ -264,7 +268,8 @@ class QueryThreads:
 
     def _watch(self) -> None:
         """Pass the turn on if its holder sleeps or is in a long call, and drop abandoned tasks."""
-        seen, swept_at = None, -inf
+        seen = None
+        swept_at = -inf
         with self._lock:
             while not self._stopped:
                 if (now := server_clock()) - swept_at >= SWEEP_SECONDS:
@@ -318,12 +323,16 @@ class QueryThreads:
                     return
 
     def _run(self, thread: _QueryThread) -> None:
-        job, cpu = thread.job, time.thread_time()
+        job = thread.job
+        cpu = time.thread_time()
         assert job is not None, "a thread is called for a task"
         thread.looked_at = server_clock()
-        thread.look_at, thread.slice_cpu = thread.looked_at + SLICE_SECONDS, cpu + SLICE_SECONDS
+        thread.look_at = thread.looked_at + SLICE_SECONDS
+        thread.slice_cpu = cpu + SLICE_SECONDS
         thread.charged_cpu = thread.counted_cpu = cpu
-        thread.waited, thread.owed, thread.is_active = 0.0, 0.0, True
+        thread.waited = 0.0
+        thread.owed = 0.0
+        thread.is_active = True
         try:
             job.work()
         except BaseException as error:
@@ -333,14 +342,17 @@ class QueryThreads:
             now = server_clock()
             self._queue.end(job, self._uncharged(thread, job, cpu), now)
             del self._running[job]
-            thread.job, thread.is_active, job.owner = None, False, None
+            thread.job = None
+            thread.is_active = False
+            job.owner = None
             # Become idle first, so that this same thread gets the next task.
             self._idle.append(thread)
             self._retry_unstarted(now)
             self._assign(now)
 
     def _look(self, thread: _QueryThread, job: LongJob[Task]) -> None:
-        now, cpu = server_clock(), time.thread_time()
+        now = server_clock()
+        cpu = time.thread_time()
         if job.is_asleep and cpu - thread.charged_cpu < SLICE_SECONDS:
             thread.look_at = now + SLICE_SECONDS
             return
@@ -350,14 +362,16 @@ class QueryThreads:
                 self._queue.wake(job, now)
             self._assign(now)
             thread.is_active = job.is_asleep or self._holder is thread
-            thread.look_at, thread.looked_at = now + thread.slice_cpu - cpu, now
+            thread.look_at = now + thread.slice_cpu - cpu
+            thread.looked_at = now
             if thread.is_active:
                 return
             thread.has_turn.clear()
         thread.has_turn.wait(WAIT_SECONDS_MAX)
         thread.looked_at = server_clock()
         thread.waited += thread.looked_at - now
-        thread.look_at, thread.is_active = thread.looked_at + thread.slice_cpu - cpu, True
+        thread.look_at = thread.looked_at + thread.slice_cpu - cpu
+        thread.is_active = True
 
     def _give_way(self, thread: _QueryThread, job: LongJob[Task]) -> None:
         if not (self._is_loop_busy() and self.usage.gives_way(job.tenant)):
@@ -379,7 +393,8 @@ def _is_long(thread: _QueryThread, now: float) -> bool:
 
 
 def _look_at(thread: _QueryThread, job: LongJob[Task]) -> _Look:
-    process_cpu, clock_id = time.process_time(), thread.clock_id
+    process_cpu = time.process_time()
+    clock_id = thread.clock_id
     cpu = process_cpu if clock_id is None else time.clock_gettime(clock_id)
     return _Look(job, server_clock(), process_cpu, cpu)
 

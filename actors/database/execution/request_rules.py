@@ -27,7 +27,8 @@ def accept(executor: Executor, gateway: int, request: Any, now: float) -> Reques
     Release, KeepAlive, Cancel and Rollback need no privilege, so they are handled here, and None is
     returned.
     """
-    kind, transactions = type(request), executor.transactions
+    kind = type(request)
+    transactions = executor.transactions
     if kind is Release:
         if transaction := transactions.find(gateway, request.transaction):
             transactions.close(transaction)
@@ -57,7 +58,9 @@ def proceed(executor: Executor, context: RequestContext) -> bool:
     Raises ``GraphError``.
     """
     request: Any = context.request
-    kind, transaction, cursor = type(request), context.transaction, None
+    kind = type(request)
+    transaction = context.transaction
+    cursor = None
     if kind is Pull or kind is Discard:
         cursor = executor.transactions.cursor(context.gateway, request.cursor)
         transaction = context.transaction = cursor.transaction
@@ -65,7 +68,8 @@ def proceed(executor: Executor, context: RequestContext) -> bool:
         raise executor.transactions.why_gone(context.gateway, request.transaction)
     else:
         executor.guard.check_same_user(request, transaction.request)
-    transaction.running, transaction.used_at = request, context.received
+    transaction.running = request
+    transaction.used_at = context.received
     context.database = transaction.database
     if kind is Run:
         return True
@@ -75,7 +79,8 @@ def proceed(executor: Executor, context: RequestContext) -> bool:
         return False
     if request.metadata and isinstance(transaction.request, Begin):
         transaction.request.metadata = request.metadata
-    bound, record = transaction.bound, transaction.database.record
+    bound = transaction.bound
+    record = transaction.database.record
     if bound is not None and not executor.binder.is_valid(bound, record):
         executor.guard.check_rights(request, record, tuple(transaction.rights))
     if transaction.view is None or transaction.needs_log():

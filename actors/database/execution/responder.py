@@ -91,14 +91,16 @@ class Responder:
         self, transaction: OpenTransaction, request: Request, reply: Reply, now: float
     ) -> None:
         """Close a transaction that a reply ends, or let it wait for its next request."""
-        kind, has_succeeded = type(request), reply.status in SUCCESSES
+        kind = type(request)
+        has_succeeded = reply.status in SUCCESSES
         if kind is Begin and has_succeeded:
             reply.database = transaction.database_name
         is_last = transaction.autocommit or kind is Commit or kind is Rollback
         if not has_succeeded or (is_last and reply.status is Status.DONE):
             self._transactions.close(transaction)
             return
-        transaction.running, transaction.used_at = None, now
+        transaction.running = None
+        transaction.used_at = now
         if transaction.needs_log():
             transaction.on(Event.ANSWER)
         else:

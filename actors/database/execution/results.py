@@ -111,9 +111,13 @@ class ResultCursor:
         sent.
         """
         parts: list[bytes] = []
-        given, size, sent = self._given, 0, self._sent
+        given = self._given
+        size = 0
+        sent = self._sent
         if sent is not None and sent.successor is not None:
-            self.result, sent.successor, self._failure = sent.successor, None, None
+            self.result = sent.successor
+            sent.successor = None
+            self._failure = None
             self._count = self._position = 0
         while rows and not self.finished:
             taken = self._given - given
@@ -132,7 +136,8 @@ class ResultCursor:
         status = Status.DONE if self.finished else Status.MORE if taken == rows else Status.PARTIAL
         tail = b""
         if self.finished:
-            statement, bookmark = self._statement, self._bookmark
+            statement = self._statement
+            bookmark = self._bookmark
             summary = _summary(
                 self.result, statement, self._database, bookmark, self._has_rows, self._unreadable
             )
@@ -159,7 +164,8 @@ class ResultCursor:
             return False
         except GraphError as error:
             if self._by_row is not None and not self._given and isinstance(error, _ROW_ERRORS):
-                self.result, self._by_row = self._by_row(), None
+                self.result = self._by_row()
+                self._by_row = None
                 return self._advance(taken)
             if not taken:
                 raise
@@ -169,7 +175,8 @@ class ResultCursor:
         return True
 
     def _encode(self, rows: int, reply_bytes: int) -> bytes:
-        start, dialect = self._position, self._dialect
+        start = self._position
+        dialect = self._dialect
         rows = min(rows, self._count - start)
         rows = min(rows, self._columns_rows if self._by_columns else ENCODED_ROWS_MAX)
         columns = self._columns
@@ -208,13 +215,16 @@ def whole_reply(
 
     Returns None, without consuming any rows, if the result needs a cursor.
     """
-    held, rows, body = result.held, statement.rows, b""
+    held = result.held
+    rows = statement.rows
+    body = b""
     if held is None or len(held) > 1 or not rows:
         return None
     count, columns = held[0] if held else (0, ())
     if count > ENCODED_ROWS_MAX or 0 < rows < count:
         return None
-    dialect, is_unreadable = DIALECTS[statement.dialect], False
+    dialect = DIALECTS[statement.dialect]
+    is_unreadable = False
     if count:
         body = encode_records(columns, count, dialect)
         is_unreadable = unreadable(body, dialect)
@@ -228,8 +238,10 @@ def whole_reply(
 def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:
     """The reply for a write that was committed earlier, and whose rows are gone."""
     assert context.prepared is not None and context.statement is not None
-    fields, dialect = context.prepared.fields, context.statement.dialect
-    database, rows = context.database.name, NO_ROWS if fields else OMITTED
+    fields = context.prepared.fields
+    dialect = context.statement.dialect
+    database = context.database.name
+    rows = NO_ROWS if fields else OMITTED
     reply = context.reply(Status.DONE, index)
     summary = _encode_summary("w", database, None, rows, (), dialect, True, marks)
     reply.head = frame(_head(fields, -1, database, dialect) + _ms(0))
@@ -266,7 +278,8 @@ def _summary(
     is_unreadable: bool,
 ) -> bytes:
     """Encode a finished result's summary, except the final duration, which the caller appends."""
-    plan, notifications = result.plan, result.notifications
+    plan = result.plan
+    notifications = result.notifications
     explained = plan is not None and not result.profiled  # EXPLAIN returns no rows
     notifications = (*notifications, UNKNOWN_TYPE) if is_unreadable else notifications
     encode: Callable[..., bytes] = _cached_summary if plan is None else _encode_summary

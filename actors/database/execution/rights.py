@@ -127,7 +127,8 @@ class PrivilegeGuard:
         """Check that a request's user may send a request of this kind."""
         if request.login == CLUSTER and not request.impersonated:
             return
-        admitted, who = self._admitted, (request.login, request.token_user, request.impersonated)
+        admitted = self._admitted
+        who = (request.login, request.token_user, request.impersonated)
         if who in admitted.passed and type(request) in _OF_QUERIES:
             return
         users = admitted.users
@@ -306,7 +307,8 @@ class PrivilegeGuard:
                 needs = f"{words} also needs ACCESS and MATCH {{*}} on all of the graph"
                 raise _forbidden(f"{needs}, without denials", user, users)
             return
-        task, privilege = _task(action, called), _described(action, about, database)
+        task = _task(action, called)
+        privilege = _described(action, about, database)
         if allowed.denies(action, about):
             raise _forbidden(f"{task} needs {privilege}, which is denied", user, users)
         needs = f"{task} needs the role {_least_role(action)}, or another one with {privilege}"
@@ -399,7 +401,8 @@ class PrivilegeGuard:
             return None
         users = self.users
         try:
-            user, earlier = self._user(request, users), self._user(request, before)
+            user = self._user(request, users)
+            earlier = self._user(request, before)
         except NotLeader:
             return None
         except GraphError:

@@ -63,7 +63,8 @@ def outcome(transaction: OpenTransaction | None) -> str:
 
 def _visible(executor: Executor, asker: Request, action: PrivilegeAction) -> list[OpenTransaction]:
     """A user's own transactions, and those for which the user has the privilege ``action``."""
-    guard, found = executor.guard, []
+    guard = executor.guard
+    found = []
     own_name = guard.name(asker)
     for transaction in executor.transactions.all():
         name = guard.name(transaction.request)
@@ -79,7 +80,8 @@ def _status_details(transaction: OpenTransaction) -> str | None:
 
 
 def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
-    request, runtime = transaction.request, executor.runtime
+    request = transaction.request
+    runtime = executor.runtime
     milliseconds = max(0, int((runtime.clock() - transaction.began_at) * 1000))
     began = date_time_of(runtime.now()) - driver.Duration(milliseconds=milliseconds)
     running = request if transaction.autocommit else transaction.running

@@ -39,7 +39,8 @@ PHASE_SECONDS = 0.0007
 PHASE_REQUESTS_MIN = 4
 # The size of a cohort, beyond which requests wait in the backlog. A quiet tenant's request waits
 # for at most one cohort, so cohorts are smaller after a step that has taken COHORT_SECONDS.
-COHORT_MAX, SLOW_COHORT_MAX = 16, 2
+COHORT_MAX = 16
+SLOW_COHORT_MAX = 2
 COHORT_SECONDS = 0.005
 _AT_ONCE = 1e-9
 _NO_MUTEX = nullcontext()
@@ -146,7 +147,8 @@ class Scheduler:
             sample = waiting[0][1]
             cohort = self._advance(waiting, replies)
             while cohort:
-                late, cohort = cohort, self._advance(cohort, replies)
+                late = cohort
+                cohort = self._advance(cohort, replies)
                 waiting.extendleft(reversed(late))
             seconds = self._clock() - began
             self._cohort_max = COHORT_MAX if seconds < COHORT_SECONDS else SLOW_COHORT_MAX
@@ -171,7 +173,8 @@ class Scheduler:
     def _advance(self, cohort: _Cohort, replies: Replies) -> _Cohort:
         """Run one phase of each request until time is up; return those with a next phase."""
         following: _Cohort = deque()
-        end, count = self._clock() + self.phase_seconds, 0
+        end = self._clock() + self.phase_seconds
+        count = 0
         while cohort:
             phase, context = cohort.popleft()
             outcome = self._take(phase, context, True)
@@ -189,7 +192,8 @@ class Scheduler:
         return following
 
     def _take(self, phase: Phase, context: RequestContext, short: bool) -> Outcome:
-        transaction, started = context.transaction, self._clock()
+        transaction = context.transaction
+        started = self._clock()
         try:
             with _NO_MUTEX if transaction is None else transaction.mutex:
                 return phase(context, short)
@@ -269,7 +273,8 @@ class InlineTrial:
         now = self._runtime.clock()
         # The first call only starts the clock. Most small statements make no second call.
         if not self._since:
-            self._since, self._cpu = now, 0.0
+            self._since = now
+            self._cpu = 0.0
             return False
         if now - self._since > limits.TRIAL_ELAPSED_SECONDS_MAX:
             return True

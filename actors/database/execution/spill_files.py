@@ -27,7 +27,8 @@ _WRITING_FREE_BYTES = 4 * limits.DISK_FREE_BYTES_MIN
 _KEEPING_FREE_BYTES = 2 * limits.DISK_FREE_BYTES_MIN
 # A process has at most ``_FILES_MAX`` spill files, and uses at most 1 / ``_DESCRIPTOR_DIVISOR`` of
 # its limit on open files (only 256 on macOS). Its log and connections need descriptors, too.
-_FILES_MAX, _DESCRIPTOR_DIVISOR = 256, 4
+_FILES_MAX = 256
+_DESCRIPTOR_DIVISOR = 4
 # A larger file is closed in a separate thread, because the system takes a quarter of a second per
 # gigabyte to free it.
 _LARGE_BYTES = 32 << 20
@@ -84,8 +85,10 @@ class _StatementSpillFile:
     """A spill file of one statement. Any thread may close it, since ``file`` has a lock."""
 
     def __init__(self, files: SpillFiles, file: IO[bytes]) -> None:
-        self._files, self._file = files, file
-        self.size_bytes, self.is_open = 0, True
+        self._files = files
+        self._file = file
+        self.size_bytes = 0
+        self.is_open = True
 
     @contextmanager
     def _at(self, offset: int) -> Iterator[IO[bytes]]:
@@ -108,7 +111,8 @@ class _StatementSpillFile:
             return file.read(size_bytes)
 
     def close(self) -> None:
-        was_open, self.is_open = self.is_open, False
+        was_open = self.is_open
+        self.is_open = False
         if was_open and self.size_bytes > _LARGE_BYTES:
             # Use ``_thread``, because this may run in a finalizer. ``threading`` takes locks that
             # the interrupted code may hold.

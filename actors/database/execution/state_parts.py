@@ -91,7 +91,8 @@ def _projections(state: DatabaseState) -> Iterator[Holder]:
 
 def _trigger_holders(state: DatabaseState) -> Iterator[Holder]:
     for trigger in state.root.triggers.by_name.values():
-        name, alter = f"{state.record.name}: {trigger.name}", _alter(trigger)
+        name = f"{state.record.name}: {trigger.name}"
+        alter = _alter(trigger)
         if trigger.backlog:
             remedy = (
                 "Its backlog may contain deleted values. Let the trigger catch up, or use "
@@ -131,7 +132,9 @@ def _past_holders(state: DatabaseState) -> Iterator[Holder]:
     share their blocks.
     """
     if (past := state.past) is not None:
-        name, start, held = state.record.name, past.periods[0].start, "its earlier states had"
+        name = state.record.name
+        start = past.periods[0].start
+        held = "its earlier states had"
         if is_rewritten := len(past.periods) == 1:
             since = datetime.fromtimestamp(start.time_ms // 1000, UTC)
             held = f"was deleted since {since:%Y-%m-%dT%H:%M:%SZ}"
@@ -155,7 +158,8 @@ def _stuck_triggers(state: DatabaseState) -> Iterator[str]:
 
 
 def _why_waiting(state: DatabaseState, trigger: Trigger) -> str:
-    definition, count = trigger.definition, len(trigger.backlog)
+    definition = trigger.definition
+    count = len(trigger.backlog)
     waits = f"has {count:,} run{'s' * (count != 1)} waiting"
 
     def is_stalled(cause: Cause) -> bool:

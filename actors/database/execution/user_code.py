@@ -150,7 +150,9 @@ def _signature(
     parameters = list(signature.parameters.values())
     has_graph = bool(parameters) and parameters[0].name == READER
     reads = has_graph and (procedure or _uses_query(function))
-    inputs, defaults, more = [], [], False
+    inputs = []
+    defaults = []
+    more = False
     # A scalar function keeps ``graph`` among its inputs, because a call may still pass it.
     for parameter in parameters[1:] if procedure and reads else parameters:
         if parameter.kind is parameter.VAR_POSITIONAL and not procedure:

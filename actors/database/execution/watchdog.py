@@ -135,7 +135,8 @@ class Watchdog:
                     try:
                         watched.check()
                     except Exception as reason:
-                        watched.reason, watched.raised_at = reason, now
+                        watched.reason = reason
+                        watched.raised_at = now
                         raise_in_thread(thread, _Stopped)
 
 

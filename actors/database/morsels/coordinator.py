@@ -36,7 +36,8 @@ from rayft.graph.errors import GraphError
 
 # The coordinator resends its ``Hold`` message every ``REPEAT_SECONDS``. The morsels of a helper
 # that is silent for ``SILENT_SECONDS`` are reassigned.
-REPEAT_SECONDS, SILENT_SECONDS = 0.1, 1.5
+REPEAT_SECONDS = 0.1
+SILENT_SECONDS = 1.5
 # The reordering window: a message may be overtaken by one that was sent up to this time later.
 OVERTAKEN_SECONDS = 0.5
 # The size limit of an encoded task. A task with larger parameters is not worth sending to helpers
@@ -65,9 +66,13 @@ class Poll:
         clock: Callable[[], float],
     ) -> None:
         self.answers: dict[Address, Holding] = {}
-        self.hold, self.inbox, self.send = hold, inbox, send
+        self.hold = hold
+        self.inbox = inbox
+        self.send = send
         self.everyone = Address(EVERY if hold.is_asked else OWN, EVERY)
-        self._clock, self._began, self._sent_age = clock, clock(), -inf
+        self._clock = clock
+        self._began = clock()
+        self._sent_age = -inf
 
     @property
     def age_seconds(self) -> float:
@@ -78,7 +83,8 @@ class Poll:
         age = self.age_seconds
         if age < self._sent_age + seconds:
             return None
-        left, self._sent_age = self.hold.seconds_left - age, age
+        left = self.hold.seconds_left - age
+        self._sent_age = age
         self.send(
             MorselMessage(
                 self.everyone, structs.replace(self.hold, age_seconds=age, seconds_left=left)
@@ -141,8 +147,11 @@ class Coordinator:
         beside_readers: int = 0,
         closed: Callable[[], None] = lambda: None,
     ) -> None:
-        self._threads, self._poll, self._closed = threads, poll, closed
-        self._is_asked, self._beside_readers = is_asked, beside_readers
+        self._threads = threads
+        self._poll = poll
+        self._closed = closed
+        self._is_asked = is_asked
+        self._beside_readers = beside_readers
         self._gain = ThreadGain(threads.count)
         self._inbox: Inbox = SimpleQueue() if poll is None else poll.inbox
         self._numbers = count()
@@ -176,7 +185,8 @@ class Coordinator:
         if self._poll is not None and (age := self._poll.repeat()) is not None:
             self._look_at_helpers(age)
         self._assign()
-        back, self._back = self._back, []
+        back = self._back
+        self._back = []
         return back
 
     def close(self) -> None:
@@ -184,7 +194,9 @@ class Coordinator:
             self._poll.send(MorselMessage(self._poll.everyone, Release(self._poll.hold.read)))
         self._closed()
         # Break the reference cycle: morsels refer to their run, which refers to this queue.
-        self._waiting, self._back, self._helpers = deque(), [], {}
+        self._waiting = deque()
+        self._back = []
+        self._helpers = {}
         self._poll, self._inbox = None, SimpleQueue()
 
     # --- assigning morsels ----------------------------------------------------------
@@ -235,7 +247,8 @@ class Coordinator:
             for helper in self._helpers.values():
                 helper.slots = 0
             return
-        sent, number = self._waiting.popleft(), next(self._numbers)
+        sent = self._waiting.popleft()
+        number = next(self._numbers)
         sent.age_seconds, self._helpers[address].morsels[number] = self._poll.age_seconds, sent
         self._poll.send(MorselMessage(address, RunMorsel(self._poll.hold.read, number, task)))
 
@@ -258,7 +271,8 @@ class Coordinator:
     def _on_holding(self, sender: Address, holding: Holding) -> None:
         helper = self._helpers.setdefault(sender, _Worker())
         helper.slots = (holding.slots or 0) * self._can_send
-        helper.is_near, helper.unanswered_since = holding.hold.is_near, None
+        helper.is_near = holding.hold.is_near
+        helper.unanswered_since = None
         before = holding.hold.age_seconds - OVERTAKEN_SECONDS
         old = {number for number, sent in helper.morsels.items() if sent.age_seconds < before}
         self._lose(helper, old.difference(holding.running))

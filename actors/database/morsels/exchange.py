@@ -20,7 +20,8 @@ from rayft.actors.database.rpc.morsel_messages import Hold, MorselMessage, Relea
 
 # The timeouts for the helpers' first answers: ``FAR_SECONDS`` if all servers are asked, and
 # ``NEAR_SECONDS`` if only this server's processes are.
-FAR_SECONDS, NEAR_SECONDS = 0.3, 0.05
+FAR_SECONDS = 0.3
+NEAR_SECONDS = 0.05
 _LOOK_SECONDS = 0.01
 
 
@@ -45,8 +46,11 @@ class Exchange:
         beside_readers: int,
     ) -> None:
         self.helper = helper
-        self._runtime, self._threads, self._send = runtime, threads, send
-        self._has_helpers, self._beside_readers = has_helpers, beside_readers
+        self._runtime = runtime
+        self._threads = threads
+        self._send = send
+        self._has_helpers = has_helpers
+        self._beside_readers = beside_readers
         self._inboxes: dict[int, Inbox] = {}  # by the id of the parallel read
 
     def within(self, runtime: Runtime) -> Runtime:
@@ -94,10 +98,12 @@ class Exchange:
         return self._newer_view(transaction) or transaction.view
 
     def _newer_view(self, transaction: OpenTransaction) -> View | None:
-        view, views = self._shared_view(transaction, True), self.helper.views
+        view = self._shared_view(transaction, True)
+        views = self.helper.views
         if view is None:
             return None
-        number, in_lane = transaction.database.record.number, self.helper.in_lane
+        number = transaction.database.record.number
+        in_lane = self.helper.in_lane
         own: SimpleQueue[Any] = SimpleQueue()
         in_lane(lambda: own.put(views.watch(number)))
         poll = self._poll(transaction, 0, True)
@@ -125,8 +131,10 @@ class Exchange:
         return transaction.view if is_shared else None
 
     def _poll(self, transaction: OpenTransaction, index: int, is_asked: bool) -> Poll:
-        clock, read = self._runtime.clock, self._runtime.rng.getrandbits(63)
-        number, left = transaction.database.record.number, transaction.deadline - clock()
+        clock = self._runtime.clock
+        read = self._runtime.rng.getrandbits(63)
+        number = transaction.database.record.number
+        left = transaction.deadline - clock()
         inbox = self._inboxes[read] = SimpleQueue()
         return Poll(Hold(read, number, index, is_asked, 0.0, left), inbox, self._send, clock)
 

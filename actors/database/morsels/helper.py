@@ -33,7 +33,8 @@ from rayft.graph.storage.store import Root
 # A read is dropped when its coordinator has been silent for longer than this.
 SILENT_SECONDS = 30.0
 # The maximum numbers of parallel reads that a process helps with, and of running morsels per read.
-READS_MAX, MORSELS_MAX = 64, 64
+READS_MAX = 64
+MORSELS_MAX = 64
 
 
 class _Read(Struct, eq=False):
@@ -65,7 +66,8 @@ class Helper:
         context: Callable[[], StatementContext],
         send: Callable[[MorselMessage], None],
     ) -> None:
-        self.views, self.in_lane = views, in_lane
+        self.views = views
+        self.in_lane = in_lane
         self._runtime = runtime
         self._threads = threads
         self._context = context
@@ -82,7 +84,8 @@ class Helper:
 
         ``is_own`` says that this process is that coordinator. It then declines.
         """
-        views, now = self.views, self._runtime.clock()
+        views = self.views
+        now = self._runtime.clock()
         if self._threads.count and not hold.index:
             self.in_lane(lambda: self._tell(sender, hold, views.watch(hold.database), 0))
             return
@@ -93,7 +96,8 @@ class Helper:
         if read is None:
             self._tell(sender, hold, 0, 0)
             return
-        read.hold, read.heard_at = hold, now
+        read.hold = hold
+        read.heard_at = now
         if known is None:
             self.in_lane(
                 partial(views.find, hold.database, hold.index, partial(self._settle, read))
@@ -104,7 +108,8 @@ class Helper:
         self._answer(read)
 
     def _settle(self, read: _Read, view: View | None) -> None:
-        read.root, read.is_settled = None if view is None else view.root, True
+        read.root = None if view is None else view.root
+        read.is_settled = True
         self._answer(read)
 
     def _answer(self, read: _Read) -> None:

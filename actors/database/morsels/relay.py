@@ -23,7 +23,8 @@ Readers = Callable[[bool], Mapping[int, Send]]
 
 # The rate limit for rows sent to other servers, since they share connections with Raft's messages.
 # A morsel whose result exceeds the limit is handed back to the coordinator without its result.
-BYTES_PER_SECOND, BURST_BYTES = 32 << 20, 4 << 20
+BYTES_PER_SECOND = 32 << 20
+BURST_BYTES = 4 << 20
 # A parallel read that has run for this time would benefit from more readers.
 LONG_SECONDS = 1.0
 
@@ -47,10 +48,15 @@ class Relay:
         clock: Callable[[], float],
     ) -> None:
         self._long_read_at = -inf
-        self._id, self._own, self._readers, self._peers = server_id, own, readers, peers
-        self._to_peer, self._clock = to_peer, clock
+        self._id = server_id
+        self._own = own
+        self._readers = readers
+        self._peers = peers
+        self._to_peer = to_peer
+        self._clock = clock
         self._lock = threading.Lock()
-        self._spare_bytes, self._counted_at = float(BURST_BYTES), clock()
+        self._spare_bytes = float(BURST_BYTES)
+        self._counted_at = clock()
 
     def has_long_reads(self, seconds: float) -> bool:
         """Whether a long read has asked for helpers here within the last ``seconds``."""
@@ -62,7 +68,9 @@ class Relay:
 
     def send(self, message: MorselMessage, reader: int = OWN) -> None:
         """Forward a message from the server's own process, or from one of its readers."""
-        to, body, sender = message.to, message.body, Address(self._id, reader)
+        to = message.to
+        body = message.body
+        sender = Address(self._id, reader)
         servers = [*self._peers(), self._id] if to.server == EVERY else [to.server or self._id]
         if isinstance(body, Hold):
             body = structs.replace(body, servers=len(servers))
@@ -77,7 +85,8 @@ class Relay:
 
     def deliver(self, message: MorselMessage) -> None:
         """Deliver a message to its recipients among this server and its readers."""
-        body, reader = message.body, message.to.reader
+        body = message.body
+        reader = message.to.reader
         readers = self._readers(reader == EVERY)
         if reader == EVERY:
             receivers = [*readers.values()] or [self._own]
@@ -95,7 +104,8 @@ class Relay:
         with self._lock:
             now = self._clock()
             spare = self._spare_bytes + (now - self._counted_at) * BYTES_PER_SECOND
-            self._spare_bytes, self._counted_at = min(spare, BURST_BYTES), now
+            self._spare_bytes = min(spare, BURST_BYTES)
+            self._counted_at = now
             if size_bytes > self._spare_bytes:
                 return False
             self._spare_bytes -= size_bytes

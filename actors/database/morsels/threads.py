@@ -21,7 +21,8 @@ from rayft.actors.database.execution.runtime import Task
 THREADS_MAX = 4
 # After morsels have run for ``JUDGED_SECONDS`` in total, a statement keeps the threads only if they
 # have kept ``CORES_MIN`` cores busy on average.
-JUDGED_SECONDS, CORES_MIN = 0.4, 1.15
+JUDGED_SECONDS = 0.4
+CORES_MIN = 1.15
 
 
 class MorselThreads:
@@ -46,7 +47,8 @@ NO_THREADS = MorselThreads(0)  # for a process that takes no morsel in parallel 
 
 def _run(task: Task, done: Callable[[float, float], None], own_log: OwnLog | None) -> None:
     before = use_own_log(own_log)
-    seconds, began = time.thread_time(), time.monotonic()
+    seconds = time.thread_time()
+    began = time.monotonic()
     try:
         task()
     finally:

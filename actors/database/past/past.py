@@ -231,7 +231,8 @@ class Past:
         authors: bytes = b"",
     ) -> None:
         """Record the write sets of log entry ``index``, which have produced the graph ``root``."""
-        period, kept = self.periods[-1], []
+        period = self.periods[-1]
+        kept = []
         size_bytes = sum(map(len, write_sets), len(authors))
         work = size_bytes // _BYTES_PER_WORK
         with reading_by(Verbatim.AS_STORED):  # they may be encoded again
@@ -300,7 +301,8 @@ class Past:
             self._begin_period(self.latest, present, self.periods[-1].has_triggers)
 
     def _begin_period(self, start: Mark, root: Root, with_triggers: bool) -> None:
-        serial, fork = self._open[0] + 1, retained(root, with_triggers=with_triggers)
+        serial = self._open[0] + 1
+        fork = retained(root, with_triggers=with_triggers)
         self._save_journal()
         self._version_store.put(self._numbers(serial)[0], fork)
         self._open = serial, ChangeLog()
@@ -333,7 +335,8 @@ class Past:
             self.unrecorded_until += by
         stays = *self.stays, Stay(group, self.arrived, last, 0)
         self.stays = tuple(stay._replace(shift=stay.shift + by) for stay in stays)
-        self.oldest, self.arrived = self.oldest.shifted(by), index
+        self.oldest = self.oldest.shifted(by)
+        self.arrived = index
         self.clock_steps = tuple(s._replace(log_index=s.log_index + by) for s in self.clock_steps)
         for period in self.periods:
             period.start, period.end = period.start.shifted(by), period.end.shifted(by)
@@ -383,10 +386,12 @@ class Past:
 
         Raises ``CorruptionError``.
         """
-        oldest, steps = self.oldest, self.clock_steps
+        oldest = self.oldest
+        steps = self.clock_steps
         found = [Reading(*oldest[:2])]
         for period in self.periods:
-            start, end = period.start, period.end
+            start = period.start
+            end = period.end
             marks = [end]
             if any(start.time_ms <= time_ms <= end.time_ms for time_ms in times_ms) or any(
                 start.log_index <= step.log_index < end.log_index for step in steps
@@ -504,9 +509,12 @@ class Past:
         """Load the history that ``save`` has stored; return whether there was one."""
         for _, listed in journal_in(self._version_store.get(self._numbers(0)[0])).transactions(0):
             stored = msgpack.decode(listed, type=_StoredPast)
-            self.oldest, self.periods = stored.oldest, stored.periods
-            self.stays, self.arrived = stored.stays, stored.arrived
-            self.aged_ms, self.clock_steps = stored.aged_ms, stored.clock_steps
+            self.oldest = stored.oldest
+            self.periods = stored.periods
+            self.stays = stored.stays
+            self.arrived = stored.arrived
+            self.aged_ms = stored.aged_ms
+            self.clock_steps = stored.clock_steps
             self.old_until = stored.old_until
             self.zone_rules = stored.zone_rules
             self.unrecorded_until = stored.unrecorded_until

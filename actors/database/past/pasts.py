@@ -182,13 +182,15 @@ class Pasts:
         if (place := past.period_at(position)) is None:
             return None
         period, end = place
-        root, start = past.roots_of(period)[0], period.start
+        root = past.roots_of(period)[0]
+        start = period.start
         for state in self._built:
             if state.past is past and state.is_at(position):
                 self.remember(state)
                 return state
             if state.past is past and state.start > start and position.includes(*state.start[:2]):
-                root, start = state.root, state.start
+                root = state.root
+                start = state.start
         journal = past.journal_of(period)
         if root is None or period.serial < past.periods[0].serial:
             return None
@@ -258,5 +260,7 @@ class Pasts:
                     found[past.number] = past
             except CorruptionError:
                 self.damaged.add(past.number)
-        self._by_number, self._unsaved, self._built = found, {}, {}
+        self._by_number = found
+        self._unsaved = {}
+        self._built = {}
         self.branches.forget_unsaved()

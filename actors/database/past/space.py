@@ -33,7 +33,8 @@ def measure(
     def new_bytes(root: object) -> int:
         if not isinstance(root, StoredGraph):
             return 0
-        size, checkpoint = 0, root.checkpoint
+        size = 0
+        checkpoint = root.checkpoint
         for name in blocks_of(root.top, checkpoint, seen):
             check()
             row = checkpoint.table.get(name)

@@ -67,7 +67,8 @@ class ReplayPlan(Struct, frozen=True):
         # past state could take minutes.
         root = opened(self.root, partial(index_from, self.present)).fork()
         root.database = self.present.database
-        start, end = self.start, self.end
+        start = self.start
+        end = self.end
         is_old = self.correction is not None
         rules = {} if self.correction is None else self.correction(root)
         for mark, record in records(journal_in(self.journal), self.shift):

@@ -31,5 +31,6 @@ class Stopwatch:
 
     def elapsed_ms(self, now: float, downtime_ms: int) -> int:
         """The time up to the monotonic time ``now``, plus the downtime if that still counts."""
-        self._since, self._read_at = now if self._since is None else min(self._since, now), now
+        self._since = now if self._since is None else min(self._since, now)
+        self._read_at = now
         return int((now - self._since) * 1000) + (downtime_ms if self.counts_downtime else 0)

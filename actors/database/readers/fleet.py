@@ -46,7 +46,8 @@ START_BYTES_MIN = 96 * 2**20
 STARTED_AT_ONCE_MAX = 4
 # The fractions of query memory up to which readers are started: for whole reads, and for helping
 # with parallel reads.
-READS_SHARE, MORSELS_SHARE = 0.5, 0.25
+READS_SHARE = 0.5
+MORSELS_SHARE = 0.25
 # A parallel read counts as running for this time after its last request for helpers.
 GOES_ON_SECONDS = 0.5
 # The delay before a reader is started, indexed by the number of consecutive readers that died
@@ -149,7 +150,9 @@ class Fleet:
         """
         if (shared_log := self._shared_log) is None:
             return
-        core, reading, now = self._core, self._machine.reading, self._clock()
+        core = self._core
+        reading = self._machine.reading
+        now = self._clock()
         if (lease_until := core.lease_until_ms / 1000) == inf:
             lease_until = now + ALONE_LEASE_SECONDS
         fresh_at = now if self._machine.replica.leading_term else reading.freshness.since
@@ -185,7 +188,8 @@ class Fleet:
 
         The list has None for each reader that failed or did not answer in time.
         """
-        now, call = self._clock(), next(self._calls)
+        now = self._clock()
+        call = next(self._calls)
         links = [link for link in self.links if link.report.endpoints]
         replies: list[Reply | None] = []
         ended = count(1)
@@ -217,7 +221,8 @@ class Fleet:
         most = readers_max(self._cores, servers) if given is None else given
         if self._launcher is None or not (most or self.links) or not self._has_files():
             return
-        now, read_seconds = self._clock(), self._executor.query_log.read_seconds
+        now = self._clock()
+        read_seconds = self._executor.query_log.read_seconds
         wanted = self._demand.wanted(self._long_reads(), read_seconds, most, now)
         wanted = min(wanted, max(self._affordable(READS_SHARE), 1))
         wanted = max(wanted, min(self._wanted_for_morsels(), most))
@@ -309,7 +314,8 @@ class Fleet:
         with self._lock:
             if self._launcher is not None:
                 self._shared_log = self._shared_log or self._launcher.new_shared_log()
-                receive, ended = partial(self._receive, link), partial(self._lose, link)
+                receive = partial(self._receive, link)
+                ended = partial(self._lose, link)
                 link.process = self._launcher.start(self._shared_log, receive, ended)
                 self.links += (link,)
 
@@ -365,7 +371,8 @@ class Fleet:
     def _find_read_index(self, link: ReaderLink, number: int) -> None:
         """Find a read index for a reader, by running a linearizable read on this server."""
         self.post(())  # this renews the readers' lease if this server is the only voter
-        now, system = self._clock(), self._machine.replica.databases.system
+        now = self._clock()
+        system = self._machine.replica.databases.system
         request = FindDatabase(read_only=True, staleness_ms_max=0)
         context = RequestContext(
             OWN_GATEWAY,
@@ -379,8 +386,11 @@ class Fleet:
         self._machine.reading.submit([context])
 
     def _on_report(self, link: ReaderLink, report: messages.Report) -> None:
-        now, before = self._clock(), link.report
-        was_ready, link.heard_at, link.report = link.is_ready(now), now, report
+        now = self._clock()
+        before = link.report
+        was_ready = link.is_ready(now)
+        link.heard_at = now
+        link.report = report
         self._executor.query_log.merge(report.read_seconds, report.totals)
         self.answered_count += sum(totals.calls for _, totals in report.totals)
         self.answered_count += max(report.backups - before.backups, 0)

@@ -83,7 +83,8 @@ class Following:
         posting = None if self._shared_log is None else self._shared_log.posting()
         if posting is not None and posting.commit_index > self.committed:
             self.committed = posting.commit_index
-        arrived, self._arrived = self._arrived, []
+        arrived = self._arrived
+        self._arrived = []
         for waiting in arrived:
             if waiting.index <= self.committed and _is_enough(posting, waiting, now):
                 waiting.index = self.committed
@@ -97,7 +98,8 @@ class Following:
             self._send(IndexWanted(number))
         if self._follower.replica.applied_index < self.committed:
             self._catch_up()
-        applied, unapplied = self._follower.replica.applied_index, self._unapplied
+        applied = self._follower.replica.applied_index
+        unapplied = self._unapplied
         self._unapplied = [waiting for waiting in unapplied if waiting.index > applied]
         for waiting in unapplied:
             if waiting.index <= applied:
@@ -145,7 +147,8 @@ class Following:
 
     def sweep(self, committed: int) -> None:
         """Open a new checkpoint if there is one, and refuse the requests that have timed out."""
-        self.committed, self._lacks_checkpoint = max(self.committed, committed), False
+        self.committed = max(self.committed, committed)
+        self._lacks_checkpoint = False
         self._open_checkpoint()
         since = self._clock() - WAIT_SECONDS_MAX
         for queue in (self._unasked, *self._asked.values(), self._unapplied):

@@ -46,13 +46,15 @@ class LogFollower:
         assert isinstance(roots, StoredRoots), "it is a checkpoint"
         replica = Replica()
         replica.restore(meta, WithoutHeapIndexes(roots))
-        self.replica, self._checkpoint_index = replica, meta.index
+        self.replica = replica
+        self._checkpoint_index = meta.index
         return True
 
     def apply(self, entries: Sequence[Entry]) -> None:
         """Apply the next entries of the log. ``entries`` must not be empty."""
         replica = self.replica
-        written, replica.gathers_until = replica.databases.unswept, entries[-1].index
+        written = replica.databases.unswept
+        replica.gathers_until = entries[-1].index
         for entry in entries:
             replica.apply(entry)
             for database in written:

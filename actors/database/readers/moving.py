@@ -50,7 +50,8 @@ def describe(context: RequestContext) -> Reply:
     """
     transaction = context.transaction
     assert transaction is not None and transaction.view is not None, "it has begun"
-    recording, work = transaction.recording, transaction.work
+    recording = transaction.recording
+    work = transaction.work
     obstacle = _NOT_RECORDED if recording is None else recording.obstacle
     moved = _Moved(
         transaction.database.record.number,
@@ -60,7 +61,8 @@ def describe(context: RequestContext) -> Reply:
         [] if recording is None else recording.answered(context.statement),
         obstacle or (_UNREAD if transaction.cursors else ""),
     )
-    cursors, body = len(transaction.cursors), msgpack.encode(moved)
+    cursors = len(transaction.cursors)
+    body = msgpack.encode(moved)
     return Reply(context.request.id, Status.DECLINED, moved.index, cursors, body=body)
 
 
@@ -70,7 +72,8 @@ def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: 
     ``Begin.moved`` describes the transaction. This is called in whichever thread found the view.
     """
     request = context.request_as(Begin)
-    moved, request.moved = msgpack.decode(request.moved, type=_Moved), b""
+    moved = msgpack.decode(request.moved, type=_Moved)
+    request.moved = b""
     # A read-only request arrives here in the state machine's thread, which ``find`` requires.
     if request.read_only:
         kept.find(moved.database, moved.index, partial(_adopt_read, executor, moved, context))
@@ -92,7 +95,8 @@ def _adopt_read(
     if kept is None or context.database.record.number != moved.database:
         executor.responder.reply(context, context.reply(Status.DECLINED))
         return
-    transaction.view, transaction.statements = View(kept.root, moved.index), 1
+    transaction.view = View(kept.root, moved.index)
+    transaction.statements = 1
     own = executor.context_of(transaction)
     transaction.work = own.new_transaction(kept.root, began=moved.began_ns, clock=own.runtime.now)
     transaction.began_at -= moved.seconds
@@ -111,7 +115,9 @@ def _adopt(
 
     If that is gone, the earlier statements run again on ``newest``, and must return the same rows.
     """
-    transaction, record, binder = context.transaction, context.database.record, executor.binder
+    transaction = context.transaction
+    record = context.database.record
+    binder = executor.binder
     assert transaction is not None, "the dispatcher has opened it"
     view = newest if kept is None else structs.replace(kept, index=moved.index)
     assert view.ids is not None, "a leader's view"
@@ -124,7 +130,8 @@ def _adopt(
         transaction.rights |= bound.rights
         transaction.bound = transaction.bound or bound
     recording = Recording(own, view.root, view.ids, False, moved.began_ns)
-    transaction.view, transaction.recording = view, recording
+    transaction.view = view
+    transaction.recording = recording
     recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)
     if kept is None:
         recording.verify()

@@ -178,7 +178,8 @@ class Reader(Keeper):
 
     def receive(self, data: bytes) -> None:
         """Act on a message of the server. Raises ``ValueError`` if it is damaged."""
-        message, submit = messages.decode_for_reader(data), self._links.submit
+        message = messages.decode_for_reader(data)
+        submit = self._links.submit
         if isinstance(message, messages.IndexTold):
             submit(partial(self._following.on_index, message.number, message.index))
         elif isinstance(message, messages.Entries):
@@ -204,7 +205,8 @@ class Reader(Keeper):
 
     def submit(self, caller: int, batch: Sequence[Request]) -> None:
         """Accept a batch of requests. ``caller`` is a gateway's key, or ``SERVER``."""
-        executor, now = self.executor, self._clock()
+        executor = self.executor
+        now = self._clock()
         for request in batch:
             if (context := accept(executor, caller, request, now)) is not None:
                 try:
@@ -239,7 +241,8 @@ class Reader(Keeper):
 
         Every request waits for the known commits, so that revoked privileges take effect.
         """
-        request, transaction = context.request, context.transaction
+        request = context.request
+        transaction = context.transaction
         if type(request) is Begin or type(request) is Backup:
             self._transactions.open(context)
             seconds = self.executor.context_before_view(context).staleness_seconds
@@ -255,7 +258,8 @@ class Reader(Keeper):
 
     def _answer_server(self, context: RequestContext, _: bool) -> None:
         """Answer a request that the server has authorized and forwarded to its readers."""
-        executor, request = self.executor, context.request
+        executor = self.executor
+        request = context.request
         value: list[Any]
         if type(request) is requests.Terminate:
             found = running_transactions.terminate(executor, request, request.names)
@@ -267,7 +271,9 @@ class Reader(Keeper):
     # ----------------------------------------------------------------- statements
 
     def _begin(self, context: RequestContext, has_state: bool) -> None:
-        executor, request, transaction = self.executor, context.request, context.transaction
+        executor = self.executor
+        request = context.request
+        transaction = context.transaction
         assert transaction is not None, "it was opened"
         replica = self.follower.replica
         if not has_state:
@@ -307,7 +313,8 @@ class Reader(Keeper):
         return context.reply(Status.DECLINED)
 
     def _may_begin(self, context: RequestContext, transaction: OpenTransaction) -> bool:
-        replica, request = self.follower.replica, context.request
+        replica = self.follower.replica
+        request = context.request
         if type(request) is ReadPart:
             is_same = context.database.record.number == request.number
             if not is_same or replica.unchanged_since(context.database) > request.index:
@@ -320,7 +327,8 @@ class Reader(Keeper):
 
     def _prepare(self, context: RequestContext, transaction: OpenTransaction) -> bool:
         """Prepare a statement, and return whether it can run here. Raises ``GraphError``."""
-        prepared, view = self.executor.prepare(context), transaction.view
+        prepared = self.executor.prepare(context)
+        view = transaction.view
         assert view is not None, "the transaction has begun"
         if prepared.kind != "read" or prepared.mode is not Mode.RUN or prepared.in_transactions:
             return False
@@ -334,7 +342,9 @@ class Reader(Keeper):
         return not may_search_heap_index(prepared, root)
 
     def _go_on(self, context: RequestContext, has_state: bool) -> None:
-        executor, request, transaction = self.executor, context.request, context.transaction
+        executor = self.executor
+        request = context.request
+        transaction = context.transaction
         try:
             executor.guard.check(request)
             if not proceed(executor, context):
@@ -395,7 +405,8 @@ class Reader(Keeper):
 
     def _update(self) -> None:
         """Update the executor from the replica, but never to older users or functions."""
-        replica, executor = self.follower.replica, self.executor
+        replica = self.follower.replica
+        executor = self.executor
         executor.databases = databases = replica.databases
         if replica.applied_index <= self._executor_index:
             return
@@ -413,7 +424,8 @@ class Reader(Keeper):
     # ----------------------------------------------------------------- reports
 
     def _on_tick(self, tick: messages.Tick) -> None:
-        now, lacking = self._clock(), self._lacking
+        now = self._clock()
+        lacking = self._lacking
         while lacking and lacking[0][1] <= self._executor_index:
             lacking.popleft()
         if lacking and now - lacking[0][0] >= BEHIND_SECONDS:
@@ -424,7 +436,8 @@ class Reader(Keeper):
         self._links.submit(partial(self._sweep, tick))
 
     def _report(self, *, is_borrowing: bool = False) -> None:
-        executor, transactions = self.executor, self._transactions.all()
+        executor = self.executor
+        transactions = self._transactions.all()
         process = executor.runtime.process_memory
         running = sum(one.stage is Stage.RUNNING for one in transactions)
         self._is_borrowing = is_borrowing or running > 0 or any(t.cursors for t in transactions)
@@ -453,14 +466,16 @@ class Reader(Keeper):
 
     def _report_held(self, now: float) -> None:
         """Report the snapshots of long-open explicit transactions to the server, if any is new."""
-        held, self._held_due = set[tuple[int, int]](), inf
+        held = set[tuple[int, int]]()
+        self._held_due = inf
         for one in self._transactions.all():
             if one.view is not None and not one.autocommit:
                 if now - one.began_at >= HELD_SECONDS:
                     held.add((one.database.record.number, one.view.index))
                 else:
                     self._held_due = now + HELD_SECONDS
-        is_news, self._held = not held.issubset(self._held), sorted(held)
+        is_news = not held.issubset(self._held)
+        self._held = sorted(held)
         if is_news:
             self._report(is_borrowing=self._is_borrowing)
 
@@ -479,7 +494,9 @@ class Reader(Keeper):
         return View(root, replica.applied_index, 0, 0, _NO_IDS)
 
     def _sweep(self, tick: messages.Tick) -> None:
-        executor, now, self._has_ticked = self.executor, self._clock(), True
+        executor = self.executor
+        now = self._clock()
+        self._has_ticked = True
         self._measure_lane(now)
         self._following.sweep(tick.committed)
         self._transactions.sweep(now)
@@ -488,7 +505,8 @@ class Reader(Keeper):
         executor.sweep(now)
         executor.renew_views(self._newest_view)
         self._report_held(now)
-        memory, databases = executor.memory, self.follower.replica.databases
+        memory = executor.memory
+        databases = self.follower.replica.databases
         shared_bytes = executor.runtime.process_memory.shared_bytes
         self.allowed_bytes = tick.memory_bytes_max
         memory.limit_bytes = int((self.allowed_bytes + shared_bytes) / QUERIES_FRACTION)
@@ -497,7 +515,8 @@ class Reader(Keeper):
             databases.close_idle(now, in_use)
         old_ids = {id(database) for database in in_use if not _belongs(database, databases)}
         if old_ids != self._old_ids or databases is not self._collected:
-            self._old_ids, self._collected = old_ids, databases
+            self._old_ids = old_ids
+            self._collected = databases
             # Databases refer to one another, so only the garbage collector frees them.
             memory.release()
         memory.sweep(self.follower.replica.applied_index)
@@ -511,4 +530,5 @@ def _follow_directory(database: ServerDatabase, databases: Databases) -> None:
     """Update a database object of an earlier checkpoint: set its record, or mark it dropped."""
     if database.record is not databases.system.record and not _belongs(database, databases):
         record = databases.directory.numbered(database.record.number)
-        database.record, database.dropped = record or database.record, record is None
+        database.record = record or database.record
+        database.dropped = record is None

@@ -35,7 +35,8 @@ ENTRY_BYTES_MAX = RING_BYTES // 8
 _HEAD = struct.Struct("<qdd")
 _SLOT = struct.Struct("<qqBII")  # index, term, kind, place in the ring, length
 _SUM_BYTES = 4
-_HEAD_BYTES, _SLOT_BYTES = _HEAD.size + _SUM_BYTES, _SLOT.size + _SUM_BYTES
+_HEAD_BYTES = _HEAD.size + _SUM_BYTES
+_SLOT_BYTES = _SLOT.size + _SUM_BYTES
 _RING_AT = _HEAD_BYTES + SLOTS * _SLOT_BYTES
 SHARED_LOG_BYTES = _RING_AT + RING_BYTES
 
@@ -64,7 +65,8 @@ class SharedLog:
 
     def post(self, posting: PostedState, entries: Sequence[Entry]) -> None:
         """Publish the server's state, and its newly committed entries."""
-        memory, head = self._memory, _HEAD.pack(*posting)
+        memory = self._memory
+        head = _HEAD.pack(*posting)
         # Write the commit index first, so that no reader serves an entry that another reader does
         # not yet know to be committed.
         memory[:_HEAD_BYTES] = head + _checksum(head)
@@ -87,7 +89,8 @@ class SharedLog:
 
     def entries(self, after: int, until: int) -> list[Entry]:
         """The entries after index ``after``, up to ``until`` or the first missing one."""
-        memory, found = self._memory, []
+        memory = self._memory
+        found = []
         for index in range(after + 1, until + 1):
             place = _slot_at(index)
             stored = memory[place : place + _SLOT_BYTES]

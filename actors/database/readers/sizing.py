@@ -88,7 +88,8 @@ class Demand:
         (then, before), self._looked = self._looked, (now, read_seconds)
         busy = (read_seconds - before) / max(now - then, 0.001) / BUSY_FRACTION
         self._average += WEIGHT * (running + busy - self._average)
-        needed, peaks = ceil(self._average - SLACK), self._peaks
+        needed = ceil(self._average - SLACK)
+        peaks = self._peaks
         while peaks and peaks[-1][1] <= needed:
             peaks.pop()
         peaks.append((now, needed))

@@ -92,7 +92,8 @@ class BatchedRun:
         self._transaction = context.transaction
         self._transaction.is_batched = True
         self._transaction.is_split = split is not None
-        self._root, self._index = view.root, view.index
+        self._root = view.root
+        self._index = view.index
         self._version = view.version  # the ids in the statement's rows are those of this version
         self._has_gap = False  # a proposed batch was undone; set by the state machine's thread
         self._draft_count = 0 if split is None else split.draft_count
@@ -194,7 +195,8 @@ class BatchedRun:
         batch, reply, root = outcome
         if root is not None:
             assert batch.result is not None, "what was committed has been executed here"
-            self._root, self._index = root, reply.index
+            self._root = root
+            self._index = reply.index
             self._statement.done(batch.result, self._batch_name)
         elif reply.status is Status.FAILED and not is_redirect(reply):
             error = GraphError(

@@ -88,7 +88,8 @@ class _FreeSpace(Struct):
         self.when = now
         if isinstance(report, DiskRoom):
             least = limits.DISK_FREE_BYTES_MIN * (ROOM_FACTOR if self.disk_full else 1)
-            self.disk_free, self.disk_full = report.free_bytes, report.free_bytes < least
+            self.disk_free = report.free_bytes
+            self.disk_full = report.free_bytes < least
         else:
             self.memory = report
             self.memory_full = report.data_bytes > SMALL_WRITES_FRACTION * report.limit_bytes
@@ -154,7 +155,9 @@ class CapacityWatch:
     @confined_to(MACHINE)
     def look(self, *, with_memory: bool) -> list[DiskRoom | MemoryRoom]:
         """Measure this server's free disk and memory, and return its reports for the leader."""
-        own, now, measured = self._own, self._clock(), self._pool.measured
+        own = self._own
+        now = self._clock()
+        measured = self._pool.measured
         was_full = own.disk_full
         disk = DiskRoom(self._host.free_bytes())
         memory = MemoryRoom(measured.data_bytes, measured.limit_bytes, measured.index)
@@ -241,7 +244,8 @@ class CapacityWatch:
     @any_thread
     def troubles(self) -> dict[int, list[ServerNote]]:
         """The notes on each server's shortage of disk space or memory, by server id."""
-        now, rooms = self._clock(), list(self._rooms.items())
+        now = self._clock()
+        rooms = list(self._rooms.items())
         return {server: notes for server, room in rooms if (notes := room.notes(now))}
 
     @any_thread
@@ -355,7 +359,8 @@ class CapacityWatch:
         return size + COPIES.size_bytes + DECODED.size_bytes
 
     def _disk_refusal(self) -> ErrorText | None:
-        voters, directory = self._host.voters(), self._databases.directory
+        voters = self._host.voters()
+        directory = self._databases.directory
         group = f" of group {directory.group}" if directory.catalog.additional_groups else ""
         if self._own.disk_full:
             leader = f"server {self._host.server_id}{group}, which leads,"

@@ -179,7 +179,8 @@ class CommandQueue:
 
     def sweep(self) -> None:
         """Drop expired branches and history, unless a command's log entry is still pending."""
-        replica, version = self._replica, self._replica.version
+        replica = self._replica
+        version = self._replica.version
         may_propose = self._may_propose()
         self._mover.sweep(may_propose=may_propose)
         if may_propose and replica.version == version:
@@ -216,7 +217,8 @@ class CommandQueue:
 
         A restore proposes its last entry after its command has run, and may change the directory.
         """
-        writer, is_settled = self._writer, self._replica.is_settled(self._proposed)
+        writer = self._writer
+        is_settled = self._replica.is_settled(self._proposed)
         return is_settled and writer.has_room() and not writer.changes_directory
 
     def _execute(self, context: RequestContext, prepared: object) -> None:
@@ -326,7 +328,8 @@ class CommandQueue:
             groups = {found.group, *moving([found.number])} if found and not found.is_branch else ()
             self._answer(context, _UNCHANGED, groups)
             return
-        room, directory = self._writer.room, self._databases.directory
+        room = self._writer.room
+        directory = self._databases.directory
         new = [record for record in decided.stored if directory.numbered(record.number) is None]
         # A database created in another group adds only a directory record here. That record may use
         # the reserved disk space.

@@ -78,7 +78,8 @@ def find_entries(
             first_fragment = log.entry(end + 1)
     elif unarchived is not None and asked.after < unarchived.last_index:
         found = find_entries(unarchived, asked)
-        entries, first_fragment = found.entries, found.first_fragment
+        entries = found.entries
+        first_fragment = found.first_fragment
     term_before = log.term_at(asked.after)
     return EntriesFound(entries, committed, _last_end(log, committed), first_fragment, term_before)
 
@@ -95,7 +96,9 @@ def whole_count(entries: Iterable[Entry]) -> int:
 
     A large write spans several entries, as fragments or as staged parts.
     """
-    count, amid, staged = 0, False, False
+    count = 0
+    amid = False
+    staged = False
     for place, entry in enumerate(entries, 1):
         if entry.kind == EntryKind.NOOP:
             amid = staged = False

@@ -252,7 +252,8 @@ class DigestWatch:
     def due(self, applied_index: int) -> bool:
         """Whether the leader should ask for digests."""
         now = self._clock()
-        waited, open_ = now - self._asked_when, self._asked_at > self._closed
+        waited = now - self._asked_when
+        open_ = self._asked_at > self._closed
         return (
             applied_index - self._asked_at >= self._entries
             and waited >= self._seconds * self._interval_factor

@@ -38,7 +38,8 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
 
     For a dry run, the command is empty.
     """
-    request, identity = context.request, transaction_id(context)
+    request = context.request
+    identity = transaction_id(context)
     if isinstance(request, requests.SetLanguage):
         return log_commands.encode(LanguageChanged(request.version, identity))
     request = context.request_as(requests.Register)

@@ -191,8 +191,10 @@ class Expiry:
 
     def sweep(self, now: float) -> None:
         """Start deleting expired entities in the databases whose TTL schedule is due."""
-        databases, time_of_day = self._databases, self._runtime.time_of_day()
-        ended, self._ended = self._ended, {}
+        databases = self._databases
+        time_of_day = self._runtime.time_of_day()
+        ended = self._ended
+        self._ended = {}
         if not self._progress.leading_term:
             self._waiting.clear()
             return
@@ -227,7 +229,8 @@ class Expiry:
                     self._take_turn(database, run)
             except GraphError as error:  # a damaged graph must not block other databases
                 self._failures += 1
-                run.failures, run.error = FAILURES_MAX, error.message
+                run.failures = FAILURES_MAX
+                run.error = error.message
                 self._end(database, run)
 
     def _take_turn(self, database: ServerDatabase, run: _ExpiryRun) -> None:
@@ -282,7 +285,8 @@ class Expiry:
         self._go_on()
 
     def _end(self, database: ServerDatabase, run: _ExpiryRun) -> None:
-        refused, now = run.refused, self._clock()
+        refused = run.refused
+        now = self._clock()
         has_given_up = run.failures >= FAILURES_MAX or len(refused) >= REFUSED_MAX
         is_stuck = has_given_up or len(refused) > 0
         database.stalls.note(Cause.NOT_EXPIRED, "", is_stuck)

@@ -77,7 +77,8 @@ class Freshness:
 
         Returns False if there is no leader to ask.
         """
-        now, in_flight = self._clock(), self._in_flight
+        now = self._clock()
+        in_flight = self._in_flight
         if in_flight and now - in_flight[-1].asked >= ASK_SECONDS:
             in_flight.clear()  # they may be lost
         if len(in_flight) >= questions_in_flight_max(self._round_trip):

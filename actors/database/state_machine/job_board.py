@@ -83,7 +83,8 @@ class JobBoard:
         self._ages = StampAges(lambda: runtime.time_of_day(), self._clock)
         self._jobs: Jobs = {}
         # The minute of the monotonic clock, and how many reports each job has sent in it.
-        self._minute, self._counts = 0, Counter[str]()
+        self._minute = 0
+        self._counts = Counter[str]()
 
     def observe(self, jobs: Jobs) -> None:
         """Take the replica's jobs after each change, and begin to measure new stamps' ages."""
@@ -95,7 +96,9 @@ class JobBoard:
 
     def rows(self, request: Request) -> list[dict[str, Any]]:
         """Describe the jobs that a request's user may see."""
-        guard, directory, rows = self._guard, self._databases.directory, []
+        guard = self._guard
+        directory = self._databases.directory
+        rows = []
         is_operator = guard.may(request, _P.SHOW_SERVER)
         for job, decision in self._decisions():
             record = None if job.database is None else directory.numbered(job.database)
@@ -112,7 +115,8 @@ class JobBoard:
 
         The last release knows their kinds, since an unknown kind stops its rolling restart.
         """
-        notes, others = [], list[str]()
+        notes = []
+        others = list[str]()
         for job, decision in self._decisions():
             if job.kind is JobKind.STANDBY:
                 notes += [ServerNote(NoteKind.STANDBY, f"standby: {p}") for p in decision.problems]
@@ -198,8 +202,10 @@ class JobBoard:
         return JobsChange(dropped=tuple(job.id for job in named if self._manages(request, job)))
 
     def _report(self, request: ReportJob) -> JobsChange:
-        report, guard = decode_report(request.report), self._guard
-        record, group = self._authorize(request, report), self._databases.directory.group
+        report = decode_report(request.report)
+        guard = self._guard
+        record = self._authorize(request, report)
+        group = self._databases.directory.group
         number = record.number if record else None
         identity = report.kind, report.name, number, guard.identity(request)
         id = job_id(*identity, group)
@@ -222,7 +228,8 @@ class JobBoard:
 
     def _authorize(self, request: ReportJob, report: JobReport) -> DatabaseRecord | None:
         """Check that the user may do what the job does, and return its one database, if any."""
-        guard, directory = self._guard, self._databases.directory
+        guard = self._guard
+        directory = self._databases.directory
         if report.kind is JobKind.ARCHIVE:
             guard.require(request, _P.ALL_DBMS)
             guard.require_everywhere(request, _P.BACKUP)
@@ -248,11 +255,14 @@ class JobBoard:
         if guard.administers(request):
             if len(jobs) < JOBS_MAX:
                 return set()
-            limit, replaceable = f"A cluster records at most {JOBS_MAX:,} jobs", jobs
+            limit = f"A cluster records at most {JOBS_MAX:,} jobs"
+            replaceable = jobs
         elif len(own) >= USER_JOBS_MAX:
-            limit, replaceable = f"A user may have at most {USER_JOBS_MAX} jobs", own
+            limit = f"A user may have at most {USER_JOBS_MAX} jobs"
+            replaceable = own
         elif len(jobs) >= JOBS_MAX // 2:
-            limit, replaceable = f"Only administrators may add to {len(jobs):,} jobs", own
+            limit = f"Only administrators may add to {len(jobs):,} jobs"
+            replaceable = own
         else:
             return set()
         ended = [job for job in replaceable if job.is_one_off and job.state.has_ended]

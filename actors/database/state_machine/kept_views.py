@@ -43,7 +43,8 @@ class KeptViews:
     """
 
     def __init__(self, replica: Callable[[], Replica], clock: Callable[[], float]) -> None:
-        self._replica, self._clock = replica, clock
+        self._replica = replica
+        self._clock = clock
         self._wanted_until = -inf
         self._swept_index = 0
         # Each entry of these three collections includes its expiry time.
@@ -53,7 +54,8 @@ class KeptViews:
 
     def at(self, database: ServerDatabase, index: int) -> View | None:
         """The view at an applied index, if it is current on a leader or was kept; else None."""
-        replica, view = self._replica(), database.leader_view
+        replica = self._replica()
+        view = database.leader_view
         if view is not None and min(view.index, replica.unchanged_since(database)) <= index:
             return view
         recent = (replica.databases.replaced_views or deque()).copy()
@@ -106,14 +108,17 @@ class KeptViews:
 
     def serve(self) -> None:
         """Keep the watched views at the applied index, and end the satisfied or expired waits."""
-        replica, now = self._replica(), self._clock()
+        replica = self._replica()
+        now = self._clock()
         applied = replica.applied_index
         self._watches = {number: end for number, end in self._watches.items() if now < end}
         for number in self._watches:
-            recent, view = self._recent(), self._view(number, applied)
+            recent = self._recent()
+            view = self._view(number, applied)
             if view and not view.term and (database := replica.databases.get(number)):
                 recent.append((database, view, applied + 1))
-        waits, self._waits = self._waits, []
+        waits = self._waits
+        self._waits = []
         for number, index, then, end in waits:
             if index > applied and now < end:
                 self._waits.append((number, index, then, end))
@@ -124,9 +129,11 @@ class KeptViews:
     def sweep(self, oldest: dict[ServerDatabase, int], *, has_room: bool = True) -> None:
         """Drop expired views, and lower each database's ``oldest`` version to cover those kept."""
         self.serve()
-        replica, now = self._replica(), self._clock()
+        replica = self._replica()
+        now = self._clock()
         if not has_room or (now > self._wanted_until and not self._watches):
-            replica.databases.replaced_views, self._named = None, {}
+            replica.databases.replaced_views = None
+            self._named = {}
             return
         recent = self._recent()
         while recent and recent[0][2] <= self._swept_index and not self._watches:

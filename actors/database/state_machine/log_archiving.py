@@ -50,7 +50,8 @@ NOTE_SECONDS = 20.0
 GIVEN_UP_SECONDS = 24 * 3600.0
 # An archive polls every ten seconds. The leader considers it stopped after ``SILENT_SECONDS``
 # without a poll. Other servers do so when it lags by more than ``STOPPED_SECONDS``.
-SILENT_SECONDS, STOPPED_SECONDS = 25.0, 90.0
+SILENT_SECONDS = 25.0
+STOPPED_SECONDS = 90.0
 # An archive gets no reports of jobs: no restore needs them.
 _OF_JOBS = (JobsChanged,)
 _OF_USERS = (UsersChanged, StateCopied)  # these have the hashes of passwords
@@ -129,7 +130,8 @@ class LogArchiving:
             # A negative index means that the archiver wants no more entries.
             seconds = SILENT_SECONDS if after >= 0 else 0.0
             self._heard = self._log.leading_term, self._runtime.clock() + seconds
-        cluster_id, whole_index = self._log.cluster_id, self._log.whole_index
+        cluster_id = self._log.cluster_id
+        whole_index = self._log.whole_index
 
         def answer(found: EntriesFound) -> None:
             entries = _blanked(found, _OF_JOBS if with_users else _OF_JOBS + _OF_USERS)
@@ -158,7 +160,8 @@ class LogArchiving:
     @property
     def awaited_index(self) -> int:
         """The index of the last archived entry; 0 if there is no archive or it seems abandoned."""
-        archived, limit_ms = self._log.archived, 1000 * GIVEN_UP_SECONDS
+        archived = self._log.archived
+        limit_ms = 1000 * GIVEN_UP_SECONDS
         behind_ms = self._wall_clock.earliest_ms(limit_ms) - archived.time_ms
         return archived.index if behind_ms < limit_ms else 0
 

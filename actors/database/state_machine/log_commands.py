@@ -387,12 +387,15 @@ def _renews_a_branch(command: Command) -> bool:
     return [record.is_branch for record in stored] == [True]
 
 
-_U16, _U32, _U64 = _number(2), _number(4), _number(8)
+_U16 = _number(2)
+_U32 = _number(4)
+_U64 = _number(8)
 _WHO = _PayloadField(
     _ID.size, lambda who: _ID.pack(*who), lambda data: TransactionId(*_ID.unpack(data))
 )
 _RESTORE = _PayloadField(16, bytes.fromhex, memoryview.hex)
-_REST, _BYTES = _PayloadField(None, memoryview, memoryview), _PayloadField(None, bytes, bytes)
+_REST = _PayloadField(None, memoryview, memoryview)
+_BYTES = _PayloadField(None, bytes, bytes)
 _FIRST_FORMAT = _PayloadField(
     None,
     lambda format: _U16.encode(format) if format > formats.OLDEST else b"",
@@ -466,7 +469,8 @@ def encode(command: Command) -> bytes:
     if isinstance(command, RestoreEnded) and command.branches is not None:
         ended = encode(structs.replace(command, branches=None))
         head = _HEAD.pack(VERSION, _KIND_RESTORED_BRANCHES) + _COUNT.pack(len(ended))
-        change, tops = command.branches.change.stored_fields(), command.branches.tops
+        change = command.branches.change.stored_fields()
+        tops = command.branches.tops
         return head + ended + json.encode({"change": change, "tops": tops})
     # The defaults belong to the last fields.
     names = command.__struct_fields__
@@ -670,13 +674,15 @@ def _decode_transactions(payload: bytes) -> Transactions:
     offset = staged_bytes = 0
     numbers: tuple[int, ...] | None = None
     if is_staged := payload.startswith(_STAGED):
-        staged_bytes, offset = _SIZED.unpack_from(payload)[2], _SIZED.size
+        staged_bytes = _SIZED.unpack_from(payload)[2]
+        offset = _SIZED.size
     version, kind, count = _COUNTED.unpack_from(payload, offset)
     if kind == _KIND_IN_DATABASES:
         numbers = struct.unpack_from(f"<{count}I", payload, offset + _COUNTED.size)
         offset += _COUNTED.size + count * _COUNT.size
         _, kind, count = _COUNTED.unpack_from(payload, offset)
-    offset, names = offset + _COUNTED.size, list[Named]()
+    offset = offset + _COUNTED.size
+    names = list[Named]()
     if kind == _KIND_NAMED and count:
         for _ in range(count):
             done, length = _NAME.unpack_from(payload, offset)

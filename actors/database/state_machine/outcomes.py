@@ -225,7 +225,8 @@ class OutcomeTable:
         return 0 if found is None else (found >> _INDEX_BITS) + 1
 
     def encode(self) -> bytes:
-        parts, carries = [_HEAD.pack(self._forgot_gateways, len(self._gateways))], []
+        parts = [_HEAD.pack(self._forgot_gateways, len(self._gateways))]
+        carries = []
         for identity, gateway in self._gateways.items():
             committed = gateway.committed
             parts.append(_GATEWAY.pack(identity, gateway.floor, gateway.heard_at, len(committed)))

@@ -74,7 +74,8 @@ class OwnWrites:
         identity = next(self._ids)
         # Nobody will ask for its outcome, so the replicated state may forget its id at once.
         request = replace(request, id=identity, acknowledged=identity + 1)
-        request.term, request.autocommit = self._progress.leading_term, True
+        request.term = self._progress.leading_term
+        request.autocommit = True
         now = database.used_at = self._clock()
         deadline = now + self._settings.seconds(request.timeout_ms)
         context = RequestContext(
@@ -87,7 +88,8 @@ class OwnWrites:
         except Exception as error:
             self._end(context, failure(request, error))
             return
-        context.parameters, context.trigger = dict(parameters), trigger
+        context.parameters = dict(parameters)
+        context.trigger = trigger
         self._submit(context)
 
     def terminate(self, then: Then) -> None:

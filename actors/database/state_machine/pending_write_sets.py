@@ -38,7 +38,9 @@ class PendingWriteSets:
 
     def take(self) -> Iterable[tuple[ServerDatabase, list[bytes]]]:
         """Remove and return the write sets of each database, in the order of the log."""
-        taken, self._write_sets, self._bytes = self._write_sets, {}, 0
+        taken = self._write_sets
+        self._write_sets = {}
+        self._bytes = 0
         return taken.items()
 
 

@@ -141,7 +141,8 @@ class PendingReads:
                 return
             waiting = [self._arrived.popleft() for _ in range(len(self._arrived))]
             waiting += [context for _, context in (*self._too_old, *self._unapplied)]
-            self._too_old, self._unapplied = [], []
+            self._too_old = []
+            self._unapplied = []
         self._refuse(waiting)
 
     @confined_to(MACHINE)
@@ -152,7 +153,8 @@ class PendingReads:
         if not (self.is_current() or self._is_without_leader()):
             self._refuse(contexts)
             return
-        replica, next_question = self._replica, self.freshness.next_number
+        replica = self._replica
+        next_question = self.freshness.next_number
         for context in contexts:
             self._too_old.append((next_question, context))
             if _bookmark(context) > replica.applied_index and not replica.leading_term:
@@ -202,7 +204,8 @@ class PendingReads:
 
     def _check_freshness(self) -> None:
         """Continue the reads for which the graph is new enough; ask the leader for the rest."""
-        freshness, leads = self.freshness, self._replica.leading_term
+        freshness = self.freshness
+        leads = self._replica.leading_term
         if leads:
             freshness.leads()
         fresh: list[RequestContext] = []
@@ -270,7 +273,8 @@ class PendingReads:
 
     def serve(self) -> None:
         """Publish the applied index, and give a view to each waiting read that can now proceed."""
-        replica, executor = self._replica, self._executor
+        replica = self._replica
+        executor = self._executor
         applied = replica.applied_index
         self.freshness.applied(applied)
         with self._mutex:

@@ -147,7 +147,8 @@ class Recovery:
         if self._plan() is not None:
             return Findings(identity.server_id, identity.cluster_id, interrupted=True)
         recovered, restored = self._read()
-        entries, mark = restored.entries, restored.snapshot
+        entries = restored.entries
+        mark = restored.snapshot
         return Findings(
             identity.server_id,
             identity.cluster_id,
@@ -243,7 +244,8 @@ class Recovery:
 
     def _build(self, plan: _RecoveryPlan) -> None:
         """Write the recovered snapshot and log to a new folder, and the plan file last of all."""
-        disk, me = self._disk, self._identity.server_id
+        disk = self._disk
+        me = self._identity.server_id
         recovered, restored = self._read()
         replica = self._state(restored)
         index = replica.applied_index
@@ -316,7 +318,8 @@ class Recovery:
 
     def _swap(self, plan: _RecoveryPlan) -> None:
         """Replace the old files with the new ones. Safe to run again after an interruption."""
-        disk, root = self._disk, self._disk.root
+        disk = self._disk
+        root = self._disk.root
         disk.make_directory(plan.folder)
         if not root.exists(f"{plan.folder}/{_IDENTITY}"):
             disk.replace(f"{plan.folder}/{_IDENTITY}", disk.read(_IDENTITY))

@@ -558,7 +558,8 @@ class Replica:
     @confined_to(MACHINE)
     def follow(self) -> list[Speculation]:
         """Stop leading, and return the dropped uncommitted proposals, whose outcome is unknown."""
-        dropped, self.pending = list(self.pending), deque()
+        dropped = list(self.pending)
+        self.pending = deque()
         self.leading_term = 0
         for database in self._led:
             database.follow()

@@ -164,7 +164,9 @@ class StateMachine:
     @any_thread
     def stuck(self) -> list[str]:
         """Describe this server's findings, and a leader's stuck background work."""
-        databases, found, now = self._databases, [], self._clock()
+        databases = self._databases
+        found = []
+        now = self._clock()
         if self.replica.leading_term:
             for database in list(databases.open):
                 if database.is_open and database.is_available and database.record.number >= 0:
@@ -320,7 +322,8 @@ class StateMachine:
     @confined_to(MACHINE)
     def role_changed(self, state: SoftState) -> None:
         replica = self.replica
-        before, replica.soft_state = replica.soft_state, state
+        before = replica.soft_state
+        replica.soft_state = state
         if replica.leading_term and (
             state.role is not Role.LEADER or state.term != replica.leading_term
         ):
@@ -358,7 +361,8 @@ class StateMachine:
         replica = self.replica
         if replica.leading_term and not replica.cluster_id and not replica.pending:
             # Use this server's newest format, since no older server has to read a new log.
-            cluster_id, format = self.host.new_id(), replica.newest_format
+            cluster_id = self.host.new_id()
+            format = replica.newest_format
             named = replica.name_graph(cluster_id, format)
             self.writer.propose(encode(ClusterNamed(cluster_id, format)), written=named)
 
@@ -383,7 +387,8 @@ class StateMachine:
             self.expiry.run_pending()
         if self._databases.backlogged and self.starts_own_writes:
             self._backlogs.run_pending()
-        delay, turns = self.writer.run_pending(), self._turns
+        delay = self.writer.run_pending()
+        turns = self._turns
         is_migrating = self.replica.upgrade.unmigrated and self.starts_own_writes
         if is_migrating and self.commands.migrate_graphs():
             delay = min(delay or inf, _MIGRATION_PAUSE_SECONDS)
@@ -430,7 +435,8 @@ class StateMachine:
 
     def _follow_clock(self) -> None:
         """Accept a step of the wall clock. A leader logs it, as soon as the log has room."""
-        clock, leads = self.executor.wall_clock, bool(self.replica.leading_term)
+        clock = self.executor.wall_clock
+        leads = bool(self.replica.leading_term)
         if (not leads or self.writer.has_room()) and (step_ms := clock.accept_step()):
             log.warning("the wall clock was stepped", seconds=round(step_ms / 1000))
             if leads:

@@ -45,7 +45,8 @@ def users_change(
 
     ``unique`` is a random text. For a dry run that would change something, the command is empty.
     """
-    request, users = context.request, replica.users
+    request = context.request
+    users = replica.users
     assert isinstance(request, (requests.ChangeUsers, requests.ChangeOwnPassword))
     record = decode_parameters(request.change, DIALECTS[0])
     is_dry_run = record.pop("dry_run", False)
@@ -60,7 +61,8 @@ def users_change(
         )
     for action in privileges_for(change):
         guard.require(request, action)
-    asker, unique = users.logged_in(request.login), unique_text(replica.cluster_id, unique)
+    asker = users.logged_in(request.login)
+    unique = unique_text(replica.cluster_id, unique)
     decided = decide(change, users, replica.databases.directory, asker, unique)
     if decided is None:
         return None

@@ -58,11 +58,16 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 
 MAGIC: Final = b"RFTBACK1"
-ONE_GRAPH, DATABASES, BLOCKS = 1, 2, 3  # the formats
+# The formats.
+ONE_GRAPH = 1
+DATABASES = 2
+BLOCKS = 3
 _WITH_MANIFEST: Final = {DATABASES: 4, BLOCKS: 5}
 
 _NUMBER: Final = struct.Struct("<q")
-_DIRECTORY, _BLOCKS, _MANIFEST = -1, -2, -3
+_DIRECTORY = -1
+_BLOCKS = -2
+_MANIFEST = -3
 # The section number of a branch's base is the branch's number plus this offset.
 _BASES: Final = 2**32
 _GRAPH: Final = struct.Struct(f"<{DIGEST_BYTES}s16s")
@@ -305,7 +310,8 @@ def _head_fields(
     nodes = relationships = 0
     for record in directory:
         root = graph_of(record)
-        nodes, relationships = nodes + root.node_count, relationships + root.relationship_count
+        nodes = nodes + root.node_count
+        relationships = relationships + root.relationship_count
     listed = directory.encode().encode()
     hashed = digest_of(root) if len(directory) == 1 else hashlib.sha256(listed).digest()
     counts = {"nodes": nodes, "relationships": relationships, "databases": len(directory)}
@@ -352,7 +358,8 @@ def read_pieces(reader: FileReader) -> tuple[BackupContents, Iterator[tuple[int 
 
     The iterator yields ``(graph number, piece of that graph)``, or ``(None, whole blocks)``.
     """
-    head, sections = read_backup_head(reader), _sections(reader)
+    head = read_backup_head(reader)
+    sections = _sections(reader)
 
     def rest() -> Iterator[tuple[int | None, bytes]]:
         splitter = RecordSplitter()
@@ -387,9 +394,11 @@ def _read_outline(
 
 def read_contents(reader: FileReader) -> BackupContents:
     """Verify a backup's checksums, and find out what it holds, without loading a graph."""
-    head, sections = read_backup_head(reader), _sections(reader)
+    head = read_backup_head(reader)
+    sections = _sections(reader)
     outline = _read_outline(head, sections)
-    sizes, lists = [], {}
+    sizes = []
+    lists = {}
     for section, pieces in sections if isinstance(head, DatabasesHead) else graph_files(reader):
         number = _graph_number(section)
         if isinstance(head, BlocksHead):
@@ -469,7 +478,8 @@ def check_digest(root: Root, hashed: str) -> None:
 
 def read_in_order(pieces: Iterable[bytes]) -> FileReader:
     """A reader for a backup that comes in pieces. Its stream can be read once."""
-    rest, more = bytearray(), iter(pieces)
+    rest = bytearray()
+    more = iter(pieces)
 
     def read(offset: int, size: int) -> bytes:
         while len(rest) < size and (piece := next(more, None)) is not None:

@@ -83,7 +83,8 @@ class BlockDirectory:
 
     def note_losses(self) -> None:
         """Mark as damaged the newest checkpoint's blocks that lie in missing or truncated files."""
-        base, damage = self.base, self.damage
+        base = self.base
+        damage = self.damage
         for number, file in base.files.items():
             if file.loss:
                 for name, _, offset, size, *_ in base.table.rows(number).tolist():
@@ -108,7 +109,8 @@ class BlockDirectory:
         return self._disk.free_bytes() - limits.DISK_FREE_BYTES_MIN // parts
 
     def _on_bad_block(self, place: Place, what: str, was_viewed: bool) -> bytes:
-        name, damage = place[0], self.damage
+        name = place[0]
+        damage = self.damage
         if was_viewed:
             damage.keeper.on_rot(what)
         if (copy := damage.copies.get(name)) is not None:
@@ -152,7 +154,8 @@ class BlockDirectory:
         """Make the checkpoint with that name the base, unless the base is a later one."""
         with self._lock:
             if name >= self._base_name:
-                self._base_name, self.base = name, checkpoint
+                self._base_name = name
+                self.base = checkpoint
                 self._open.update(checkpoint.files)
 
     def forget(self, name: str) -> None:
@@ -183,7 +186,8 @@ class BlockDirectory:
 
     def _new_file(self) -> BlockWriter:
         with self._lock:
-            number, self._next_number = self._next_number, self._next_number + 1
+            number = self._next_number
+            self._next_number = self._next_number + 1
         return BlockWriter(self._disk, self._directory, number, self._on_bad_block)
 
     def renumber(self, draft: CheckpointDraft, file: BlockFile) -> tuple[int, BlockFile | None]:
@@ -192,7 +196,8 @@ class BlockDirectory:
         The file is None if it cannot be linked. The link is protected from removal until ``end``.
         """
         with self._lock:
-            number, self._next_number = self._next_number, self._next_number + 1
+            number = self._next_number
+            self._next_number = self._next_number + 1
             draft.links.append(number)
         return number, file.linked(self._disk, self._path(number))
 

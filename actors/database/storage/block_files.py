@@ -73,7 +73,8 @@ class BlockFile:
             self._file: MappedFile = disk.map(path)
             self.loss = f"{path} ends too early" if len(self._file.view) < length else ""
         except FileNotFoundError:
-            self._file, self.loss = _MissingFile(), f"{path} is missing"
+            self._file = _MissingFile()
+            self.loss = f"{path} is missing"
         self._on_bad_block = on_bad_block
         self._is_verified = is_verified
         self._verified: set[int] = set()  # the offsets of the blocks whose checksums were verified
@@ -118,7 +119,8 @@ class BlockFile:
         The bytes come from a system call and not from the mapping. So other threads run while the
         disk works, and a bad sector is an error instead of SIGBUS.
         """
-        found, offset = _read_verified(self._file.read, place, self.path), place[2]
+        found = _read_verified(self._file.read, place, self.path)
+        offset = place[2]
         if isinstance(found, bytes):
             self._verified.add(offset)
             return found
@@ -179,7 +181,8 @@ class MappedBlock(PeekableExtent):
         return self._file.view(self._place)
 
     def peek(self, start: int, size: int) -> bytes | None:
-        file, offset = self._file, self._place[2]
+        file = self._file
+        offset = self._place[2]
         if not isinstance(file, BlockFile):
             return None
         try:
@@ -213,7 +216,8 @@ class BlockWriter:
         """Append a block. It is not durable before ``finish``."""
         if self._file is None:
             self._file = self._disk.append(self._path)
-        offset, self.size = self.size, self.size + padded(len(data))
+        offset = self.size
+        self.size = self.size + padded(len(data))
         if len(data) >= _PORTION_BYTES:  # a large block is written without a copy
             self._write()
             self._file.write(data)
@@ -247,7 +251,8 @@ class BlockWriter:
             return bytes(self._unwritten[at : at + size])
         start, data = self._read_back
         if not start <= offset <= start + len(data) - size:
-            start, data = offset, self._disk.read(self._path, offset, max(size, _PORTION_BYTES))
+            start = offset
+            data = self._disk.read(self._path, offset, max(size, _PORTION_BYTES))
             self._read_back = start, data
         return data[offset - start : offset - start + size]
 
@@ -266,7 +271,8 @@ class BlockWriter:
         }
 
     def close(self) -> None:
-        file, self._file = self._file, None
+        file = self._file
+        self._file = None
         if file is not None:
             file.close()
 

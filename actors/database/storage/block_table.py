@@ -100,7 +100,8 @@ class Settled:
 
     def index(self, name: bytes) -> int | None:
         """The position of a block's row, if it has one."""
-        keys, key = self._keys, int.from_bytes(name[: _KEY.itemsize], "little", signed=True)
+        keys = self._keys
+        key = int.from_bytes(name[: _KEY.itemsize], "little", signed=True)
         at = bisect_left(keys, key)
         while at < len(keys) and keys[at] == key:
             if self.rows.item(at)[0] == name:
@@ -193,4 +194,6 @@ class BlockTable:
             self._use(self.settled.place, -1)
         place = add(block_name(data), data)
         self._use(place, 1)
-        self.settled, self.recent, self._repeated = Settled(place, data), {}, 0
+        self.settled = Settled(place, data)
+        self.recent = {}
+        self._repeated = 0

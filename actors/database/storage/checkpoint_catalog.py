@@ -42,7 +42,9 @@ class CheckpointCatalog(Struct, frozen=True):
     @staticmethod
     def read(top: bytes, source: BlockSource) -> CheckpointCatalog:
         """Read the top and all pages. Raises ``CorruptionError``."""
-        directory, graph_pages, database_pages = DirectoryReader(source, top), {}, []
+        directory = DirectoryReader(source, top)
+        graph_pages = {}
+        database_pages = []
         while directory.directories:
             page = directory.next_directory()
             numbers = [number for (number,) in _NUMBER.iter_unpack(page.data())]

@@ -133,7 +133,8 @@ class BlockReceiver:
 
     def _list_blocks(self, settled: Settled) -> None:
         rows = [Row(*row) for row in self._manifest.table(settled).rows().tolist()]
-        kept, self._has_rows = _kept_places(rows, self._base, self._blocks), True
+        kept = _kept_places(rows, self._base, self._blocks)
+        self._has_rows = True
         for row in rows:
             if (place := kept.get(row.name)) is None:
                 self._expect(row)
@@ -156,7 +157,8 @@ class BlockReceiver:
             self._block += data[self.wanted - offset : lacking.end - offset]
             if self.wanted < lacking.end:
                 return
-            block, row = bytes(self._block), lacking.row
+            block = bytes(self._block)
+            row = lacking.row
             if block_name(block) != row.name and not self._accepts_loss(row, block):
                 raise CorruptionError(f"the block at byte {lacking.start} has a wrong checksum")
             self._lacking.popleft()

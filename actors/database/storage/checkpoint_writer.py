@@ -77,9 +77,12 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         defers_merges: Callable[[], bool] = lambda: False,
     ) -> None:
         self._base = base = draft.base
-        self._file, self._lasting, self._prepared = draft.file, draft.lasting, draft.prepared
+        self._file = draft.file
+        self._lasting = draft.lasting
+        self._prepared = draft.prepared
         self._runs = draft.runs
-        self._draft, self._blocks = draft, blocks
+        self._draft = draft
+        self._blocks = blocks
         self._renumbered: dict[int, BlockFile] = {}
         self._rest = rest
         self._defers_merges = defers_merges
@@ -140,8 +143,10 @@ class CheckpointWriter(MendingSink, SeparatingSink):
 
         Raises ``NoDiskRoom`` before the disk is full.
         """
-        base, table = self._base, self._table
-        catalog, tops = base.catalog, dict[int, bytes | None]()
+        base = self._base
+        table = self._table
+        catalog = base.catalog
+        tops = dict[int, bytes | None]()
         # A damaged page of the catalog is written again from memory.
         if self._blocks.damage.missing:
             catalog, tops = CheckpointCatalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
@@ -177,7 +182,8 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         )
         if table.settled is not base.table.settled:
             table.settled = checkpoint.map_settled()  # replace the in-memory copy by the mapped one
-        checkpoint.table, checkpoint.catalog = table, catalog
+        checkpoint.table = table
+        checkpoint.catalog = catalog
         oldest = min((file for _, file, _, _ in moved), default=inf)
         return WrittenCheckpoint(
             checkpoint, StoredGraphs(checkpoint), new_bytes, moved_bytes, oldest
@@ -211,7 +217,8 @@ class CheckpointWriter(MendingSink, SeparatingSink):
 
         Returns the name of the new top block, or None if nothing was rewritten.
         """
-        missing, source = self._blocks.damage.missing, graph.checkpoint
+        missing = self._blocks.damage.missing
+        source = graph.checkpoint
         with suppress(CorruptionError):  # the graph itself is damaged, and needs a repair
             searches = searches_of(DirectoryReader(source, graph.top))
             if searches and any(name in missing for name in blocks_of(searches, source)):
@@ -254,10 +261,12 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         an obsolete directory is damaged, so that its references could not be subtracted.
         """
         is_exact = True
-        directories, leaves = Counter([top]), Counter[bytes]()
+        directories = Counter([top])
+        leaves = Counter[bytes]()
         directories.subtract([old_top] if old_top else [])
         while directories:
-            level, directories = directories, Counter()
+            level = directories
+            directories = Counter()
             for name, change in level.items():
                 if not change:
                     continue
@@ -283,7 +292,9 @@ class CheckpointWriter(MendingSink, SeparatingSink):
 
     def _count_anew(self, top: bytes) -> None:
         """Recompute all reference counts from scratch, by reading every directory block."""
-        directories, leaves, waiting = Counter([top]), Counter[bytes](), [top]
+        directories = Counter([top])
+        leaves = Counter[bytes]()
+        waiting = [top]
         while waiting:
             listed = DirectoryReader(self, waiting.pop())
             waiting += dict.fromkeys(name for name in listed.directories if name not in directories)
@@ -320,7 +331,9 @@ class CheckpointWriter(MendingSink, SeparatingSink):
 
         Like ``_merge``, this returns the old places of the affected blocks.
         """
-        table, settled, moved = self._table, self._table.settled.place, list[Place]()
+        table = self._table
+        settled = self._table.settled.place
+        moved = list[Place]()
         wanted = self._blocks.to_renumber.intersection(table.used, self._base.files)
         if not wanted:
             return []
@@ -344,7 +357,9 @@ class CheckpointWriter(MendingSink, SeparatingSink):
 
         These may include the block table's own sorted block, which the caller must then rewrite.
         """
-        table, files, settled = self._table, self._base.files, self._table.settled.place
+        table = self._table
+        files = self._base.files
+        settled = self._table.settled.place
 
         def places_in(file: int) -> list[Place]:
             places = [row[:4] for row in table.rows(file).tolist()]
@@ -352,7 +367,8 @@ class CheckpointWriter(MendingSink, SeparatingSink):
 
         used = {number: size for number, size in table.used.items() if number in files}
         sizes = {number: file.size for number, file in files.items()}
-        room, is_large = self._blocks.room_bytes(), False
+        room = self._blocks.room_bytes()
+        is_large = False
         if self._blocks.frees_space:
             emptied = files_to_empty(used, self._blocks.to_empty, room)
             moved = [place for file in emptied for place in places_in(file)]

@@ -50,10 +50,13 @@ PHASES = 4
 PHASE_PARTS = 8
 # A checkpoint is due when the writes' processor time reaches ``COST_TIMES`` times the last
 # checkpoint's duration (without pauses), clamped to these two bounds.
-REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 30.0
+REPLAY_SECONDS = 2.0
+REPLAY_SECONDS_MAX = 30.0
 COST_TIMES = 10
-BURST_ENTRIES, BURST_SECONDS = 100, 15.0
-BULK_DIVISOR, BULK_BYTES_MIN = 32, 8 * 2**20
+BURST_ENTRIES = 100
+BURST_SECONDS = 15.0
+BULK_DIVISOR = 32
+BULK_BYTES_MIN = 8 * 2**20
 BULK_ENTRY_BYTES_MIN = 2**16
 # A running checkpoint stops pausing once a bulk load has added a quarter of the bytes that make the
 # next checkpoint due.
@@ -61,7 +64,8 @@ OUTRUN_DIVISOR = 4
 # After ``IDLE_SECONDS`` without an entry, a checkpoint is due if the writes since the last one
 # exceed ``LEFT_SECONDS`` of processor time or ``LEFT_BYTES`` of log.
 IDLE_SECONDS = 2.0
-LEFT_SECONDS, LEFT_BYTES = 0.25, 2**20
+LEFT_SECONDS = 0.25
+LEFT_BYTES = 2**20
 
 
 class Compaction:
@@ -177,7 +181,9 @@ class Compaction:
     def begin(self) -> None:
         """Reset the counts, because a snapshot is being written."""
         self.is_in_burst |= self.work_seconds >= REPLAY_SECONDS
-        self._bytes, self._loaded_bytes, self.work_seconds = 0, 0, 0.0
+        self._bytes = 0
+        self._loaded_bytes = 0
+        self.work_seconds = 0.0
         self._due = self._threshold
 
     def at(self, index: int, size: int = 0) -> None:
@@ -186,7 +192,9 @@ class Compaction:
         self.snapshot_index = max(self.snapshot_index, index)
         if index > self._index:
             self._index = index
-            self._bytes, self._loaded_bytes, self.work_seconds = 0, 0, 0.0
+            self._bytes = 0
+            self._loaded_bytes = 0
+            self.work_seconds = 0.0
             self._runs.clear()
 
     def keep_from(

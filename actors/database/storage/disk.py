@@ -257,7 +257,8 @@ class FileDisk:
 
     def map(self, path: str) -> MappedFile:
         try:
-            descriptor, is_current = self.root.descriptor(path, os.O_RDONLY), True
+            descriptor = self.root.descriptor(path, os.O_RDONLY)
+            is_current = True
             mapping = _Mapping(descriptor)
             # The file system may not support ``lock_name``. That is safe, because ``link`` then
             # fails too, and no holes are punched.

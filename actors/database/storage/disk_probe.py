@@ -43,7 +43,8 @@ class DiskProbe:
 
     def close(self) -> None:
         """Close and remove the file."""
-        file, self._file = self._file, None
+        file = self._file
+        self._file = None
         if file is not None:
             with suppress(DiskFailure, OSError):
                 file.close()

@@ -20,7 +20,8 @@ _PIECE_BYTES = 4 * 2**20
 
 def dead_spans(live: Iterable[tuple[int, int]], length: int) -> list[range]:
     """The byte ranges of a file outside its ``live`` blocks, which are (offset, size) pairs."""
-    spans, end = [], 0
+    spans = []
+    end = 0
     for offset, size in (*sorted(live), (length, 0)):
         if end < offset:
             spans.append(range(end, offset))
@@ -34,7 +35,9 @@ def clean_files(disk: Disk, checkpoint: Checkpoint) -> set[int]:
     Release 0.6.0 also punched holes on file systems that leave the old bytes on the device. Such
     files do not count as clean.
     """
-    rows, settled, clean = checkpoint.table.rows(), checkpoint.manifest.settled, set()
+    rows = checkpoint.table.rows()
+    settled = checkpoint.manifest.settled
+    clean = set()
     for number, file in checkpoint.files.items():
         live = rows[rows["file"] == number][["offset", "size"]].tolist()
         live += [settled[2:]] if settled is not None and settled[1] == number else []
@@ -55,7 +58,8 @@ def punch(disk: Disk, file: BlockFile) -> bool:
     """
     if any(syndrome_of(file.read_bytes, file.size)):
         return False
-    parity, pieces = Parity(), list(_pieces(file.unreachable))
+    parity = Parity()
+    pieces = list(_pieces(file.unreachable))
     try:
         parity.add(file.read_bytes(file.size, file.present_bytes - file.size))
         for piece in pieces:

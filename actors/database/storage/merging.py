@@ -72,7 +72,8 @@ def files_to_empty(used: Mapping[int, int], wanted: Iterable[int], room: float) 
 
     Only whole files are chosen, because to move a part of one would take space and free none.
     """
-    chosen, moved = [], 0
+    chosen = []
+    moved = 0
     for size, number in sorted((used[number], number) for number in wanted if number in used):
         if moved + size > room or moved >= EMPTIED_BYTES:
             break

@@ -55,7 +55,9 @@ class RecordSplitter:
 
     def feed(self, data: bytes | memoryview) -> list[PackedBlock]:
         """Return the blocks whose records are complete by now. They are not verified."""
-        rest, blocks, start = self.rest, [], 0
+        rest = self.rest
+        blocks = []
+        start = 0
         rest += data
         while start + _HEAD.size <= len(rest):
             name, size, length = _HEAD.unpack_from(rest, start)
@@ -102,7 +104,8 @@ class BlockPacker:
         self.names = [name for name in self._used if name in self._known]
 
     def _take(self) -> list[PackedBlock]:
-        ready, self._ready = self._ready, []
+        ready = self._ready
+        self._ready = []
         return ready
 
     def keep(self, name: bytes) -> bool:

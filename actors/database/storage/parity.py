@@ -36,7 +36,8 @@ class Parity:
 
     def toggle(self, offset: int, data: bytes) -> None:
         """XOR the bytes at an offset into the parity. Doing so again removes them."""
-        start, added = offset % STRIPE_BYTES, np.frombuffer(data, np.uint8)
+        start = offset % STRIPE_BYTES
+        added = np.frombuffer(data, np.uint8)
         first = min(STRIPE_BYTES - start, len(data))
         last = len(data) - (len(data) - first) % STRIPE_BYTES
         self._stripe[start : start + first] ^= added[:first]
@@ -75,14 +76,17 @@ def corrected(name: bytes, offset: int, data: bytes, syndrome: bytes) -> bytes |
     """Repair the damaged block ``data`` at file ``offset``; None if no repair matches ``name``."""
     if len(data) > _BLOCK_BYTES_MAX:
         return None
-    changed, end = np.frombuffer(syndrome * 2, np.uint8), offset + len(data)
+    changed = np.frombuffer(syndrome * 2, np.uint8)
+    end = offset + len(data)
     for page in range(offset - offset % _PAGE_BYTES, end, _PAGE_BYTES):
-        first, at = max(page, offset), max(page, offset) % STRIPE_BYTES
+        first = max(page, offset)
+        at = max(page, offset) % STRIPE_BYTES
         if not changed[at : at + page + _PAGE_BYTES - first].any():
             continue
         # Also try a single page, in case the file has other damage, too.
         for width in (STRIPE_BYTES, _PAGE_BYTES):
-            block, size = np.frombuffer(data, np.uint8).copy(), min(page + width, end) - first
+            block = np.frombuffer(data, np.uint8).copy()
+            size = min(page + width, end) - first
             block[first - offset :][:size] ^= changed[at : at + size]
             if block_name(found := block.tobytes()) == name:
                 return found

@@ -64,10 +64,12 @@ class PurgedGraphs:
 
         ``tops`` maps each graph's number to the top block that ``purge`` has returned.
         """
-        base, series = self.base, self.series
+        base = self.base
+        series = self.series
         series.finish()
         self._blocks.prepare(series)
-        table, files = base.table.copy(), {**base.files, **series.files}
+        table = base.table.copy()
+        files = {**base.files, **series.files}
         for place in series.places.values():
             table.set(Row(*place, as_leaf=1))
         source = Checkpoint(CheckpointManifest.of(base.manifest.top, table, files), files)

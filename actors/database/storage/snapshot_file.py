@@ -86,7 +86,8 @@ class FileReader:
     def stream(self) -> Iterator[bytes]:
         """Yield the file's stream, and raise an error at the first checksum that fails."""
         assert self._stream_at, "the head comes first"
-        offset, total = self._stream_at, 0
+        offset = self._stream_at
+        total = 0
         while True:
             head = self._read(offset, _SECTION.size)
             if len(head) < _SECTION.size:

@@ -318,7 +318,8 @@ class SnapshotStore:
     def chunk(self, name: str, offset: int, size: int) -> bytes:
         """Read a range of the bytes in which a snapshot is transferred."""
         with self._lock:
-            checkpoint, outgoing = self._checkpoint(name), self._outgoing.get(name)
+            checkpoint = self._checkpoint(name)
+            outgoing = self._outgoing.get(name)
             if checkpoint is not None and outgoing is None:
                 outgoing = self._outgoing[name] = Outgoing(self._verified_file(name), checkpoint)
         if outgoing is None:

@@ -54,7 +54,8 @@ class Spares:
                         self._compared.add(new)
 
     def _contents(self, name: str, checkpoint: Checkpoint) -> dict[str, Callable[[], list[bytes]]]:
-        catalog, table = checkpoint.catalog, checkpoint.table
+        catalog = checkpoint.catalog
+        table = checkpoint.table
 
         def read(*names: bytes) -> list[bytes]:
             return [checkpoint.read_at(row.place) for row in map(table.get, names) if row]

@@ -59,7 +59,8 @@ class UploadedBlocks:
     @classmethod
     def stored(cls, top: bytes, source: BlockSource) -> UploadedBlocks:
         """Load the blocks that ``write`` has stored under ``top``. Raises ``CorruptionError``."""
-        found, directory = cls(), DirectoryReader(source, top)
+        found = cls()
+        directory = DirectoryReader(source, top)
         found.description, found._last = directory.data(), directory.data()
         found._blocks = {name: directory.block(name) for name in directory.leaves}
         return found
@@ -86,7 +87,8 @@ class UploadedBlocks:
     def fork(self) -> UploadedBlocks:
         """A copy that another thread may ``write`` while this one grows."""
         twin = UploadedBlocks()
-        twin.description, twin._last = self.description, self._last
+        twin.description = self.description
+        twin._last = self._last
         twin._blocks = self._blocks.copy()
         return twin
 

@@ -56,7 +56,8 @@ _COPIED_BYTES_MAX = 2**20
 # Damaged segments are kept under this suffix, until the log has grown back to its former end.
 _SET_ASIDE = ".damaged"
 _NO_SNAPSHOT = SnapshotMark(0, 0)
-_ENTRY_TYPE, _COMMITTED_TYPE = int(RecordType.ENTRY), int(RecordType.COMMITTED)
+_ENTRY_TYPE = int(RecordType.ENTRY)
+_COMMITTED_TYPE = int(RecordType.COMMITTED)
 
 
 class WriteAheadLog:
@@ -94,9 +95,12 @@ class WriteAheadLog:
 
     def resume(self, stored: StoredLog, recovered: Recovered) -> None:
         """Make what was salvaged of a stored log durable, and get ready to append to it."""
-        self._hard_state, self._floor = recovered.hard_state, recovered.floor
+        self._hard_state = recovered.hard_state
+        self._floor = recovered.floor
         self._committed, self._end = recovered.committed, stored.end or NO_END
-        self._number, self._crc, self._spare = stored.number, stored.crc, stored.spare
+        self._number = stored.number
+        self._crc = stored.crc
+        self._spare = stored.spare
         if recovered.damage:
             self._rewrite(stored.segments, recovered)
         elif stored.segments:
@@ -153,7 +157,8 @@ class WriteAheadLog:
         Returns whether the commit index has yet to be written to a frame.
         """
         if index > self._committed:
-            self._committed, self._committed_news = index, True
+            self._committed = index
+            self._committed_news = True
         return self._committed_news
 
     def append(
@@ -183,7 +188,8 @@ class WriteAheadLog:
         for entry in entries:
             if size >= APPEND_BYTES:
                 self._write_frame(b"".join(parts))
-                parts, size = [], 0
+                parts = []
+                size = 0
             parts.append(RECORD.pack(_ENTRY_TYPE, ENTRY.size + len(entry.data)))
             parts.append(ENTRY.pack(entry.index, entry.term, entry.kind))
             parts.append(entry.data)
@@ -223,7 +229,8 @@ class WriteAheadLog:
 
     def close(self) -> None:
         if self._file is not None:
-            file, self._file = self._file, None
+            file = self._file
+            self._file = None
             file.close()
             # If this fails, the existing spare file is still valid.
             with suppress(DiskFailure, OSError):
@@ -252,7 +259,8 @@ class WriteAheadLog:
 
     def _note_synced(self) -> None:
         assert self._file is not None
-        self._unsynced, self._may_look_torn = 0, False
+        self._unsynced = 0
+        self._may_look_torn = False
         self._synced = WalPosition(self._segments[-1].first, self._file.size()), self._end
         if self._end >= self._floor:
             self._floor = NO_END
@@ -287,9 +295,11 @@ class WriteAheadLog:
         them.
         """
         named = [segment.first for segment in old] + [self._spare.synced[0] if self._spare else 0]
-        self._number, self._crc = max(self._number, *named) + 1, 0
+        self._number = max(self._number, *named) + 1
+        self._crc = 0
         self._segments = [WalSegment(self._number + 1)]
-        path, temporary = self._path(self._segments[0]), f"{self._directory}/repaired.tmp"
+        path = self._path(self._segments[0])
+        temporary = f"{self._directory}/repaired.tmp"
         self._disk.remove(temporary)
         self._file = self._disk.append(temporary)
         self._write_frame(self._promises())

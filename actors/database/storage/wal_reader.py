@@ -120,14 +120,18 @@ class StoredLog:
 
     def salvage(self, snapshot: SnapshotMark) -> Recovered:
         """Recover the usable state for a server that starts from ``snapshot``."""
-        found, end, spare = self._found, self.end, self.spare
-        found.entries, found.committed = self._last.entries, self._last.committed
+        found = self._found
+        end = self.end
+        spare = self.spare
+        found.entries = self._last.entries
+        found.committed = self._last.committed
         if not self.damage and (not found.entries or self._follows(self._first, snapshot)):
             return found
         found.damage = self.damage or f"the log lacks the entries before {found.entries[0].index}"
         runs = (run for run in (self._last, self._first) if self._follows(run, snapshot))
         kept = next(runs, _EntryRun())
-        found.entries, found.committed = kept.entries, kept.committed
+        found.entries = kept.entries
+        found.committed = kept.committed
         # The spare file is written before the log, so its term and vote are the newest.
         if spare is not None and spare.hard_state >= found.hard_state:
             found.hard_state, found.floor = spare.hard_state, max(found.floor, spare.floor)
@@ -136,7 +140,8 @@ class StoredLog:
             least = HardState(max(snapshot.term, (end or NO_END).term), 0)
             found.hard_state = max(found.hard_state, least)
         if end is None or (end != kept.end and end.index > snapshot.index):
-            term, found.has_lost_entries = found.hard_state.term, True
+            term = found.hard_state.term
+            found.has_lost_entries = True
             found.floor = max(found.floor, end or LogEnd(term, _LAST_INDEX))
             found.hard_state = HardState(term + 1, 0)
         return found
@@ -161,16 +166,19 @@ class StoredLog:
         if self.segments and first != self.number + 1:
             self._lose(f"frames before the log segment {name} are missing", WalPosition(first, 0))
         self.segments.append(WalSegment(first))
-        self.number, self.crc = first - 1, 0
+        self.number = first - 1
+        self.crc = 0
 
     def _read_segment(self, data: bytes, *, last: bool) -> None:
-        offset, first = 0, self.segments[-1].first
+        offset = 0
+        first = self.segments[-1].first
         while offset < len(data):
             header = Header.at(data, offset)
             if header is not None and header.number == self.number + 1:
                 body = data[offset + HEADER_BYTES : offset + HEADER_BYTES + header.length]
                 if len(body) == header.length and crc32(body, self.crc) == header.crc:
-                    self.number, self.crc = header.number, header.crc
+                    self.number = header.number
+                    self.crc = header.crc
                     self._read_records(body)
                     offset += HEADER_BYTES + header.length
                     continue
@@ -201,17 +209,21 @@ class StoredLog:
 
     def _skip(self, data: bytes, offset: int) -> int:
         """Note the damage at ``offset``, and return where the next frame begins."""
-        header, first = Header.at(data, offset), self.segments[-1].first
+        header = Header.at(data, offset)
+        first = self.segments[-1].first
         if header is not None and header.number > self.number:
             end = min(offset + HEADER_BYTES + header.length, len(data))
-            length, number, self.crc = header.length, header.number, header.crc
+            length = header.length
+            number = header.number
+            self.crc = header.crc
         else:
             behind = find_header(data, offset + 1)
             # An old frame number means client data that only looks like a header.
             while behind is not None and behind[1].number <= self.number:
                 behind = find_header(data, behind[0] + 1)
             end, number = (behind[0], behind[1].number - 1) if behind else (len(data), 0)
-            length, number = end - offset - HEADER_BYTES, max(number, self.number + 1)
+            length = end - offset - HEADER_BYTES
+            number = max(number, self.number + 1)
             self.crc = Header.unchecked_crc(data, offset)
         what = (
             f"the log segment {self._directory}/{segment_name(first)} is damaged at byte {offset}"
@@ -236,7 +248,8 @@ class StoredLog:
         """Record unreadable frames that end at ``up_to``, and start a new run of entries."""
         self.damage = self.damage or what
         self._last = _EntryRun(committed=self._last.committed)
-        self._damaged_to, self._knows_vote = up_to, False
+        self._damaged_to = up_to
+        self._knows_vote = False
 
     # ----------------------------------------------------------------- records
 
@@ -256,7 +269,8 @@ class StoredLog:
             offset += length
 
     def _take_record(self, kind: int, payload: bytes) -> None:
-        found, run = self._found, self._last
+        found = self._found
+        run = self._last
         if kind == RecordType.ENTRY:
             index, term, entry_kind = ENTRY.unpack_from(payload)
             _put(run.entries, Entry(index, term, EntryKind(entry_kind), payload[ENTRY.size :]))
@@ -266,7 +280,8 @@ class StoredLog:
         elif kind == RecordType.COMMITTED:
             (run.committed,) = INDEX.unpack(payload)
         elif kind == RecordType.HARD_STATE:
-            found.hard_state, self._knows_vote = HardState(*PAIR.unpack(payload)), True
+            found.hard_state = HardState(*PAIR.unpack(payload))
+            self._knows_vote = True
         elif kind == RecordType.RESET:
             found.reset = SnapshotMark(*PAIR.unpack(payload))
             run.entries.clear()

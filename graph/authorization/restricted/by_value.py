@@ -31,7 +31,9 @@ _IDS_PER_ENTITY_MAX = 8
 # The cache for strings has one byte per dictionary code. It is skipped if there are more codes per
 # checked row than this, so that a small check does not allocate a large cache.
 _CODES_PER_ROW_MAX = 256  # randomized: 16..0
-_UNKNOWN, _REFUSED, _ALLOWED = 0, 1, 2
+_UNKNOWN = 0
+_REFUSED = 1
+_ALLOWED = 2
 
 
 class ValueJudge:
@@ -74,7 +76,8 @@ class ValueJudge:
         return self._covered(ids, self._rule.grants) & ~self._covered(ids, self._rule.denials)
 
     def _covered(self, ids: IntArray, cases: Iterable[Case]) -> BoolArray:
-        judged, covered = self._judged, np.zeros(len(ids), np.bool_)
+        judged = self._judged
+        covered = np.zeros(len(ids), np.bool_)
         read = judged.node_property if self._of_nodes else judged.relationship_property
         for name, condition in cases:
             applies = self._have_name(ids, name)

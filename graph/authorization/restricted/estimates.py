@@ -48,7 +48,8 @@ class _ViewEstimates:
     __slots__ = ("_root", "_view")
 
     def __init__(self, view: RestrictedRoot) -> None:
-        self._view, self._root = view, view._root
+        self._view = view
+        self._root = view._root
 
     @property
     def node_count(self) -> int:
@@ -108,7 +109,8 @@ class _ViewEstimates:
         keys = [key for key in found if key is not None]
         if not keys:
             return (0, 0) if count == len(ids) else (1, 1)
-        size, different = count * len(keys) // len(ids), len(set(keys))
+        size = count * len(keys) // len(ids)
+        different = len(set(keys))
         # Extrapolate: the fewer keys repeat in the sample, the more distinct keys lie outside it.
         once = max(2 * different - len(keys), 0)
         return size, round(len(keys) * different / (len(keys) - once + once * len(keys) / size))
@@ -123,8 +125,10 @@ class _ViewEstimates:
         return found
 
     def _nodes(self, label: str | None) -> tuple[IntArray, int]:
-        view, root = self._view, self._root
-        found, is_exact = [np.empty(0, dtype=np.int64)], True
+        view = self._view
+        root = self._root
+        found = [np.empty(0, dtype=np.int64)]
+        is_exact = True
         weights = [np.empty(0)]  # the number of nodes that each sampled node represents
         sources = view._sources(label)
         for source in sources:
@@ -138,11 +142,13 @@ class _ViewEstimates:
             weights.append(np.full(len(ids), total / max(len(ids), 1)))
         ids = np.concatenate(found)
         shown = view.nodes_alive(ids) if label is None else view.has_label(ids, label)
-        ids, count = distinct(ids[shown]), round(float(np.concatenate(weights)[shown].sum()))
+        ids = distinct(ids[shown])
+        count = round(float(np.concatenate(weights)[shown].sum()))
         return ids, len(ids) if is_exact else max(count, len(ids) + 1)
 
     def _relationships(self, type: str | None) -> tuple[IntArray, int]:
-        view, root = self._view, self._root
+        view = self._view
+        root = self._root
         total = root.relationship_count if type is None else root.type_count(type)
         if total <= _SAMPLE_ROWS or (type is not None and not view._visible.types((type,))):
             ids = view.scan_relationships(type, 0, _SAMPLE_ROWS)[0]

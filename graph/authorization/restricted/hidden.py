@@ -98,7 +98,8 @@ class _HiddenSet:
     def _add(self, ids: IntArray, id_bytes: int) -> bool:
         """Add new, distinct ids. Without memory for them, give up the search and return False."""
         if len(ids):
-            parts, chunks = split_by_chunk(ids), self.members.chunks
+            parts = split_by_chunk(ids)
+            chunks = self.members.chunks
             size_bytes = id_bytes * len(ids) + CHUNK_IDS * sum(
                 [p.chunk not in chunks for p in parts]
             )

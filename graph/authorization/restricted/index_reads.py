@@ -205,7 +205,8 @@ class RestrictedIndexReads(RestrictedReads):
 
     def indexed_values(self, rule: Rule, owner: int) -> list[Any]:
         values = zip(rule.top_keys, self._root.indexed_values(rule, owner), strict=True)
-        test_for, of_nodes = self._visible.value_test, rule.entity == NODE
+        test_for = self._visible.value_test
+        of_nodes = rule.entity == NODE
         return [value if test_for((key,), of_nodes)(owner) else None for key, value in values]
 
     def entry_keys(self, index: Index, ids: IntArray) -> list[Key | None]:

@@ -101,7 +101,8 @@ class RestrictedReads(CheckedWrites):
         return [name for name, scan in scans.items() if any(map(len, pages(scan)))]
 
     def keys(self) -> list[str]:
-        known, found = self._root.keys(), set[str]()
+        known = self._root.keys()
+        found = set[str]()
         for of_nodes, scan in ((True, self.scan_nodes), (False, self.scan_relationships)):
             for ids in pages(partial(scan, None)):
                 if len(found) == len(known):
@@ -159,7 +160,8 @@ class RestrictedReads(CheckedWrites):
 
     def _known_type_counts(self, type: str | None, work: int) -> tuple[int, int] | None:
         """Like ``_type_counts``; None if only a scan, which checks ``work`` ids, can tell."""
-        root, visible = self._root, self._visible
+        root = self._root
+        visible = self._visible
         shown = visible.types(None if type is None else (type,))
         if visible.splits_types() and visible.hides_among(shown):
             return None
@@ -177,7 +179,8 @@ class RestrictedReads(CheckedWrites):
 
     def _count_types(self) -> IntArray:
         """Scan the visible relationships, and return a row (count, ends) for each type."""
-        root, names = self._root, self._root.type_names
+        root = self._root
+        names = self._root.type_names
         counts, loops = np.zeros((2, len(names)), dtype=np.int64)
         for ids in pages(partial(self.scan_relationships, None)):
             numbers = root.relationship_types(ids)
@@ -190,7 +193,8 @@ class RestrictedReads(CheckedWrites):
 
     def scan_nodes(self, label: str | None, start: int, limit: int) -> Page:
         """Like ``Root.scan_nodes``, but any page may be short or empty, not only the last."""
-        root, size = self._root, max(limit, _PAGE_ROWS_MIN)
+        root = self._root
+        size = max(limit, _PAGE_ROWS_MIN)
         sources = self._sources(label)
         found = [root.scan_nodes(source, start, size) for source in sources]
         if not found:
@@ -209,7 +213,8 @@ class RestrictedReads(CheckedWrites):
 
         These are the user's granted labels, if those have fewer nodes than ``label`` has.
         """
-        root, rule = self._root, self._visible.rules.nodes
+        root = self._root
+        rule = self._visible.rules.nodes
         if not self._visible.follows_labels:
             return [label]
         if label in rule.denied:
@@ -383,7 +388,8 @@ class RestrictedReads(CheckedWrites):
 
     def _edges(self, ids: IntArray, direction: str, types: Types) -> Iterator[Edges]:
         """Yield the visible relationships of some nodes, in pieces of bounded size."""
-        root, visible = self._root, self._visible
+        root = self._root
+        visible = self._visible
         types = visible.types(types)
         if not len(ids) or types == ():
             return
@@ -415,9 +421,11 @@ def _counts_without(
 ) -> tuple[int, int]:
     """Count the stored relationships of ``types`` that are not in ``hidden``, and their ends."""
     if types is None:
-        count, ends = root.relationship_count, root.end_count(None)
+        count = root.relationship_count
+        ends = root.end_count(None)
     else:
-        count, ends = sum(map(root.type_count, types)), sum(map(root.end_count, types))
+        count = sum(map(root.type_count, types))
+        ends = sum(map(root.end_count, types))
     if hidden is not None:
         for number in hidden.counts.keys() if types is None else map(root.type_id, types):
             if number is not None:

@@ -30,13 +30,15 @@ _READ_ROWS = 4_096  # randomized: 1..16
 
 def visible_texts(whole: FulltextReader, view: GraphReads, visible: Visibility) -> FulltextReader:
     """Restrict the reader ``whole`` to the documents visible in ``view``, a ``RestrictedRoot``."""
-    index, info = whole.index, whole.index.info
+    index = whole.index
+    info = whole.index.info
     keys = (EVERY, *view.key_names.names) if info.whole else ()
     if not any(visible.may_hide(key, info.entity == NODE, info.label) for key in keys):
         return _VisibleReader(whole, view, visible)
     # An index on all properties mixes hidden and visible properties in one text per entity. So
     # build a temporary index of the visible texts.
-    own, size = Filling(), 0
+    own = Filling()
+    size = 0
     for ids in members_of(view, index.info):
         if size + len(ids) > _OWN_DOCUMENTS_MAX:
             raise too_large(
@@ -108,7 +110,9 @@ class _VisibleField(Field):
 
         ``sample`` has ascending positions in the concatenation of all segments.
         """
-        ids, lengths, first = [], [], 0
+        ids = []
+        lengths = []
+        first = 0
         for segment, live, _, _ in self._live_segments:
             start, stop = sample.searchsorted((first, first + segment.size))
             places = sample[start:stop] - first

@@ -11,7 +11,8 @@ from rayft.graph.values.semantics import equals, inequality_holds
 @lru_cache(maxsize=4_096)
 def value_test(condition: PropertyCondition) -> Callable[[Any], bool]:
     """Compile a condition to a function of the property's value, which is None if it is missing."""
-    evaluate, wanted = _evaluator(condition.operator, condition.value), not condition.negated
+    evaluate = _evaluator(condition.operator, condition.value)
+    wanted = not condition.negated
     return lambda value: evaluate(value) is wanted
 
 

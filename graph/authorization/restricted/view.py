@@ -108,7 +108,8 @@ class RestrictedRoot(RestrictedIndexReads):
     def adjacency_matrix(
         self, ids: IntArray | None, direction: str, types: Types = None
     ) -> AdjacencyMatrix | None:
-        root, types = self._root, self._visible.types(types)
+        root = self._root
+        types = self._visible.types(types)
         work = root.relationship_count if ids is None else len(ids)
         if types == () or not self._visible.shows_all(types, work):
             return None
@@ -135,7 +136,8 @@ class RestrictedRoot(RestrictedIndexReads):
         return partial(_if, self._visible.value_test((key,), False), read)
 
     def label_test(self, label: str) -> Test:
-        has_label, visible = self._root.label_test(label), self._visible.node_test()
+        has_label = self._root.label_test(label)
+        visible = self._visible.node_test()
         return lambda node: has_label(node) and visible(node)
 
     def expander(self, direction: str, types: Types) -> Expander:

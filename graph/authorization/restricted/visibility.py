@@ -95,7 +95,8 @@ class Visibility:
         """Snapshot the current labels and values for later checks. Call this before they change."""
         if self._original is None:
             self._original = self.root.fork()
-            self._original.schema, self._original.ranges = Schema(), {}
+            self._original.schema = Schema()
+            self._original.ranges = {}
             self._original.searches = {}
             self.note_change()
 
@@ -246,7 +247,8 @@ class Visibility:
         return judge
 
     def _has_any(self, ids: IntArray, labels: frozenset[str]) -> BoolArray:
-        root, found = self.judged, np.zeros(len(ids), dtype=np.bool_)
+        root = self.judged
+        found = np.zeros(len(ids), dtype=np.bool_)
         for label in filter(root.label_count, labels):
             found |= root.has_label(ids, label)
         return found
@@ -254,7 +256,8 @@ class Visibility:
     def _or_own(
         self, rule: AccessRule, ids: IntArray, of_nodes: bool, key: str | None
     ) -> BoolArray:
-        mask, own = self.allowed(rule, ids, of_nodes), self._own.get((of_nodes, key))
+        mask = self.allowed(rule, ids, of_nodes)
+        own = self._own.get((of_nodes, key))
         return mask if own is None or not len(ids) else mask | own.mask(ids)
 
     def nodes(self, ids: IntArray) -> BoolArray:
@@ -263,7 +266,8 @@ class Visibility:
             return np.ones(len(ids), dtype=np.bool_)
         if (hidden := self.hidden_nodes(len(ids))) is None:
             return self._or_own(self.rules.nodes, ids, True, None)
-        mask, own = ~hidden.members.mask(ids), self._own.get((True, None))
+        mask = ~hidden.members.mask(ids)
+        own = self._own.get((True, None))
         return mask if own is None else mask | own.mask(ids)
 
     def relationships(self, ids: IntArray) -> BoolArray:

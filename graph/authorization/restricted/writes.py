@@ -186,7 +186,8 @@ class CheckedWrites:
         """Whether ``apply`` would find nothing wrong with an overlay's write set that the overlay
         has not ruled out itself. Earlier write sets that passed this test may still be pending.
         """
-        may, root = self._restrictions, self._root
+        may = self._restrictions
+        root = self._root
         # Only ``apply`` redacts the error of a required property, and guards a branch.
         if not may.sets_hidden or (root.schema.has_required and not partial):
             return False
@@ -233,7 +234,8 @@ class CheckedWrites:
 
     def _surely_sets(self, owner: int, of_nodes: bool, key: str) -> bool:
         """Whether a property is no unique key, and the root can tell who may set it."""
-        root, entity = self._root, NODE if of_nodes else RELATIONSHIP
+        root = self._root
+        entity = NODE if of_nodes else RELATIONSHIP
         is_indexed = root.schema.is_indexed(key, entity)
         if not (root.has_node(owner) if of_nodes else root.has_relationship(owner)):
             # The creation is pending, so the root knows neither the labels nor the type.
@@ -250,7 +252,8 @@ class CheckedWrites:
         rules = self._visible.rules
         for step in steps:
             change = _CHANGES[type(step)](step)
-            of_nodes, names = change.of_nodes, change.names
+            of_nodes = change.of_nodes
+            names = change.names
             key_rules = [*filter(None, [rules.key(key, of_nodes) for key in change.keys])]
             if change.action is GraphAction.CREATE:
                 traversal = rules.nodes if of_nodes else rules.relationships
@@ -265,7 +268,8 @@ class CheckedWrites:
     # ----------------------------------------------------------------- privileges
 
     def _check_privileges(self, change: _WriteStep, changes: list[_WriteStep]) -> None:
-        action, of_nodes = change.action, change.of_nodes
+        action = change.action
+        of_nodes = change.of_nodes
         rule_for = self._restrictions.rule
         if action is GraphAction.CREATE:
             self._check_creation(change)
@@ -304,7 +308,9 @@ class CheckedWrites:
         return found
 
     def _check_creation(self, change: _WriteStep) -> None:
-        of_nodes, names, rule_for = change.of_nodes, change.names, self._restrictions.rule
+        of_nodes = change.of_nodes
+        names = change.names
+        rule_for = self._restrictions.rule
         rule = rule_for(GraphAction.CREATE, of_nodes=of_nodes)
         if not rule.allows(names):
             raise forbidden(f"Creating {_entity(of_nodes, names)}", GraphAction.CREATE.value)
@@ -323,7 +329,8 @@ class CheckedWrites:
 
     def _check_names(self, change: _WriteStep) -> None:
         """Refuse a label, type or key that is new to the graph, unless the user may add one."""
-        root, may = self._root, self._restrictions
+        root = self._root
+        may = self._restrictions
         if not (may.new_labels if change.of_nodes else may.new_types):
             known = root.label_id if change.of_nodes else root.type_id
             if change.action is not GraphAction.REMOVE_LABEL:
@@ -346,7 +353,8 @@ class CheckedWrites:
 
     def _check_visible(self, change: _WriteStep) -> None:
         """Reject a change to a hidden entity, with the error for a nonexistent one."""
-        root, creates = self._root, change.action is GraphAction.CREATE
+        root = self._root
+        creates = change.action is GraphAction.CREATE
         ids, of_nodes = (change.ends, True) if creates else (change.ids, change.of_nodes)
         if not len(ids):
             return
@@ -405,7 +413,8 @@ class CheckedWrites:
         return count
 
     def _note_own(self, change: _WriteStep) -> None:
-        visible, of_nodes = self._visible, change.of_nodes
+        visible = self._visible
+        of_nodes = change.of_nodes
         found = visible.rules.nodes if of_nodes else visible.rules.relationships
         creates = change.action is GraphAction.CREATE
         if creates and not found.allows(change.names):
@@ -440,7 +449,8 @@ class CheckedWrites:
 
     def _shows_unique_values(self, holder: int, of_nodes: bool) -> bool:
         """Whether the user sees an entity, and its values of all keys that must be unique."""
-        root, ids = self._root, _ids(holder)
+        root = self._root
+        ids = _ids(holder)
         exists = root.has_node(holder) if of_nodes else root.has_relationship(holder)
         # The refused write set would have created this entity, so the user supplied its values.
         if not exists:

@@ -54,7 +54,8 @@ def partial_column(item: AggregateItem, partials: list[AggregateItem]) -> Variab
 
 def decomposed(item: AggregateItem, partials: list[AggregateItem]) -> AggregateItem:
     """Split an aggregate in two: append its partial aggregates, and return the final one."""
-    definition, given = definition_of(item.function), item.arguments
+    definition = definition_of(item.function)
+    given = item.arguments
     if item.function == definition.merge and len(given) == len(definition.partials):
         # The aggregate is itself a final phase, so its arguments are partial results.
         functions = [definition_of(function).merge for function in definition.partials]

@@ -245,7 +245,9 @@ def _supplied_by(step: p.Plan) -> tuple[str | None, ...]:
 
 def argument_names(plan: p.Plan, names: Iterable[str]) -> Names:
     """The columns that a plan must get from its outer rows in order to output ``names``."""
-    needed, recalled, pending = frozenset(names), set[str](), chain_of(plan)
+    needed = frozenset(names)
+    recalled = set[str]()
+    pending = chain_of(plan)
     while pending:
         step = pending.pop()
         if isinstance(step, p.Stages):

@@ -62,7 +62,8 @@ def key_behind(key: Key, step: p.Plan, constants: Names = frozenset()) -> Key:
         return _renamed(key, step.items)
     if isinstance(step, p.Prune):
         return key if key.issubset(step.names) else None
-    more, bound = _own_key(step), bound_by(step)
+    more = _own_key(step)
+    bound = bound_by(step)
     return key | more if more is not None and more <= bound and key.isdisjoint(bound) else None
 
 

@@ -364,7 +364,8 @@ class ExpressionAnalysis(Base):
         namespace, dot, _ = expression.name.partition(".")
         if dot and namespace.lower() not in _CYPHER_NAMESPACES and not namespace.startswith("@"):
             self.library_functions.add(expression.name)
-        name, position = expression.name, expression.position
+        name = expression.name
+        position = expression.position
         if name.startswith(CATALOG_FUNCTIONS):
             self.uses_gds = True
             # The function has the same effect as the procedure of that name, so record a procedure
@@ -410,7 +411,8 @@ class ExpressionAnalysis(Base):
         ) in ("node", "relationship")
 
     def _check_arity(self, expression: syntax.FunctionCall) -> None:
-        name, position = expression.name, expression.position
+        name = expression.name
+        position = expression.position
         counts = self.functions if isinstance(self.functions, Mapping) else arities(libraries=False)
         if name in counts:
             least, most = counts[name]
@@ -426,7 +428,8 @@ class ExpressionAnalysis(Base):
                 )
 
     def _check_function(self, expression: syntax.FunctionCall) -> None:
-        name, position = expression.name, expression.position
+        name = expression.name
+        position = expression.position
         if self.functions is not None and name not in self.functions:
             meant = nearest(name, sorted(f for f in self.functions if not f.startswith("@")))
             hint = replacement(name) or ("" if meant is None else f": did you mean {meant}(...)?")

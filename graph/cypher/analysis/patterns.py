@@ -321,7 +321,8 @@ class PatternAnalysis(ExpressionAnalysis):
 
         They are evaluated during the search, so the search's result variables are not in scope.
         """
-        search, test = relationship.search, relationship.filter
+        search = relationship.search
+        test = relationship.filter
         weight = None if search is None else search.weight
         if test is None and weight is None:
             return

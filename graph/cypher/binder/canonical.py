@@ -144,7 +144,9 @@ class Canonicalizer(Struct):
 
     def _ordered(self, node: s.Binary) -> s.Binary:
         """Put the operands of a commutative operation or a comparison into canonical order."""
-        operator, left, right = node.operator, node.left, node.right
+        operator = node.operator
+        left = node.left
+        right = node.right
         if isinstance(right, _GIVEN) and not isinstance(left, _GIVEN):
             return node
         if operator in ("+", "*"):  # concatenation of strings or lists is not commutative

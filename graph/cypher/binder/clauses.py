@@ -45,7 +45,8 @@ class BoundQuery(NamedTuple):
 
 def bind(query: s.SingleQuery, procedures: Procedures, is_optimized: bool = True) -> BoundQuery:
     """Bind a whole statement, or one branch of its UNION."""
-    written, variables = _with_result(query.clauses, procedures), VariableTable({})
+    written = _with_result(query.clauses, procedures)
+    variables = VariableTable({})
     clauses, columns = _QueryBinder(variables, procedures, is_optimized).branch(written)
     if any(name != identity for name, identity in columns.items()):
         # Only now is it known which variables reach the result, and so must keep their names.
@@ -171,7 +172,8 @@ class _QueryBinder(ExpressionBinder):
         return with_children(tree, bound)
 
     def _foreach(self, clause: s.Foreach) -> s.Foreach:
-        source, outer = self.expression(clause.source), self.scope
+        source = self.expression(clause.source)
+        outer = self.scope
         self.scope, not_hidden, body = dict(outer), set(outer), []
         variable = self.declare(clause.variable, element(self.kind_of(source)))
         # A later iteration sees the deletions of earlier ones.
@@ -199,7 +201,8 @@ class _QueryBinder(ExpressionBinder):
 
     def _call_subquery(self, call: s.CallSubquery) -> s.CallSubquery:
         names = self.scope if call.everything else [each.name for each in call.imports or ()]
-        imported, by_with = {name: self.scope[name] for name in names}, NameScope()
+        imported = {name: self.scope[name] for name in names}
+        by_with = NameScope()
         if may_delete(call, self._procedures):  # a later call sees the deletions of earlier ones
             self.variables.note_deletion()
         query, columns = self.subquery(
@@ -215,7 +218,8 @@ class _QueryBinder(ExpressionBinder):
     # ----------------------------------------------------------------- WITH and RETURN
 
     def _projection(self, clause: s.With | s.Return) -> s.Clause:
-        shape, before = clause.projection, self.scope
+        shape = clause.projection
+        before = self.scope
         written = (*self._starred(clause), *shape.items)
         columns: NameScope = {}
         items = []
@@ -224,7 +228,8 @@ class _QueryBinder(ExpressionBinder):
             columns[item.name] = identity = self._column(item, value, clause)
             is_same = value is item.expression and identity == item.name
             items.append(item if is_same else s.ProjectionItem(value, identity, True))
-        order, where = shape.order_by, clause.where if isinstance(clause, s.With) else None
+        order = shape.order_by
+        where = clause.where if isinstance(clause, s.With) else None
         if order or where:
             self.scope = before | columns
             projected = ProjectedColumns(shape, before, columns, self._imported, self)
@@ -270,7 +275,9 @@ class _QueryBinder(ExpressionBinder):
 
     def _column(self, item: s.ProjectionItem, value: s.Expression, clause: s.Clause) -> str:
         """Return the identity of a projection item's column, and declare it if it is new."""
-        name, variables, shared = item.name, self.variables, self._union_columns
+        name = item.name
+        variables = self.variables
+        shared = self._union_columns
         if shared is None or isinstance(clause, s.With):
             if type(item.expression) is s.Variable and item.expression.name == name:
                 return self.scope[name]

@@ -103,7 +103,8 @@ class ExpressionBinder(ABC):
         if isinstance(node, s.Lambda):
             with self._locals(dict(zip(node.variables, _STEP_KINDS, strict=False))):
                 return s.Lambda(tuple(scope[n] for n in node.variables), self.expression(node.body))
-        source, name = self.expression(node.source), node.variable
+        source = self.expression(node.source)
+        name = node.variable
         own = {name: element(self.kind_of(source))}
         if isinstance(node, s.Reduce):
             initial = self.expression(node.initial)
@@ -123,7 +124,8 @@ class ExpressionBinder(ABC):
             return type(node)(self.subquery(node.query, self.scope)[0])
         if isinstance(node, s.PatternComprehension):
             with self._locals(self.new_in((node.pattern,))):
-                pattern, where = self.matched(node.pattern), self.condition(node.predicate)
+                pattern = self.matched(node.pattern)
+                where = self.condition(node.predicate)
                 return s.PatternComprehension(pattern, where, self.expression(node.projection))
         assert isinstance(node, (s.PatternCount, s.PatternPredicate))
         with self._locals(self.new_in(node.patterns)):

@@ -70,7 +70,8 @@ def _structure(nodes: list[object], numbers: Mapping[str, int]) -> _Structure:
     # Local variables all get -1, since their numbers depend on the written order.
     own: dict[str, int] = {}
     for node in nodes:
-        number, details = 0, ""
+        number = 0
+        details = ""
         if type(node) is s.Variable:
             number = own.get(node.name, numbers.get(node.name, 0))
         elif type(node) is s.Parameter and node.name.startswith(" "):

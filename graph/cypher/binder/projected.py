@@ -34,8 +34,11 @@ class ProjectedColumns:
         imported: Mapping[str, str],
         binder: ExpressionBinder,
     ) -> None:
-        self._shape, self._before, self._columns = shape, before, columns
-        self._imported, self._binder = imported, binder
+        self._shape = shape
+        self._before = before
+        self._columns = columns
+        self._imported = imported
+        self._binder = binder
         # A column's name refers to that column, even if another item projects an older variable of
         # the same name.
         self._items = {

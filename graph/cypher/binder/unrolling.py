@@ -40,7 +40,8 @@ def unrolled(path: s.PathPattern) -> s.PathPattern:
         if free_variables(once) or match_can_fail((once,), None, {}):
             continue
         nodes = (*path.nodes[: at + 1], *(once.nodes[1:] * times)[:-1], *path.nodes[at + 1 :])
-        before, after = path.relationships[:at], path.relationships[at + 1 :]
+        before = path.relationships[:at]
+        after = path.relationships[at + 1 :]
         path = replace(path, nodes=nodes, relationships=before + once.relationships * times + after)
     return path
 

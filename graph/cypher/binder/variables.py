@@ -39,7 +39,8 @@ class VariableTable:
 
     def declare(self, name: str, kind: str) -> str:
         """Add a variable, and return its identity."""
-        identity, number = name, len(self.numbers)
+        identity = name
+        number = len(self.numbers)
         while identity in self.numbers or self._unsuffixed.get(identity, number) != number:
             self._suffixes[name] = self._suffixes.get(name, 0) + 1
             identity = numbered_name(name, self._suffixes[name])

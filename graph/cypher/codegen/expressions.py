@@ -189,7 +189,8 @@ def _property_of(g: Generator, subject: Value, key: str) -> Value:
             "node_reader" if subject.kind is Kind.NODE else "relationship_reader", key
         )
         return Value(g.assign(g.unless_null(f"{read}({subject.code})", subject)))
-    value, name = subject.code, g.constant(key)
+    value = subject.code
+    name = g.constant(key)
     other = f"run.property_of({value}, {name})"
     return Value(g.assign(f"{value}.get({name}) if type({value}) is dict else {other}"))
 
@@ -290,13 +291,15 @@ def _projection(g: Generator, expression: syntax.MapProjection, row: Row) -> Val
 @contextmanager
 def _elements(g: Generator, source: Value, variable: str, row: Row) -> Iterator[Row]:
     """Generate a loop over the elements of a value that is not null."""
-    items, element = g.assign(g.call(as_list, g.boxed(source))), g.local()
+    items = g.assign(g.call(as_list, g.boxed(source)))
+    element = g.local()
     with g.loop(element, items, sized=items):
         yield {**row, variable: Value(element)}
 
 
 def _comprehension(g: Generator, expression: syntax.ListComprehension, row: Row) -> Value:
-    source, result = evaluate(g, expression.source, row), g.assign("None")
+    source = evaluate(g, expression.source, row)
+    result = g.assign("None")
     with g.where_present(source):
         g.line(f"{result} = []")
         with _elements(g, source, expression.variable, row) as inner:
@@ -308,7 +311,8 @@ def _comprehension(g: Generator, expression: syntax.ListComprehension, row: Row)
 
 
 def _quantifier(g: Generator, expression: syntax.Quantifier, row: Row) -> Value:
-    source, result = evaluate(g, expression.source, row), g.assign("None")
+    source = evaluate(g, expression.source, row)
+    result = g.assign("None")
     with g.where_present(source):
         truths = g.assign("[]")
         with _elements(g, source, expression.variable, row) as inner:
@@ -377,8 +381,10 @@ def _is_typed(g: Generator, expression: syntax.IsTyped, row: Row) -> Value:
 def _case(g: Generator, expression: syntax.Case, row: Row) -> Value:
     subject = None if expression.subject is None else evaluate(g, expression.subject, row)
     if expression.tests and subject is not None:
-        row, subject = {**row, CASE_COLUMN: subject}, None
-    result, undecided = g.assign("None"), g.assign("True")
+        row = {**row, CASE_COLUMN: subject}
+        subject = None
+    result = g.assign("None")
+    undecided = g.assign("True")
     for when, then in expression.branches:
         with g.block(f"if {undecided}"):
             if subject is None:
@@ -411,14 +417,17 @@ def _binary(g: Generator, expression: syntax.Binary, row: Row) -> Value:
         parts = junction_operands(expression, operator)
         return _junction(g, (partial(_truth, g, part, row) for part in parts), operator == "AND")
     if operator == "XOR":
-        a, b = _truth(g, expression.left, row), _truth(g, expression.right, row)
+        a = _truth(g, expression.left, row)
+        b = _truth(g, expression.right, row)
         return Value(g.assign(g.unless_null(f"{a.code} != {b.code}", a, b)), Kind.BOOL)
     if operator in ("=", "<>", "IN"):
         return _equality(g, expression, row)
-    left, right = evaluate(g, expression.left, row), evaluate(g, expression.right, row)
+    left = evaluate(g, expression.left, row)
+    right = evaluate(g, expression.right, row)
     if operator in SCALAR_COMPARISONS:
         return _compared(g, operator, left, right)
-    first, second = g.boxed(left), g.boxed(right)
+    first = g.boxed(left)
+    second = g.boxed(right)
     if operator == "=~":
         check = "run.context.deadline_check"
         return Value(g.assign(g.call(matches_regex, first, second, check)), Kind.BOOL)
@@ -447,7 +456,8 @@ def _compared(g: Generator, operator: str, left: Value, right: Value) -> Value:
         return Value(g.assign(g.unless_null(same, left, right)), Kind.BOOL)
     code = g.call(SCALAR_COMPARISONS[operator], g.boxed(left), g.boxed(right), "run.work")
     if left.kind is right.kind is Kind.OBJECT:
-        a, b = left.code, right.code
+        a = left.code
+        b = right.code
         alike = f"type({a}) is type({b}) in {g.constant(COMPARED_AS_IN_PYTHON)}"
         code = f"{a} {_PYTHON_OPERATORS.get(operator, operator)} {b} if {alike} else {code}"
     return Value(g.assign(code), Kind.BOOL)
@@ -469,11 +479,13 @@ def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
     sides = (expression.left, expression.right)
     first, second = (_entity_of_element_id(side, row) for side in sides)
     if first is not None and second is None:
-        left, right = Value(first.code), _numbers(g, expression.right, first.kind, row)
+        left = Value(first.code)
+        right = _numbers(g, expression.right, first.kind, row)
     elif first is None and is_element_id(expression.left):
         return _vectorized(g, expression, row)
     elif first is None and second is not None:
-        left, right = _numbers(g, expression.left, second.kind, row), Value(second.code)
+        left = _numbers(g, expression.left, second.kind, row)
+        right = Value(second.code)
     else:
         left, right = (evaluate(g, side, row) for side in sides)
     if expression.operator != "IN":

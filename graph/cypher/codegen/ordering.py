@@ -105,7 +105,8 @@ def _projected(
         if isinstance(step, p.Extend):
             now = {**{name: value for name, value in row.items() if name not in later}, **now}
             later = {**{name: item for name, item in deferred.items() if name not in now}, **later}
-        row, deferred = now, later
+        row = now
+        deferred = later
     return row, deferred
 
 

@@ -162,7 +162,8 @@ def _by_value(
 ) -> Iterator[Row]:
     shape = map(g.constant, (*_direction_and_types(plan), tuple(equal)))
     tables = g.initial(g.call(NeighbourTables, "graph", *shape, "run.take_time"))
-    link, end = g.local(), g.local()
+    link = g.local()
+    end = g.local()
     with g.rows(plan.input, enclosing) as row, ExitStack() as blocks:
         known = (plan.source, plan.target) if plan.into else (plan.source,)
         nodes = [g.entity(row[name], Kind.NODE) for name in known if name is not None]
@@ -186,7 +187,9 @@ def _expand_into(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator
     with g.rows(plan.input, enclosing) as row:
         source, target = (g.entity(row[name], Kind.NODE) for name in (plan.source, plan.target))
         with g.where_present(source, target):
-            found, looked_at, relationship = g.local(), g.local(), g.local()
+            found = g.local()
+            looked_at = g.local()
+            relationship = g.local()
             between = g.accessor("connector", *_direction_and_types(plan))
             g.line(f"{found}, {looked_at} = {between}({source.code}, {target.code})")
             g.charge(f"({looked_at} >> 4) + {_EXPAND_STEPS}")
@@ -225,7 +228,8 @@ def _ends_of_relationship(
         pairs = g.call(
             _ends, "graph", relationship.code, *map(g.constant, _direction_and_types(plan))
         )
-        source, target = g.local(), g.local()
+        source = g.local()
+        target = g.local()
         ends = ((plan.source, plan.source_bound, source), (plan.target, plan.target_bound, target))
         same = [f"{end} == {g.entity(row[n], Kind.NODE).code}" for n, bound, end in ends if bound]
         same += [f"{source} == {target}"] if plan.source == plan.target else []
@@ -255,7 +259,8 @@ def _expand_ends(g: Generator, plan: p.ExpandEnds, enclosing: Enclosing) -> Iter
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
         with g.where_present(source):
-            seen, node = g.assign("set()"), source.code
+            seen = g.assign("set()")
+            node = source.code
             walked: list[str] = []
             with ExitStack() as hops:
                 for hop in plan.hops:
@@ -336,7 +341,9 @@ def _trails(
     g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
 ) -> Iterator[tuple[str, Row]]:
     """Generate code that enumerates all trails from a node, breadth-first."""
-    queue, node, trail = g.assign(f"[({source}, ())]"), g.local(), g.local()
+    queue = g.assign(f"[({source}, ())]")
+    node = g.local()
+    trail = g.local()
     with g.loop(f"{node}, {trail}", queue, stops):
         with g.where(f"len({trail}) >= {g.constant(plan.minimum)}"):
             added: Row = {}
@@ -363,12 +370,15 @@ def _reached(
     g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
 ) -> Iterator[tuple[str, Row]]:
     """Generate a breadth-first search that yields each node once, ordered by distance and id."""
-    level, hops, node = g.assign(f"[{source}]"), g.assign("0"), g.local()
+    level = g.assign(f"[{source}]")
+    hops = g.assign("0")
+    node = g.local()
     seen = g.assign(f"{{{source}}}" if plan.minimum == 0 else "set()")
     with g.block(f"while {level}"):
         with g.where(*([hops] if plan.minimum else [])), g.loop(node, level, stops):
             yield node, _bound({}, (plan.length, Value(hops, nullable=False)))
-        fresh, here = g.assign("set()"), g.local()
+        fresh = g.assign("set()")
+        here = g.local()
         with (
             g.where(*_may_go_on(g, plan, hops, stops)),
             g.plain_loop(here, level),

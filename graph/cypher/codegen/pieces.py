@@ -53,7 +53,8 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
 
     Returns None, without having written anything, if the operators must run the clause instead.
     """
-    writer, context = writer_of(execution), execution.context
+    writer = writer_of(execution)
+    context = execution.context
     read = {name: rows.columns[name] for name in sorted(read_for(write.plan, ()))}
     if writer.may_meet_deleted and not _are_alive(Chunk(read, rows.length), context):
         return None  # only the operators notice an entity that an earlier step has deleted
@@ -145,7 +146,9 @@ def _holds_deleted(values: list[Any], context: Context) -> bool:
 def _generate(write: GeneratedRows, kinds: dict[str, Kind]) -> _PieceProgram:
     plan = replace(write.plan, input=p.Argument())
     g = new_generator(plan, write.procedures, write.functions, is_piece=True)
-    origins, values, number = g.assign("[]"), g.assign("[]"), g.local()
+    origins = g.assign("[]")
+    values = g.assign("[]")
+    number = g.local()
     given = {name: Value(g.local(), kind) for name, kind in kinds.items()}
     targets = tuple_of([number, *(value.code for value in given.values())])
     with g.loop(targets, f"parameters[{g.constant(_ROWS)}]"), g.rows(plan, Enclosing(given)) as row:

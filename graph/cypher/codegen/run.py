@@ -187,7 +187,9 @@ class FunctionRun(Struct, eq=False):
         if context is None:
             context = self._context = self._new_context()
             budget = _CountingBudget(self._limits, self)
-            context.root, context.budget, context.deadline_check = self.graph, budget, budget.check
+            context.root = self.graph
+            context.budget = budget
+            context.deadline_check = budget.check
             context.check_deleted = False  # an overlay itself refuses to read what it has deleted
         return context
 

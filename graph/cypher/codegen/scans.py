@@ -79,7 +79,8 @@ def scan_by_value(
         filters = [step for step in above if isinstance(step, p.Filter)]
     if not isinstance(scan, (p.AllNodesScan, p.NodeLabelScan)):
         return None
-    source, tests = scan.input, [step.predicate for step in filters if not is_recheck(step)]
+    source = scan.input
+    tests = [step.predicate for step in filters if not is_recheck(step)]
     if isinstance(plan, p.HashJoin):
         if not isinstance(source, p.Argument):
             return None

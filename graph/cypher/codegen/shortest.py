@@ -20,7 +20,8 @@ class _RunNetwork(Network):
 
     def __init__(self, run: FunctionRun, expander: Expander) -> None:
         super().__init__(run.budget)
-        self._run, self._expander = run, expander
+        self._run = run
+        self._expander = expander
 
     @property
     def incident(self) -> Expander:
@@ -49,5 +50,6 @@ def shortest_path(
     """
     if source == target:
         return PathRef((source,), ()) if run.graph.has_node(source) else None
-    forward, backward = _RunNetwork(run, expanders[0]), _RunNetwork(run, expanders[1])
+    forward = _RunNetwork(run, expanders[0])
+    backward = _RunNetwork(run, expanders[1])
     return PairSearch(forward, backward, maximum).path(source, target)

@@ -101,7 +101,8 @@ class SourceCode:
         self._loops += loop
         if self._indents > _INDENTS_MAX or self._loops > _LOOPS_MAX:
             raise NotGeneratedError("the statement is nested too deeply")
-        first, repeats = len(self._body), self.repeats
+        first = len(self._body)
+        repeats = self.repeats
         self.repeats = repeats or loop
         yield
         self.repeats = repeats

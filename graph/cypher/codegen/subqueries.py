@@ -117,7 +117,8 @@ def _writing_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterato
     """Generate a subquery that writes, after all earlier clauses and before all later ones."""
     before = g.collected(plan.input, enclosing)
     after = Buffer(g, enclosing)
-    within, g.results_wait = g.results_wait, True
+    within = g.results_wait
+    g.results_wait = True
     with before.rows() as row, _applied(g, plan, row, ()) as found:
         after.append(found)
     g.results_wait = within

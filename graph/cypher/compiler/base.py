@@ -50,7 +50,8 @@ class Compiler:
         count_work()
         operator: Operator
         if isinstance(plan, p.Argument):
-            operator, columns = ArgumentOperator(), dict(outer)
+            operator = ArgumentOperator()
+            columns = dict(outer)
         else:
             make = self.methods[type(plan)]
             operator, columns = make(self, plan, outer)

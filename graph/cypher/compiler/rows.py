@@ -164,7 +164,8 @@ def _shortlist(compiler: Compiler, plan: p.Shortlist, outer: Columns) -> tuple[O
 
 def _limit(compiler: Compiler, plan: p.Limit, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    limit, skip = compiler.optional(plan.limit, {}), compiler.optional(plan.skip, {})
+    limit = compiler.optional(plan.limit, {})
+    skip = compiler.optional(plan.skip, {})
     ordered = streams_in_order(plan.input, renumbered=False) and not plan.exhaust
     ordered = ordered and limit is not None
     return sorting.LimitOperator(source, limit, skip, plan.exhaust, ordered), columns

@@ -97,7 +97,8 @@ def _update_operator(
 
 def _accumulated(items: tuple[p.UpdateItem, ...]) -> str | None:
     """The variable of items that assign different properties, and read one of them."""
-    subject, setting = items[0].subject, [item for item in items if item.value is not None]
+    subject = items[0].subject
+    setting = [item for item in items if item.value is not None]
     own = {s.Property(subject, item.key) for item in setting if item.action == "property"}
     if not isinstance(subject, s.Variable) or len(own) < len(setting):
         return None

@@ -165,7 +165,8 @@ def _joined(operator: str, left: Vector, right: Vector, length: int) -> Vector |
         return None
     if length >= CODED_ROWS_MIN and (coded := _joined_codes(left, right, length)) is not None:
         return coded
-    firsts, seconds = plain_texts(left), plain_texts(right)
+    firsts = plain_texts(left)
+    seconds = plain_texts(right)
     if not firsts or not seconds or max(map(len, firsts)) + max(map(len, seconds)) > LARGE_VALUE:
         return None
     sides = (texts if len(texts) == length else texts * length for texts in (firsts, seconds))
@@ -177,11 +178,13 @@ def _joined_codes(left: Vector, right: Vector, length: int) -> Vector | None:
 
     Returns None unless each side is a constant or has a small dictionary.
     """
-    pairs, count = np.zeros(length, np.int64), 1
+    pairs = np.zeros(length, np.int64)
+    count = 1
     for side in (left, right):
         if isinstance(side, TextVector):
             width = side.dictionary.code_count
-            pairs, count = pairs * width + side.codes, count * width
+            pairs = pairs * width + side.codes
+            count = count * width
         if 2 * count > length or (len(side) > 1 and not isinstance(side, TextVector)):
             return None
     met, places = distinct_codes(pairs)

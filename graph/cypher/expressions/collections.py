@@ -96,7 +96,8 @@ def property_columns(entities: Vector, context: Context) -> dict[str, Vector] | 
 
     Returns None unless all entities have the same few keys, and the values are small.
     """
-    root, of_nodes = context.root, entities.kind is Kind.NODE
+    root = context.root
+    of_nodes = entities.kind is Kind.NODE
     if entities.kind not in (Kind.NODE, Kind.RELATIONSHIP) or entities.null_mask().any():
         return None
     ids = distinct_codes(entities.data)[0]
@@ -195,7 +196,8 @@ def _indexed(subject: Vector, index: Vector, length: int) -> Vector | None:
             subject = flattened(as_lists(subject))
     if index.kind is not Kind.INT or not isinstance(subject, NestedVector):
         return None
-    lists, index = typed_lists(repeat(subject, length)), repeat(index, length)
+    lists = typed_lists(repeat(subject, length))
+    index = repeat(index, length)
     return None if lists is None else with_nulls(lists.at(index.data), index.valid)
 
 

@@ -157,7 +157,8 @@ def compare_vectors(
     operator: str, left: Vector, right: Vector, length: int, context: Context
 ) -> Vector:
     """The comparison of two vectors, either of which may be a constant of length 1."""
-    a_kind, b_kind = left.kind, right.kind
+    a_kind = left.kind
+    b_kind = right.kind
     if a_kind is b_kind:
         if a_kind is Kind.STRING:
             return _strings(operator, left, right, length)
@@ -196,16 +197,19 @@ def _nested_equal(left: Vector, right: Vector, length: int, context: Context) ->
     if not isinstance(left, NestedVector) or length < NESTED_ROWS_MIN:
         return None
     right = (left.adopted(right) or right) if type(right) is Vector else right
-    left, right = repeat(left, length), repeat(right, length)
+    left = repeat(left, length)
+    right = repeat(right, length)
     present = ~(left.null_mask() | right.null_mask())
     if isinstance(left, StructVector) and left.has_shape_of(right):
         pairs = zip(left.fields, right.fields, strict=True)
         fields = [compare_vectors("=", a, b, length, context) for a, b in pairs]
         return junction(fields, conjunction=True).with_nulls(present)
-    one, other = typed_lists(left), typed_lists(right)
+    one = typed_lists(left)
+    other = typed_lists(right)
     if one is None or other is None:
         return None
-    equal, unknown = one.sizes == other.sizes, np.zeros(length, np.bool_)
+    equal = one.sizes == other.sizes
+    unknown = np.zeros(length, np.bool_)
     # Long lists usually differ early, and only the scalar comparison can stop there.
     if one.sizes[equal].sum() > COPIED_ELEMENTS_MAX:
         return None

@@ -278,7 +278,8 @@ def _either_form(expression: syntax.Binary, scope: Scope) -> Compiled:
     assert isinstance(expression.left, syntax.FunctionCall)
     number = replace(expression.left, name="id")
     old = compile_expression(replace(expression.left, name="toString", arguments=(number,)), scope)
-    new, right = _call(expression.left, scope), compile_expression(expression.right, scope)
+    new = _call(expression.left, scope)
+    right = compile_expression(expression.right, scope)
     forms: list[Compiled]
     if expression.operator == "IN":
         forms = [MembershipNode(form, right) for form in (new, old)]
@@ -372,7 +373,8 @@ def _quantifier(expression: syntax.Quantifier, scope: Scope) -> Compiled:
 
 def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
     """Rewrite a quantifier as an IN test, if its operands are safe to evaluate twice."""
-    found, plain = as_membership(test), {syntax.Parameter, syntax.Property, syntax.Variable}
+    found = as_membership(test)
+    plain = {syntax.Parameter, syntax.Property, syntax.Variable}
     if found is None or not {*map(type, (*walk(test.source), *walk(found.left)))} <= plain:
         return None
     return found if test.quantifier == "any" else syntax.Unary("NOT", found)
@@ -386,7 +388,8 @@ def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     initial, source = (
         compile_expression(e, scope) for e in (expression.initial, expression.source)
     )
-    body, step = expression.body, compile_expression(expression.body, inner)
+    body = expression.body
+    step = compile_expression(expression.body, inner)
     match body:
         # For the body ``CASE WHEN test THEN ... ELSE accumulator END``, first filter the list by
         # ``test`` in one vectorized pass. The other elements would not change the accumulator.

@@ -72,7 +72,8 @@ class FallbackNode(Compiled):
         if whole is not None:  # every row has a value, but some values are not booleans
             return Vector(Kind.BOOL, _truths(whole, default))
         read = narrow(chunk, self.names)
-        equals, mask = self._first_equals(read, context), np.full(chunk.length, default)
+        equals = self._first_equals(read, context)
+        mask = np.full(chunk.length, default)
         firsts = np.flatnonzero(equals == np.arange(chunk.length))
         for rows, values in self.first.evaluate(read.take(firsts, len(firsts)), context)[0]:
             mask[firsts[rows]] = _truths(values, default)
@@ -123,7 +124,8 @@ def caught_predicate_error(context: Context) -> GraphError | None:
 
 def _properties_read(value: s.Expression) -> list[s.Property]:
     """The properties that an expression reads; none if it uses a variable in another way."""
-    nodes, names = [*walk(value)], variables_in(value)
+    nodes = [*walk(value)]
+    names = variables_in(value)
     variables = [node for node in nodes if isinstance(node, s.Variable) and node.name in names]
     found = [node for node in nodes if isinstance(node, s.Property) and node.subject in variables]
     return [*dict.fromkeys(found)] if len(found) == len(variables) else []
@@ -146,7 +148,8 @@ class _FallibleExpression:
         pieces: _Pieces = []
         failed = np.ones(chunk.length, np.bool_)
         for types, group in self._by_operand_types(chunk, context).items():
-            pending, types_decide = [np.array(group)], self._types_decide(types)
+            pending = [np.array(group)]
+            types_decide = self._types_decide(types)
             while pending:
                 rows = pending.pop()
                 result = self._attempt(chunk.take(rows, len(rows)), context)
@@ -171,7 +174,8 @@ class _FallibleExpression:
         self, chunk: Chunk, context: Context
     ) -> dict[tuple[type, ...], list[int]]:
         """Group the rows by the types of their operands. Omit those for which an operand fails."""
-        columns, failed = [], np.zeros(chunk.length, np.bool_)
+        columns = []
+        failed = np.zeros(chunk.length, np.bool_)
         for operand in self._operands:
             pieces, own_failures = operand.evaluate(chunk, context)
             if not pieces:

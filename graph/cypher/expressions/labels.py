@@ -242,7 +242,8 @@ def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | Non
             yield rows, stored(vector.kind, vector.data[rows])
         return
     places: dict[type, list[int]] = {NodeRef: [], RelationshipRef: []}
-    values, virtual = boxed(vector), {}
+    values = boxed(vector)
+    virtual = {}
     for row, value in enumerate(values):
         if type(value) in places:
             places[type(value)].append(row)

@@ -216,7 +216,8 @@ class ComprehensionNode(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         lists = _lists(self.source, chunk, context)
         results: list[Vector] = []
-        counts, made_bytes = np.zeros(len(lists), dtype=np.int64), 0
+        counts = np.zeros(len(lists), dtype=np.int64)
+        made_bytes = 0
         bodies = self.predicate, self.projection
         for rows, piece in _pieces(chunk, lists, self.names, self.variable, context, bodies):
             if self.predicate is not None:
@@ -259,7 +260,8 @@ class QuantifierNode(Compiled):
         self.constant = False
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        lists, name = _lists(self.source, chunk, context), self.quantifier
+        lists = _lists(self.source, chunk, context)
+        name = self.quantifier
         is_many = len(lists) >= NESTED_ROWS_MIN
         if self.lookup and is_many and lists.sizes.all() and _has_shared_lists(lists):
             return self.lookup.evaluate(chunk, context)
@@ -322,17 +324,21 @@ class ReduceNode(Compiled):
         if is_long and (joined := self._joined(chunk, lists, totals, context)) is not None:
             return joined
         used = _used_columns(chunk, self.names, self.variable)
-        rows, position = np.arange(chunk.length), 0
+        rows = np.arange(chunk.length)
+        position = 0
         done: list[tuple[IntArray, Vector]] = []
         while len(rows):
             left = lists.sizes.take(rows) - position
             if not left.all():
-                ended, going = np.flatnonzero(left == 0), np.flatnonzero(left)
+                ended = np.flatnonzero(left == 0)
+                going = np.flatnonzero(left)
                 done.append((rows.take(ended), totals.take(ended)))
-                rows, totals = rows.take(going), totals.take(going)
+                rows = rows.take(going)
+                totals = totals.take(going)
                 used = {name: vector.take(going) for name, vector in used.items()}
                 continue
-            count, steps = len(rows), min(int(left.min()), PIECE_ROWS // len(rows) or 1)
+            count = len(rows)
+            steps = min(int(left.min()), PIECE_ROWS // len(rows) or 1)
             numbers = lists.numbers.take(rows)
             block = lists.table.read(numbers, np.full(count, position), np.full(count, steps))
             if isinstance(block, NestedVector) and count < NESTED_ROWS_MIN:
@@ -373,7 +379,9 @@ class ReduceNode(Compiled):
             return None
         if initial.typed or any(type(each) is not list or each for each in boxed(initial)):
             return None
-        parts, counts, total = [], np.zeros(len(lists), np.int64), 0
+        parts = []
+        counts = np.zeros(len(lists), np.int64)
+        total = 0
         for rows, piece in _pieces(chunk, lists, self.names, self.variable, context, [body]):
             term = body.right.evaluate(piece, context)
             is_plain = term.kind is not Kind.OBJECT or isinstance(term, ListVector | TupleVector)
@@ -396,7 +404,8 @@ class ReduceNode(Compiled):
         """
         if not self.terms or initial.kind not in (Kind.INT, Kind.FLOAT):
             return None
-        sums, valid = None, ~initial.null_mask()
+        sums = None
+        valid = ~initial.null_mask()
         bound = float(np.abs(initial.data * 1.0).max())
         bodies = [term for _, term in self.terms]
         for rows, piece in _pieces(chunk, lists, self.names, self.variable, context, bodies):
@@ -418,7 +427,8 @@ class ReduceNode(Compiled):
         sums = sums if valid.all() else sums.with_nulls(valid)
         if sums.kind is initial.kind or lists.sizes.all():
             return sums
-        empty, filled = np.flatnonzero(lists.sizes == 0), np.flatnonzero(lists.sizes)
+        empty = np.flatnonzero(lists.sizes == 0)
+        filled = np.flatnonzero(lists.sizes)
         return scatter([(empty, initial.take(empty)), (filled, sums.take(filled))], chunk.length)
 
 

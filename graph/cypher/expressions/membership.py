@@ -159,7 +159,8 @@ class MembershipNode(BinaryNode):
         for piece in in_pieces(zip(values, lists, strict=True), context):
             for value, items in piece:
                 if items is None or items is not before:
-                    before, members = items, None
+                    before = items
+                    members = None
                     found.append(is_member(value, items, context.deadline_check))
                     continue
                 if members is None:
@@ -179,9 +180,11 @@ class MembershipNode(BinaryNode):
                     lambda some: self._constant(some, members, len(some), context),
                     context,
                 )
-            found, valid = _among(left.codes, codes), left.codes != 0
+            found = _among(left.codes, codes)
+            valid = left.codes != 0
         elif left.kind is Kind.INT and len(left) >= CODED_ROWS_MIN:
-            found, valid = _among(left.data, members.integers()), ~left.null_mask()
+            found = _among(left.data, members.integers())
+            valid = ~left.null_mask()
         elif (tested := _among_texts(left, members)) is not None:
             valid = ~tested.null_mask()
             found = tested.data & valid
@@ -228,7 +231,8 @@ def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -
         return None
     if type(value) is str and type(items) is list:  # a string equals nothing of another type
         return value in items or (None if None in items else False)
-    unknown, work = False, Work(check)
+    unknown = False
+    work = Work(check)
     for item in semantics.as_list(items):
         equal = semantics.equals(value, item, work)
         if equal:

@@ -52,7 +52,8 @@ def members_by_columns(
         fields = [compare_vectors("=", left, field, length, context) for field in right.fields]
         return with_nulls(junction(fields, conjunction=False), right.present)
     lists = _lists(node, right, length, context)
-    total, index = int(lists.sizes.sum()), context.cache.get((node, _ElementIndex))
+    total = int(lists.sizes.sum())
+    index = context.cache.get((node, _ElementIndex))
     if total <= _COMPARED_PER_ROW * length:
         return _compared(left, lists, context)
     if index is None or index.table is not lists.table or index.is_full:
@@ -82,7 +83,8 @@ def _lists(node: Compiled, right: Vector, length: int, context: Context) -> List
 
 
 def _compared(left: Vector, lists: ListVector, context: Context) -> Vector:
-    found, unknown = np.zeros(len(lists), np.bool_), lists.null_mask()
+    found = np.zeros(len(lists), np.bool_)
+    unknown = lists.null_mask()
     for rows, elements in lists.pieces(itertools.repeat(4 * CHUNK_ROWS)):
         context.deadline_check()
         values = left if len(left) == 1 else left.take(rows)
@@ -139,7 +141,8 @@ class _ElementIndex:
     )
 
     def __init__(self, table: ListTable) -> None:
-        self.table, self._grouper = table, Grouper(2, keeps_keys=False)
+        self.table = table
+        self._grouper = Grouper(2, keeps_keys=False)
         self._is_entered, self._has_null = np.zeros((2, len(table.sizes)), np.bool_)  # per list
         self._is_member = np.zeros(0, np.bool_)  # one flag per (list number, value) pair
         self._is_usable = True
@@ -177,7 +180,8 @@ class _ElementIndex:
         if len(missing) and not self._enter(distinct_codes(missing)[0], values, context):
             self._is_usable = False
             return None
-        found, nulls = np.zeros(len(lists), np.bool_), values.null_mask()
+        found = np.zeros(len(lists), np.bool_)
+        nulls = values.null_mask()
         if self._filter is not None and len(rows := self._filter.candidates(lists.numbers, values)):
             groups = self._groups(lists.numbers.take(rows), values.take(rows))
             found[rows] = self._is_member.take(groups) & ~nulls.take(rows)

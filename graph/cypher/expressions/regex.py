@@ -21,7 +21,8 @@ class RegexNode(BinaryNode):
     """``left =~ right``: null unless both are strings."""
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        texts, patterns = self.left.operand(chunk, context), self.right.operand(chunk, context)
+        texts = self.left.operand(chunk, context)
+        patterns = self.right.operand(chunk, context)
         is_long = self.right.constant and is_for_kernels(texts)
         if is_long and (found := kernels.called("matches", context, [texts, patterns.slice(0, 1)])):
             return found

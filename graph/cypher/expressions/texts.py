@@ -35,7 +35,8 @@ _KEPT_MAX = 32_768  # randomized: 0..16
 _KEPT_CHARS_MAX = 1 << 20  # randomized: 0..64
 # ``_KEPT_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
 # caches and code tables of a run. A code table is an array with one entry for each dictionary code.
-_KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
+_KEPT_BYTES = 2 << 20
+_HELD_BYTES_MAX = 128 << 20
 _CODE_BYTES = 128  # the typical size of one result
 # The maximum number of entries in a code table, per row of the chunk.
 _PLACES_PER_ROW = 4_096
@@ -71,7 +72,8 @@ def text_codes(
     # The statement itself may have added one of the strings since they were looked up.
     is_stale = known != dictionary or int(vector.codes.max()) >= count
     if is_stale or context.may_hold_entities(node.parameters):
-        count, codes = dictionary.heap.filled(), dictionary.codes_of(texts())
+        count = dictionary.heap.filled()
+        codes = dictionary.codes_of(texts())
         codes = None if codes is None else np.sort(codes)
         context.cache[node, text_codes] = dictionary, count, codes
     found: IntArray | None = codes
@@ -217,7 +219,9 @@ class _Results:
         # For each code, its position in ``_results`` plus 1, or 0 if it is not cached.
         self._places = np.zeros(0, dtype=np.int32)
         self._results: Vector | None = None
-        self._texts, self._chars, self._is_full = TextList(), 0, False
+        self._texts = TextList()
+        self._chars = 0
+        self._is_full = False
 
     def of(self, vector: TextVector, operation: Operation) -> Vector:
         codes = vector.codes
@@ -250,7 +254,8 @@ class _Results:
         is_small = results.kind is not Kind.OBJECT or isinstance(results, TemporalVector)
         fits = is_small and (before is None or before.kind is results.kind)
         if not fits or count > _KEPT_MAX or self._chars > _KEPT_CHARS_MAX:
-            self._is_full, self._results = True, None
+            self._is_full = True
+            self._results = None
             return False
         if results.kind is Kind.STRING:
             results = self._texts.add(results)

@@ -129,7 +129,8 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
             return
         if state.cells:
             owners, best = self._best_cells(state.cells)
-            state.kind, state.cells = Kind.OBJECT, []
+            state.kind = Kind.OBJECT
+            state.cells = []
             self._update_values(state, owners, group_count, boxed(best))
         # Reduce packed temporal values first, so that only each group's extreme becomes an object.
         if cells := cell_operands(vector):
@@ -187,7 +188,8 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
             least = np.full(owners.max() + 1, np.iinfo(np.int64).max)
             np.minimum.at(least, owners, keys)
             is_best = keys == least.take(owners)
-            rows, owners = rows[is_best], owners[is_best]
+            rows = rows[is_best]
+            owners = owners[is_best]
         return groups.take(rows), cells.take(rows)
 
     def _best_tuples(self, groups: IntArray, vector: TupleVector) -> tuple[IntArray, Vector]:
@@ -255,14 +257,16 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
         if missing > 0:
             state.values.extend([None] * missing)
             state.keys.extend([None] * missing)
-        keys, greatest = state.keys, self.greatest
+        keys = state.keys
+        greatest = self.greatest
         work = Work(None if state.budget is None else state.budget.check)
         for group, value in zip(groups.tolist(), values, strict=True):
             if value is state.values[group]:
                 continue  # rows often share a list, and its sort key is costly
             if state.budget is not None and type(value) in (list, dict):
                 state.budget.expect(_KEY_BYTES * check_size(value))
-            key, best = order_key(value, work), keys[group]
+            key = order_key(value, work)
+            best = keys[group]
             if work.elements:
                 work.next_value()
             if best is None or (key > best if greatest else key < best):
@@ -272,7 +276,8 @@ class ExtremeAggregate(Aggregate[ExtremeState]):
     def finish(self, state: ExtremeState, group_count: int) -> Vector:
         if state.cells:
             groups, cells = self._best_cells(state.cells)
-            rows, seen = np.zeros(group_count, np.int64), np.zeros(group_count, np.bool_)
+            rows = np.zeros(group_count, np.int64)
+            seen = np.zeros(group_count, np.bool_)
             rows[groups], seen[groups] = np.arange(len(groups)), True
             return TemporalVector(cells.type, cells.cells[rows], seen, cells.zones)
         if state.kind is None:

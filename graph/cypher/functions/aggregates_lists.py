@@ -57,7 +57,8 @@ class ListsState(AggregateState):
 
     def lists(self, group_count: int) -> Vector:
         """Return one list per group. This moves the values out of the state."""
-        pieces, self.pieces = self.pieces, []
+        pieces = self.pieces
+        self.pieces = []
         lists = lists_by_group(
             pieces, group_count, None if self.budget is None else self.budget.check
         )
@@ -80,7 +81,8 @@ class _FreedInPieces:
     __slots__ = ("_pieces", "_table")
 
     def __init__(self, table: FlatLists, pieces: list[Any]) -> None:
-        self._table, self._pieces = table, pieces
+        self._table = table
+        self._pieces = pieces
 
     def __del__(self) -> None:
         pieces = self._pieces

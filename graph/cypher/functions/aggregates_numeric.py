@@ -107,7 +107,8 @@ class SumState(AggregateState):
         elif vector.kind is Kind.INT and _magnitude(vector.data * 1.0 * weights) < SAFE_SUM:
             self._add_integers(groups, group_count, vector.data * weights)
         else:
-            values, float_rows = boxed(vector), []
+            values = boxed(vector)
+            float_rows = []
             for row, (group, value, weight) in enumerate(
                 zip(groups.tolist(), values, weights.tolist(), strict=True)
             ):
@@ -177,11 +178,13 @@ class SumState(AggregateState):
         self, groups: IntArray, data: FloatArray, weights: IntArray | None
     ) -> FloatArray:
         """Add NaN, the infinities and huge floats. Returns the data with zeros in their place."""
-        ordinary, finite = np.abs(data) < double_double.MAGNITUDE_MAX, np.isfinite(data)
+        ordinary = np.abs(data) < double_double.MAGNITUDE_MAX
+        finite = np.isfinite(data)
         np.add.at(self.floats, groups[~finite], data[~finite])
         # Floats this large are whole numbers, so they can be added exactly as integers.
         for row in np.flatnonzero(finite & ~ordinary).tolist():
-            group, weight = int(groups[row]), 1 if weights is None else int(weights[row])
+            group = int(groups[row])
+            weight = 1 if weights is None else int(weights[row])
             self.exact[group] = self.exact.get(group, 0) + int(data[row]) * weight
         return np.where(ordinary, data, 0.0)
 
@@ -361,7 +364,8 @@ def _means(state: SumState, integers: IntArray, counts: FloatArray) -> FloatArra
     """
     assert state.errors is not None
     size = len(counts)
-    sums, errors = grown(state.floats, size)[:size], grown(state.errors, size)[:size]
+    sums = grown(state.floats, size)[:size]
+    errors = grown(state.errors, size)[:size]
     with np.errstate(all="ignore"):
         if len(state.integers):
             sums, lost = double_double.two_sum(sums, integers)

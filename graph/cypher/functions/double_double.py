@@ -25,7 +25,8 @@ def add_to_groups(sums: FloatArray, errors: FloatArray, groups: IntArray, data: 
     touched: IntArray | slice = slice(None)
     count = len(sums)
     if count > 2 * len(data):  # renumber densely, so that groups without data cost nothing
-        numbers, rows = np.empty(count, np.int64), np.arange(len(data))
+        numbers = np.empty(count, np.int64)
+        rows = np.arange(len(data))
         numbers[groups] = rows
         touched = groups[numbers[groups] == rows]
         count = len(touched)

@@ -117,7 +117,8 @@ def chronological(a: Any, b: Any, relation: str) -> bool | None:
         return None if ordered else False
     if relation == "SAME REPRESENTATION":
         return equals(a, b)
-    left, right = instant(rank, a), instant(rank, b)
+    left = instant(rank, a)
+    right = instant(rank, b)
     if relation == "SAME INSTANT":
         return left == right
     return left < right if relation == "BEFORE" else left > right

@@ -78,7 +78,8 @@ def splits(context: Context, arguments: Sequence[Vector], length: int) -> Vector
     column, delimiters = arguments
     if column.kind is not Kind.STRING or len(column) < NESTED_ROWS_MIN or len(delimiters) > 1:
         return None
-    nulls, mark = column.null_mask(), boxed(delimiters)[0]
+    nulls = column.null_mask()
+    mark = boxed(delimiters)[0]
     texts = np.where(nulls, "", column.data).tolist()
     if type(mark) is not str or not mark or sum(map(len, texts)) > _SPLIT_CHARS_MAX:
         return None

@@ -48,7 +48,8 @@ def changed_properties(
         return changes
     held = [_stored(context, owner, keys)]
     while True:
-        outer, place = held[-1], keys[: len(held)]
+        outer = held[-1]
+        place = keys[: len(held)]
         if not isinstance(outer, dict) and (outer is not None or must_exist):
             raise _no_map(outer, place)
         if len(held) == len(keys):

@@ -131,7 +131,8 @@ def _rounded(numbers: Any) -> Any:
 def _round_vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
     if len(arguments) == 1:
         return _exact(_rounded, Kind.FLOAT)(context, arguments, length)
-    column, digits = arguments[0], boxed(arguments[1])[0] if len(arguments[1]) == 1 else None
+    column = arguments[0]
+    digits = boxed(arguments[1])[0] if len(arguments[1]) == 1 else None
     if len(arguments) > 2 or type(digits) is not int or not 0 < digits < _DIGITS_KEPT:
         return None
     bound = 10.0 ** (_DIGITS_KEPT - 1 - digits)

@@ -51,7 +51,9 @@ class PlainLists(Struct, frozen=True):
         sizes = np.sum([lists.sizes for lists in columns], axis=0)
         if len(columns) < len(given) or sizes.max() > _PIECE_ELEMENTS:
             return None
-        parts, counts, total = [], list[int](), 0
+        parts = []
+        counts = list[int]()
+        total = 0
         for rows in pieces(sizes, _PIECE_ELEMENTS):
             context.deadline_check()
             some = [lists.take(rows) for lists in columns]

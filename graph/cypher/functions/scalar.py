@@ -114,7 +114,8 @@ def _string_to_integer(text: str) -> int | None:
         raise _too_large(text)
     if _LITERAL.fullmatch(text):
         return _literal_to_integer(text)
-    decimal, typed = _DECIMAL.fullmatch(text), _WITH_TYPE.fullmatch(text)
+    decimal = _DECIMAL.fullmatch(text)
+    typed = _WITH_TYPE.fullmatch(text)
     if typed is not None:
         return _float_to_integer(float(typed[1]))
     if decimal is None:

@@ -82,7 +82,8 @@ def jaccard(a: Any, b: Any) -> float:
     """Intersection over union. A repeated value counts each time; two empty lists give 1."""
     if a is None or b is None:
         return 0.0
-    first, second = _bag("jaccard", a), _bag("jaccard", b)
+    first = _bag("jaccard", a)
+    second = _bag("jaccard", b)
     shared = sum([min(first[item], second[item]) for item in first.keys() & second.keys()])
     union = first.total() + second.total() - shared
     return shared / union if union else 1.0
@@ -97,7 +98,8 @@ def overlap(a: Any, b: Any) -> float:
     """Divide the number of distinct shared values by the shorter list's length; 0 if empty."""
     if a is None or b is None:
         return 0.0
-    first, second = _bag("overlap", a), _bag("overlap", b)
+    first = _bag("overlap", a)
+    second = _bag("overlap", b)
     return len(first.keys() & second.keys()) / max(min(first.total(), second.total()), 1)
 
 

@@ -135,7 +135,8 @@ def replace(
     context: Context, value: Any, search: Any, replacement: Any, limit: Any = 2**63 - 1
 ) -> str:
     text = expect_string("replace", value)
-    old, new = expect_string("replace", search), expect_string("replace", replacement)
+    old = expect_string("replace", search)
+    new = expect_string("replace", replacement)
     found = min(text.count(old), expect_not_negative("replace", "limit", limit))
     _check_length(context, len(text) + found * (len(new) - len(old)))
     return text.replace(old, new, found)
@@ -185,7 +186,8 @@ def join(context: Context, value: Any, delimiter: Any) -> str:
 )
 def regex_replace(context: Context, value: Any, pattern: Any, replacement: Any) -> str:
     name = "string.regexReplace"
-    text, new = expect_string(name, value), expect_string(name, replacement)
+    text = expect_string(name, value)
+    new = expect_string(name, replacement)
     parts: list[str] = []
     size = checked = 0
     try:

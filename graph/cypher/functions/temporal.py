@@ -228,7 +228,8 @@ def _bases(
     Returns the date with the map's date fields applied, the base time of day, and that time's zone.
     """
     whole = fields.get("datetime")
-    date_base, time_base = fields.get("date", whole), fields.get("time", whole)
+    date_base = fields.get("date", whole)
+    time_base = fields.get("time", whole)
     date = date_from_fields(fields, None if date_base is None else _date_of(date_base, name))
     if time_base is None:
         return date, None, None
@@ -257,7 +258,9 @@ def _date_time(context: Context, value: Any) -> driver.DateTime:
         # The base value has a zone. Convert it to the new zone first, then apply the time fields.
         moment = zoned(date, _with_zone(clock, old))
         moved = date_time_of_instant(epoch_nanos(moment), new)
-        date, clock, new = moved.date(), moved.time(), moved.tzinfo
+        date = moved.date()
+        clock = moved.time()
+        new = moved.tzinfo
     return zoned(date, time_from_fields(value, clock, new or old or UTC))
 
 

@@ -159,7 +159,8 @@ def _instant(value: Any) -> int | None:
 
 def _end_date(first: _Moment, second: _Moment) -> int:
     """The day ordinal reached after the last whole day from ``first`` towards ``second``."""
-    start, end = first.date.to_ordinal(), second.date.to_ordinal()
+    start = first.date.to_ordinal()
+    end = second.date.to_ordinal()
     if end > start and second.ticks < first.ticks:
         return end - 1
     if end < start and second.ticks > first.ticks:

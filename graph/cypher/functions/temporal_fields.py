@@ -147,7 +147,9 @@ def nanosecond(fields: Mapping[str, Any]) -> int | None:
 
     With a millisecond given, microsecond and nanosecond count within it, and so on.
     """
-    total, limit, given = 0, 1_000_000_000, False
+    total = 0
+    limit = 1_000_000_000
+    given = False
     for name, unit in (("millisecond", 1_000_000), ("microsecond", 1_000), ("nanosecond", 1)):
         value = fields.get(name)
         if value is None:
@@ -160,7 +162,8 @@ def nanosecond(fields: Mapping[str, Any]) -> int | None:
                 diagnostics=gql.INVALID_TEMPORAL,
             )
         total += value * unit
-        limit, given = unit, True
+        limit = unit
+        given = True
     return total if given else None
 
 

@@ -124,7 +124,9 @@ _COMPACT_PARTS = ("hour_", "minute_", "second_", "fraction_")
 
 def _clock(found: re.Match[str], zone: native.tzinfo | None) -> driver.Time:
     parts = found.group(*(_COMPACT_PARTS if found["hour_"] else _CLOCK_PARTS))
-    hour, minute, second = int(parts[0] or 0), int(parts[1] or 0), int(parts[2] or 0)
+    hour = int(parts[0] or 0)
+    minute = int(parts[1] or 0)
+    second = int(parts[2] or 0)
     nanos = int((parts[3] or "").ljust(9, "0"))
     if hour < 24 and minute < 60 and second < 60:  # ``from_ticks`` is faster than ``Time()``
         return driver.Time.from_ticks(((hour * 60 + minute) * 60 + second) * 10**9 + nanos, zone)
@@ -139,7 +141,8 @@ def _offset(found: re.Match[str]) -> native.tzinfo | None:
         return None
     if found["sign"] is None:
         return UTC
-    hours, minutes = int(found["oh"] or 0), int(found["om"] or 0)
+    hours = int(found["oh"] or 0)
+    minutes = int(found["om"] or 0)
     seconds = hours * 3600 + minutes * 60 + int(found["os"] or 0)
     return fixed_zone(-seconds if found["sign"] == "-" else seconds)
 

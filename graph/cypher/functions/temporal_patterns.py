@@ -171,7 +171,8 @@ def _tokens(pattern: str) -> list[tuple[str, int]]:
     """Split a duration pattern into (letter, repetitions) and (literal text, 0) tokens."""
     found: list[tuple[str, int]] = []
     for token in TOKEN.finditer(pattern):
-        letters, quoted = token["letters"], token["quoted"]
+        letters = token["letters"]
+        quoted = token["quoted"]
         if letters and letters[0] in _UNITS:
             found.append((letters[0], len(letters)))
         elif token["other"] == "'":
@@ -212,7 +213,8 @@ def _shares(units: dict[str, int], used: set[str], whole: int, fraction: int) ->
     found: dict[str, int] = {}
     for size in sorted({units[letter] for letter in used & units.keys()}, reverse=True):
         if size < NANOS_PER_SECOND and fraction:
-            whole, fraction = whole + fraction, 0
+            whole = whole + fraction
+            fraction = 0
         count = abs(whole) // size * (1 if whole >= 0 else -1)
         whole -= count * size
         found |= dict.fromkeys([letter for letter in units if units[letter] == size], count)

@@ -91,10 +91,13 @@ def by_matrices(measure: Measure) -> VectorImplementation:
         first = np.zeros(1, np.int64)
         constants = [matrix_of(column, first) if len(column) == 1 else None for column in columns]
         present = np.ones(length, np.bool_) & ~arguments[0].null_mask() & ~arguments[1].null_mask()
-        found, rest, size = np.zeros(length), np.flatnonzero(present), 1
+        found = np.zeros(length)
+        rest = np.flatnonzero(present)
+        size = 1
         while len(rest):
             context.deadline_check()
-            rows, rest = rest[:size], rest[size:]
+            rows = rest[:size]
+            rest = rest[size:]
             a, b = (
                 constant if len(column) == 1 else matrix_of(column, rows)
                 for column, constant in zip(columns, constants, strict=True)
@@ -308,7 +311,8 @@ def _distances(context: Context, arguments: Sequence[Vector], length: int) -> Ve
 )
 def distance(a: Any, b: Any, metric: Any) -> float:
     name = "vector_distance"
-    left, right = _checked(name, a), _checked(name, b)
+    left = _checked(name, a)
+    right = _checked(name, b)
     if metric not in DISTANCES:
         raise argument_error(name, f"the metric must be one of {', '.join(DISTANCES)}.")
     if len(left) != len(right):

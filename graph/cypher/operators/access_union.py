@@ -55,7 +55,8 @@ class AccessUnionOperator(UnaryOperator):
 
     def _pairs(self, execution: Execution, chunk: Chunk) -> Iterator[IntArray]:
         """Yield the results of the parts, each encoded as ``id * chunk.length + row``."""
-        budget, seen = execution.budget, np.zeros(0, dtype=np.int64)
+        budget = execution.budget
+        seen = np.zeros(0, dtype=np.int64)
         # Each task is a part, or None for the fallback scan, and a range of the chunk's rows.
         tasks: list[tuple[Operator | None, int, int]]
         tasks = [(part, 0, chunk.length) for part in reversed(self.parts)]
@@ -85,7 +86,8 @@ class AccessUnionOperator(UnaryOperator):
                 seen = distinct(np.concatenate(pieces))
             if failed and not tasks:
                 rows = matching_rows(self.remainder, execution, chunk, sorted(failed))
-                tasks, failed = [(None, row, row + 1) for row in rows[::-1].tolist()], set()
+                tasks = [(None, row, row + 1) for row in rows[::-1].tolist()]
+                failed = set()
         budget.release(seen.nbytes)
 
     def _found(

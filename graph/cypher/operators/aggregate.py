@@ -90,7 +90,8 @@ class AggregationOperator(UnaryOperator):
             counted |= {column.name: Vector(Kind.INT, known[1]) for column in self.aggregates}
             yield from slices(Chunk(counted, len(known[1])), execution.chunk_rows)
             return
-        groups, order = _Groups(self, execution), self.order
+        groups = _Groups(self, execution)
+        order = self.order
         rows = self.input.stream(execution.in_bulk(self.bulk_keys))
         last_node = -1
         for chunk in by_bytes(rows, self.keys_read, execution):
@@ -127,8 +128,11 @@ class _Groups:
     def __init__(
         self, operator: AggregationOperator, execution: Execution, grouper: type[Grouper] = Grouper
     ) -> None:
-        self._operator, self._execution = operator, execution
-        carried, budget, subject = execution.carried, execution.budget, operator.subject
+        self._operator = operator
+        self._execution = execution
+        carried = execution.carried
+        budget = execution.budget
+        subject = operator.subject
         self._names = [name for name, _ in operator.keys] + list(carried)
         states_bytes = _STATE_BYTES * len(operator.aggregates)
         self._table = KeyTable(grouper(len(self._names)), budget, states_bytes)
@@ -153,7 +157,8 @@ class _Groups:
         return self._deferred is not None
 
     def _new_states(self) -> list[Accumulator]:
-        columns, has_keys = self._operator.aggregates, bool(self._names)
+        columns = self._operator.aggregates
+        has_keys = bool(self._names)
         return [Accumulator(each.aggregate, self._execution, has_keys=has_keys) for each in columns]
 
     def _keys(self, chunk: Chunk) -> list[Vector]:
@@ -165,7 +170,8 @@ class _Groups:
         return self.grouper.assign(self._keys(chunk), chunk.length)[0]
 
     def _arguments(self, chunk: Chunk) -> Chunk:
-        context, inputs = self._execution.context, self._operator.inputs
+        context = self._execution.context
+        inputs = self._operator.inputs
         return Chunk({name: v.evaluate(chunk, context) for name, v in inputs.items()}, chunk.length)
 
     def _update(self, groups: IntArray, arguments: Chunk) -> None:
@@ -173,15 +179,18 @@ class _Groups:
             state.update(groups, self.count, [arguments.columns[name] for name in names])
 
     def add(self, chunk: Chunk) -> None:
-        budget, entities = self._execution.budget, self._by_entity
+        budget = self._execution.budget
+        entities = self._by_entity
         budget.check()
-        lent_bytes, holdings = budget.lent_bytes, budget.holdings
+        lent_bytes = budget.lent_bytes
+        holdings = budget.holdings
         if self._deferred is not None:
             keys = dict(zip(self._names, self._keys(chunk), strict=True))
             self._deferred.add(self._arguments(chunk).with_columns(keys))
         else:
             groups = entities.groups(chunk, self._grouped) if entities else self._grouped(chunk)
-            before, self.count = self.count, self.grouper.group_count
+            before = self.count
+            self.count = self.grouper.group_count
             self._update(groups, arguments := self._arguments(chunk))
             if self.count > before and type(self.grouper) is Grouper:
                 new = [self.grouper.pieces(place)[-1] for place in range(len(self._names))]
@@ -196,7 +205,8 @@ class _Groups:
 
     def _defer(self, arguments: Chunk) -> None:
         """Start spilling: free the hash table of keys, but keep the aggregate states in memory."""
-        budget, names = self._execution.budget, self._names
+        budget = self._execution.budget
+        names = self._names
         pieces = deque(zip(*map(self.grouper.pieces, range(len(names))), strict=True))
         self._table.close()
         self._close_entities()
@@ -225,7 +235,8 @@ class _Groups:
             numbers = chunk.columns[ROW].data
             if cut := int(numbers.searchsorted(known)):
                 self._update(numbers[:cut], chunk.slice(0, cut))
-                chunk, numbers = chunk.slice(cut, chunk.length), numbers[cut:]
+                chunk = chunk.slice(cut, chunk.length)
+                numbers = numbers[cut:]
             if chunk.length and begins:
                 yield from self._rows(keys)
                 is_first = np.diff(numbers, prepend=-1) > 0
@@ -238,10 +249,12 @@ class _Groups:
         yield from self._rows(keys)
 
     def _rows(self, keys: Iterator[Chunk]) -> Iterator[Chunk]:
-        budget, states = self._execution.budget, self._states
+        budget = self._execution.budget
+        states = self._states
         pairs = zip(self._operator.aggregates, states, strict=True)
         streams = [keys, *[state.finish(column.name, self.count) for column, state in pairs]]
-        chunks, is_held = side_by_side(streams, self.count, self._execution.chunk_rows), False
+        chunks = side_by_side(streams, self.count, self._execution.chunk_rows)
+        is_held = False
         for chunk in lent(chunks, budget) if self._names else chunks:
             holdings = budget.holdings
             yield chunk
@@ -256,7 +269,8 @@ class _EntityGroups:
     __slots__ = ("_budget", "_counter", "_entities", "_groups", "_highest", "_name")
 
     def __init__(self, name: str, budget: Budget) -> None:
-        self._name, self._budget = name, budget
+        self._name = name
+        self._budget = budget
         self._counter = Counter()
         self._entities = IntegerCodes(self._counter)
         self._groups: IntArray = np.zeros(0, dtype=np.int64)
@@ -264,10 +278,12 @@ class _EntityGroups:
 
     def groups(self, chunk: Chunk, grouped: Callable[[Chunk], IntArray]) -> IntArray:
         """The group of each row. ``grouped`` computes the groups of entities not yet cached."""
-        subject, before = chunk.columns[self._name], self._counter.count
+        subject = chunk.columns[self._name]
+        before = self._counter.count
         if chunk.length < _ENTITY_ROWS_MIN or not subject.typed or subject.valid is not None:
             return grouped(chunk)
-        ids, highest = subject.data, self._highest
+        ids = subject.data
+        highest = self._highest
         self._highest = ids.item(-1)
         if ids.item(0) > highest and (ids[1:] > ids[:-1]).all():  # a scan repeats no entity
             return grouped(chunk)

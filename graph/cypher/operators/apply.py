@@ -88,7 +88,8 @@ class KeepOrderOperator(UnaryOperator):
                 if (ordered := self._ordered(execution, some)) is None:
                     size = max(some.length // 4, 1)
                     continue
-                chunk, rows = chunk.slice(some.length, chunk.length), 0
+                chunk = chunk.slice(some.length, chunk.length)
+                rows = 0
                 for found in ordered:
                     rows += found.length
                     yield found.without(self.row)
@@ -98,8 +99,11 @@ class KeepOrderOperator(UnaryOperator):
         """Run the inner plan for a chunk and sort by input row; None if the buffer overflows."""
         if chunk.length == 1:
             return _inner(execution, self.inner, self.row, chunk)
-        budget, held = execution.budget, []
-        used, rows, is_full = budget.used_bytes, 0, False
+        budget = execution.budget
+        held = []
+        used = budget.used_bytes
+        rows = 0
+        is_full = False
         for found in _inner(execution.limited(0), self.inner, self.row, chunk):
             budget.check()
             budget.charge(chunk_bytes(found))
@@ -178,11 +182,15 @@ def exists(
     relationships costs at most two chunks. For a single row, and after such a restart, the plan
     begins with small batches.
     """
-    budget, found = execution.budget, np.zeros(chunk.length, dtype=np.bool_)
-    start, used, many = 0, budget.used_bytes, min(_RESTART_ROWS, execution.chunk_rows // 2)
+    budget = execution.budget
+    found = np.zeros(chunk.length, dtype=np.bool_)
+    start = 0
+    used = budget.used_bytes
+    many = min(_RESTART_ROWS, execution.chunk_rows // 2)
     while start < chunk.length:
         part = chunk.slice(start, chunk.length) if start else chunk
-        begun, last = start, -1
+        begun = start
+        last = -1
         soon = start > 0 or part.length == 1
         for result in _inner(execution.limited(int(soon)), inner, row, part):
             budget.check()
@@ -222,7 +230,8 @@ class RollUpOperator(UnaryOperator):
             budget.check()
             lent = budget.lent_bytes
             column = self._column(execution.limited(0), chunk)
-            lent, holdings = budget.lent_bytes - lent, budget.holdings
+            lent = budget.lent_bytes - lent
+            holdings = budget.holdings
             yield chunk.with_columns({self.name: column})
             budget.returned(lent, holdings)
 

@@ -232,10 +232,12 @@ def _by_bytes(
 ) -> Iterator[Chunk]:
     for chunk in chunks:
         while chunk.length > _UNWEIGHED_ROWS:
-            root, rows = execution.context.root, chunk.length
+            root = execution.context.root
+            rows = chunk.length
             for vector in chunk.columns.values():
                 if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
-                    ids, of_nodes = vector.data[:rows], vector.kind is Kind.NODE
+                    ids = vector.data[:rows]
+                    of_nodes = vector.kind is Kind.NODE
                     rows = root.rows_as_objects(ids, keys, of_nodes=of_nodes)
             if rows == chunk.length:
                 break
@@ -261,7 +263,8 @@ def regrouped(chunks: Iterable[Chunk], rows: int | None) -> Iterator[Chunk]:
     for chunk in chunks:
         if group and rows is not None and count + chunk.length > rows:
             yield from slices(concat_chunks(group), rows)
-            group, count = [], 0
+            group = []
+            count = 0
         group.append(chunk)
         count += chunk.length
     if group:

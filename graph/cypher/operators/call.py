@@ -61,7 +61,9 @@ class ProcedureCallOperator(UnaryOperator):
     def _written(
         self, execution: Execution, chunks: Iterable[Chunk], wanted: frozenset[str]
     ) -> list[Chunk]:
-        root, changes, found = execution.context.root, ProcedureWrites(execution), []
+        root = execution.context.root
+        changes = ProcedureWrites(execution)
+        found = []
         call = Call(root, execution.budget, wanted, execution=execution, changes=changes)
         merged_before = len(changes.survivors)
         try:
@@ -90,7 +92,8 @@ class ProcedureCallOperator(UnaryOperator):
 
         They are evaluated together, and used until a write conflicts with what they have read.
         """
-        writer, done = writer_of(execution), 0
+        writer = writer_of(execution)
+        done = 0
         if writer.is_optimized and chunk.length > 1:
             call.changes.flush()
             early: _Arguments = ()
@@ -112,7 +115,8 @@ class ProcedureCallOperator(UnaryOperator):
 
     def _of_one_row(self, execution: Execution, changes: ProcedureWrites, row: Chunk) -> _Arguments:
         """Evaluate a row's arguments. Pending writes are applied first only if they are read."""
-        writer, log = writer_of(execution), changes.log
+        writer = writer_of(execution)
+        log = changes.log
         if writer.is_optimized and log.has_writes:
             context = replace(execution.context, root=RecordedReads(writer.root, log))
             with (
@@ -163,7 +167,9 @@ class ProcedureCallOperator(UnaryOperator):
                 found.append(row)
                 if len(found) >= size:
                     yield self._joined(chunk, numbers, found, places)
-                    numbers, found, size = [], [], execution.chunk_rows
+                    numbers = []
+                    found = []
+                    size = execution.chunk_rows
             if not self.procedure.columns:
                 numbers.append(number)
         if numbers:

@@ -57,7 +57,9 @@ def attempts[Result](
     Yields (slice, result) pairs that cover the chunk, in any order. The result of a failed slice is
     None. Bisection stops once the run has deferred more than ``errors_max`` errors.
     """
-    budget, cache, pending = execution.budget, execution.context.cache, deque([(0, chunk.length)])
+    budget = execution.budget
+    cache = execution.context.cache
+    pending = deque([(0, chunk.length)])
     tried = failed = 0
     while pending:
         if tried == failed == _HOPELESS_ATTEMPTS and errors_max < inf:
@@ -66,7 +68,8 @@ def attempts[Result](
             return
         start, stop = pending.popleft()
         tried += 1
-        used_bytes, result = budget.used_bytes, None
+        used_bytes = budget.used_bytes
+        result = None
         try:
             result = compute(chunk.slice(start, stop) if stop - start < chunk.length else chunk)
         except GraphError as error:
@@ -129,7 +132,8 @@ def guarded_rows(
     A slice that fails is tested again without the rows that cannot match the ``remainder``. An
     error of that test is raised, so a row for which the predicate fails never passes.
     """
-    mask, failed = np.zeros(chunk.length, np.bool_), list[int]()
+    mask = np.zeros(chunk.length, np.bool_)
+    failed = list[int]()
     for part, passed in attempts(test, chunk, execution, _FILTER_ERRORS_MAX):
         if passed is None:
             failed += range(part.start, part.stop)
@@ -186,7 +190,8 @@ class KeyGuardOperator(UnaryOperator):
         return self.run(execution)  # The guard has no plan node, so it is not measured for PROFILE.
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        context, budget = execution.context, execution.budget
+        context = execution.context
+        budget = execution.budget
 
         def evaluate(rows: Chunk) -> bool:
             lent = budget.lent_bytes

@@ -120,7 +120,8 @@ class ExpandOperator(UnaryOperator):
         return True
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        root, sizes = execution.context.root, page_sizes(execution)
+        root = execution.context.root
+        sizes = page_sizes(execution)
         for given in growing(self.input.stream(execution), execution):
             execution.budget.check()
             for chunk, ids, types in self._by_types(execution, *self._begin(given)):
@@ -165,7 +166,8 @@ class ExpandOperator(UnaryOperator):
         if self.distinct_from:
             mask = differs(chunk, self.distinct_from, rows, relationships)
             if mask is not None and np.count_nonzero(mask) < len(rows):
-                rows, relationships = rows[mask], relationships[mask]
+                rows = rows[mask]
+                relationships = relationships[mask]
                 neighbours = neighbours[mask]
         added: dict[str, Vector] = {}
         if self.relationship is not None:
@@ -218,7 +220,8 @@ class ExpandIntoOperator(UnaryOperator):
     distinct_from: tuple[str, ...]
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        root, size = execution.context.root, execution.chunk_rows
+        root = execution.context.root
+        size = execution.chunk_rows
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
             sources, source_valid = entity_ids(chunk.columns[self.source], Kind.NODE)
@@ -228,14 +231,16 @@ class ExpandIntoOperator(UnaryOperator):
                 for valid in (source_valid, target_valid):
                     both = both if valid is None else both & valid
                 chunk = chunk.take(np.flatnonzero(both), int(both.sum()))
-                sources, targets = sources[both], targets[both]
+                sources = sources[both]
+                targets = targets[both]
             for rows, relationships in relationships_between(
                 root, sources, targets, self.direction, self.types
             ):
                 if self.distinct_from:
                     mask = differs(chunk, self.distinct_from, rows, relationships)
                     if mask is not None:
-                        rows, relationships = rows[mask], relationships[mask]
+                        rows = rows[mask]
+                        relationships = relationships[mask]
                 for start in range(0, len(rows), size):
                     added: dict[str, Vector] = {}
                     if self.relationship is not None:
@@ -357,7 +362,8 @@ class BoundRelationshipOperator(UnaryOperator):
             if self.types:
                 names = [root.type_name(t) for t in root.relationship_types(ids).tolist()]
                 alive &= np.array([name in self.types for name in names], dtype=np.bool_)
-            rows, ids = rows[alive], ids[alive]
+            rows = rows[alive]
+            ids = ids[alive]
             starts, ends = root.relationship_ends(ids)
             if self.direction is Direction.IN:
                 starts, ends = ends, starts

@@ -143,7 +143,8 @@ class _GatherMorsel:
         return len(self._sent) + (0 if run is None else run.budget.used_bytes)
 
     def run(self, worker: str) -> None:
-        gathering, self.worker = self._gathering, worker
+        gathering = self._gathering
+        self.worker = worker
         if gathering.is_stopped():
             return
         run = self._run = gathering.new_run(worker)
@@ -156,7 +157,8 @@ class _GatherMorsel:
         return msgpack.encode(structs.replace(self._gathering.task, ids=self.ids))
 
     def finish(self, worker: str, outcome: bytes) -> None:
-        self.worker, self._sent = worker, outcome
+        self.worker = worker
+        self._sent = outcome
 
     def outcome(self) -> MorselOutcome | None:
         """The result of a returned morsel; None if the worker did not complete it."""
@@ -170,7 +172,9 @@ class _Gathering:
     """One run of a ``GatherOperator``. Workers change its state only through ``new_run``."""
 
     def __init__(self, operator: GatherOperator, execution: Execution) -> None:
-        self.input, self._operator, self._execution = operator.input, operator, execution
+        self.input = operator.input
+        self._operator = operator
+        self._execution = execution
         self.shared: ParallelRun = execution.context.cache[ParallelRun]
         self.is_stopped = _Flag()  # tells all workers to stop
         self.shared.stops.append(self.is_stopped)
@@ -190,7 +194,8 @@ class _Gathering:
 
     @cached_property
     def task(self) -> Task:
-        context, limits = self._execution.context, self._limits
+        context = self._execution.context
+        limits = self._limits
         return Task(
             msgpack.encode(pack_tree(self._operator.plan.input)),
             (0, 0),
@@ -206,7 +211,9 @@ class _Gathering:
         return MorselRun(context, self._limits, is_profiled=self._execution.profile is not None)
 
     def rows(self) -> Iterator[Chunk]:
-        execution, plan, shared = self._execution, self._operator.plan, self.shared
+        execution = self._execution
+        plan = self._operator.plan
+        shared = self.shared
         self._check_keys()
         count = (_LINEAR_MORSELS if plan.is_linear else _OTHER_MORSELS) * self._size
         if shared.seconds:
@@ -242,7 +249,8 @@ class _Gathering:
 
         Each node must have an integer or a string for each of these properties.
         """
-        plan, root = self._operator.plan, self._execution.context.root
+        plan = self._operator.plan
+        root = self._execution.context.root
         if plan.unique_keys:
             for ids in pages_of(root, plan.entity, plan.label):
                 self._execution.budget.check()
@@ -253,7 +261,8 @@ class _Gathering:
                         raise SerialFallback
 
     def _rows_of(self, outcome: MorselOutcome, worker: str) -> Iterator[Chunk]:
-        budget, profile = self._execution.budget, self._execution.profile
+        budget = self._execution.budget
+        profile = self._execution.profile
         self.shared.workers_seconds += outcome.seconds
         if profile is not None:
             profile.add_morsel(self._operator.number, worker, outcome.seconds)
@@ -268,7 +277,8 @@ class _Gathering:
 
     def _supply(self, needed: _GatherMorsel | None) -> None:
         """Queue morsels until each worker has one running and one waiting."""
-        queue, morsels = self.shared.queue, self._morsels
+        queue = self.shared.queue
+        morsels = self._morsels
         room = 2 * queue.size
         if room and needed is not None and not needed.is_put:
             needed.is_put = True
@@ -283,7 +293,8 @@ class _Gathering:
         self, needed: _GatherMorsel, watch: Callable[[], None] = lambda: None
     ) -> MorselOutcome | None:
         """Wait for a morsel's result. None means that this thread must run the morsel itself."""
-        budget, charged = self._execution.budget, 0
+        budget = self._execution.budget
+        charged = 0
         try:
             while not needed.is_back:
                 watch()
@@ -297,7 +308,8 @@ class _Gathering:
                 if held - charged > budget.left_bytes:
                     self.stop_workers()
                     return None
-                more, charged = held - charged, held
+                more = held - charged
+                charged = held
                 budget.charge(more) if more > 0 else budget.release(-more)
                 budget.check()
         finally:
@@ -310,4 +322,5 @@ class _Gathering:
 
     def stop_workers(self) -> None:
         """Drop what workers have done or are doing. This thread runs the remaining morsels."""
-        self.is_stopped.is_set, self._morsels = True, []
+        self.is_stopped.is_set = True
+        self._morsels = []

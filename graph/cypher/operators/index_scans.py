@@ -111,7 +111,8 @@ class _RowsOperator(UnaryOperator):
             yield from self._row_by_row(execution, index, chunk)
 
     def _row_by_row(self, execution: Execution, index: IndexInfo, chunk: Chunk) -> Iterator[Chunk]:
-        timing, remainder = self.members.timing, self.members.remainder
+        timing = self.members.timing
+        remainder = self.members.remainder
         columns = [lookup_values(each, timing, remainder, chunk, execution) for each in self.given]
         for row in range(chunk.length):
             execution.budget.check()
@@ -174,7 +175,8 @@ class IndexSeekOperator(_RowsOperator):
 
     def _at_once(self, execution: Execution, index: IndexInfo, chunk: Chunk) -> Iterator[Chunk]:
         """Probe the index for all rows. The keys are evaluated before this returns."""
-        context, members = execution.context, self.members
+        context = execution.context
+        members = self.members
         if not all(value.constant for value in self.given):
             columns = [value.evaluate(chunk, context) for value in self.given]
             rows, ids = context.root.index_lookup_rows(index, columns)
@@ -208,7 +210,8 @@ class IndexInOperator(_RowsOperator):
     def found(
         self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        root, members = execution.context.root, as_list(values[0])
+        root = execution.context.root
+        members = as_list(values[0])
         if not execution.soon:
             yield distinct(root.index_lookup(index, [(value,) for value in members])[1])
             return
@@ -249,7 +252,8 @@ class IndexSearchOperator(_RowsOperator):
     def found(
         self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        root, value = execution.context.root, values[0]
+        root = execution.context.root
+        value = values[0]
         if self.comparison != "=":
             if type(value) is str:
                 yield from root.index_search(index, self.comparison, value, page_sizes(execution))

@@ -119,7 +119,8 @@ class JoinTable:
 
 def _mapped(code: Callable[[Any, int], int], keys: list[Any], defaults: Iterator[int]) -> IntArray:
     """Look up the code of each key, in slices so that other threads can run in between."""
-    found, codes = np.empty(len(keys), np.int64), map(code, keys, defaults)
+    found = np.empty(len(keys), np.int64)
+    codes = map(code, keys, defaults)
     for start in range(0, len(keys), SLICE_KEYS):
         some = found[start : start + SLICE_KEYS]
         some[:] = np.fromiter(codes, np.int64, len(some))

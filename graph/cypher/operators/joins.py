@@ -81,7 +81,8 @@ def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()
     A join in a subquery runs again for each chunk of outer rows. Its right side is then cached, and
     is read again only if the statement has written in between.
     """
-    budget, cache = execution.budget, execution.context.cache
+    budget = execution.budget
+    cache = execution.context.cache
     writes = 0 if execution.writer is None else execution.writer.applied
     held: _BuildSide | None = cache.get((right, "held"))
     if held is not None and held.writes == writes:

@@ -136,7 +136,8 @@ class DynamicLabelOperator(UnaryOperator):
 
     def _joined(self, execution: Execution, chunk: Chunk, label: str | None) -> Iterator[Chunk]:
         """Scan the label once, and hash-join its nodes with the rows by their property values."""
-        context, size = execution.context, execution.chunk_rows
+        context = execution.context
+        size = execution.chunk_rows
         columns = {key: value.evaluate(chunk, context) for key, value in self.values.items()}
         wanted: dict[Any, list[int]] = {}
         for row, key in enumerate(row_keys(columns, chunk.length)):
@@ -189,7 +190,8 @@ def _by_one_scan(
 
     ``wanted`` maps each label or type to the numbers of those rows.
     """
-    root, size = execution.context.root, execution.chunk_rows
+    root = execution.context.root
+    size = execution.chunk_rows
     for ids in all_ids(execution, kind, None, page_sizes(execution, FEW_ROWS)):
         if kind is Kind.NODE:
             places, sets = root.label_sets(ids)
@@ -197,8 +199,10 @@ def _by_one_scan(
             numbers, places = np.unique(root.relationship_types(ids), return_inverse=True)
             sets = [(root.type_name(number),) for number in numbers.tolist()]
         of_sets = [[row for name in names for row in wanted.get(name, ())] for names in sets]
-        rows, lengths = np.fromiter(chain(*of_sets), np.int64), np.array([*map(len, of_sets)])
-        starts, counts = (lengths.cumsum() - lengths)[places], lengths[places]
+        rows = np.fromiter(chain(*of_sets), np.int64)
+        lengths = np.array([*map(len, of_sets)])
+        starts = (lengths.cumsum() - lengths)[places]
+        counts = lengths[places]
         step = max(size // max(int(lengths.max()), 1), 1)  # many rows may ask for one name
         for part in (slice(at, at + step) for at in range(0, len(ids), step)):
             execution.budget.check()

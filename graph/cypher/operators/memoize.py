@@ -72,7 +72,8 @@ class _Memo:
     """
 
     def __init__(self, key_count: int, basis: Sequence[Any], writes: int) -> None:
-        self.basis, self.writes = basis, writes
+        self.basis = basis
+        self.writes = writes
         self.keys = Grouper(key_count, keeps_keys=False)
         self.pairs = Grouper(2, keeps_keys=False)
         self.asked_rows = self.rows_bytes = 0
@@ -99,7 +100,8 @@ class _Memo:
 
     def add(self, buckets: IntArray, rows: Chunk) -> None:
         """Cache ``rows``, each in its entry of ``buckets``. These buckets must be empty."""
-        order, pieces = np.argsort(buckets, kind="stable"), self._pieces
+        order = np.argsort(buckets, kind="stable")
+        pieces = self._pieces
         buckets = buckets.take(order)
         heads = np.flatnonzero(np.diff(buckets, prepend=-1))
         self._starts[buckets[heads]] = heads + sum(piece.length for piece in pieces)
@@ -120,12 +122,16 @@ class _Memo:
             self._pieces = [concat_chunks(self._pieces)]
         if len(self._pieces) == 1:
             return self._pieces[0].take(places, len(places))
-        parts, order, start, done = [], np.empty_like(places), 0, 0
+        parts = []
+        order = np.empty_like(places)
+        start = 0
+        done = 0
         for piece in self._pieces:
             own = np.flatnonzero((start <= places) & (places < start + piece.length))
             parts += [piece.take(places.take(own) - start, len(own))] if len(own) else []
             order[own] = np.arange(done, done + len(own))
-            start, done = start + piece.length, done + len(own)
+            start = start + piece.length
+            done = done + len(own)
         return concat_chunks(parts).take(order, len(places))
 
 
@@ -136,7 +142,8 @@ class MemoizeOperator(UnaryOperator):
     shape: MemoShape
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        budget, context = execution.budget, execution.context
+        budget = execution.budget
+        context = execution.context
         # In a subquery this operator runs again for each outer chunk, so the cache is kept between
         # runs. That is unsafe on an overlay, whose writes are not counted.
         is_kept = execution.partition is not None and not isinstance(context.root, Overlay)
@@ -197,13 +204,16 @@ class MemoizeOperator(UnaryOperator):
         self, execution: Execution, chunk: Chunk, codes: IntArray, memo: _Memo, room_bytes: int
     ) -> bool:
         """Compute and cache the results for a chunk's new keys. Return False if they don't fit."""
-        budget, equal = execution.budget, self.shape.equal
+        budget = execution.budget
+        equal = self.shape.equal
         memo.known = grown(memo.known, memo.keys.group_count)
         missing = np.flatnonzero(memo.known.take(codes) == 0)
         if not len(missing):
             return True
         new, first = np.unique(codes.take(missing), return_index=True)
-        used_bytes, lent_bytes, held = budget.used_bytes, budget.lent_bytes, []
+        used_bytes = budget.used_bytes
+        lent_bytes = budget.lent_bytes
+        held = []
         size_bytes = _KEY_BYTES * len(new)
         asked = chunk.take(missing.take(first), len(new))
         for owners, found in self._computed(execution.limited(0), asked):
@@ -230,7 +240,8 @@ class MemoizeOperator(UnaryOperator):
     def _joined(
         self, execution: Execution, chunk: Chunk, codes: IntArray, memo: _Memo
     ) -> Iterator[tuple[IntArray, Chunk]]:
-        some, values = np.flatnonzero(memo.known.take(codes) > 1), None
+        some = np.flatnonzero(memo.known.take(codes) > 1)
+        values = None
         if not len(some):
             return
         if self.shape.equal is not None:

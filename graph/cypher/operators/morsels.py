@@ -31,7 +31,8 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind
 IdRange = tuple[int, int]
 # A morsel with a larger result is left to the statement's own thread, which can stream it.
 ROWS_BYTES_MAX = 16 << 20  # randomized: 200..1e5
-_SAMPLED_ROWS, _SAMPLED_LEVELS = 8, 3
+_SAMPLED_ROWS = 8
+_SAMPLED_LEVELS = 3
 _PAGE_IDS = 1 << 17  # randomized: 1..16
 _END = 1 << 62
 
@@ -92,7 +93,9 @@ def id_ranges(execution: Execution, entity: str, label: str | None, count: int) 
         total = counts.node_count if label is None else counts.label_count(label)
     else:
         total = counts.relationship_count if label is None else counts.type_count(label)
-    size, seen, firsts = max(-(-total // count), 1), 0, list[int]()
+    size = max(-(-total // count), 1)
+    seen = 0
+    firsts = list[int]()
     for ids in pages_of(root, entity, label):
         execution.budget.check()
         firsts += ids[-seen % size :: size].tolist()
@@ -153,8 +156,11 @@ class MorselRun:
         self, operator: Operator, ids: IdRange, seconds: Callable[[], float]
     ) -> MorselOutcome:
         """Run the morsel to its end. Raises what its operators raise, and ``LimitError``."""
-        began, budget, profile = seconds(), self.budget, self._execution.profile
-        rows, size_bytes = [], 0
+        began = seconds()
+        budget = self.budget
+        profile = self._execution.profile
+        rows = []
+        size_bytes = 0
         with ChargedLists(budget):
             for chunk in in_range(operator, self._execution, ids):
                 rows.append(chunk)

@@ -107,13 +107,16 @@ def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeO
             return None
         if isinstance(input, ExtendOperator):
             replaced.update(name for name, _ in input.items)
-        only_filters, input = only_filters and isinstance(input, _FILTERING), input.input
+        only_filters = only_filters and isinstance(input, _FILTERING)
+        input = input.input
     labels: Sequence[tuple[str, str]]
     if isinstance(input, NodeScanOperator) and input.equal is None:
-        node, counted = input.variable, list[str]()
+        node = input.variable
+        counted = list[str]()
         labels = [] if input.label is None else [(node, input.label)]
     elif isinstance(input, CountMatchesOperator) and input.plan.outputs and not input.plan.apart:
-        counted, labels = list(input.plan.outputs), input.plan.pattern.labels
+        counted = list(input.plan.outputs)
+        labels = input.plan.pattern.labels
         node = counted[0]
     else:
         return None

@@ -75,7 +75,9 @@ class Profile:
 
     def begin(self, plan: Plan | None) -> None:
         """Reset the measurements for a run of a parallel ``plan``, or of the serial plan (None)."""
-        self.plan, self.operators, self.morsels = plan, {}, {}
+        self.plan = plan
+        self.operators = {}
+        self.morsels = {}
 
     def add_morsel(self, gather: int, worker: str, seconds: float) -> None:
         self.morsels.setdefault(gather, {}).setdefault(worker, []).append(seconds)

@@ -82,7 +82,8 @@ class RemainderCheck(Struct, eq=False):
         ``error`` is the error that the search has met. If this method returns, the search may skip
         all steps that raise errors.
         """
-        cache, paths = execution.context.cache, RemainderQuery.CHECKED_PATHS
+        cache = execution.context.cache
+        paths = RemainderQuery.CHECKED_PATHS
         if cache.get(self) is chunk:
             return
         # First try to enumerate the paths, which is fastest if they are few. Once a chunk has had
@@ -114,7 +115,9 @@ class RemainderCheck(Struct, eq=False):
         self, query: RemainderQuery, execution: Execution, chunk: Chunk, work_max: int
     ) -> list[IntArray] | None:
         """Run a remainder plan and return its result column, or None if it exceeds ``work_max``."""
-        budget, limit, found = execution.budget, _WorkLimit(work_max), []
+        budget = execution.budget
+        limit = _WorkLimit(work_max)
+        found = []
         budget.before_long_step()  # generated code passes only some columns, so it falls back here
         operator, rows = self.prepare(query, execution, chunk)
         own = Execution(execution.context.without_cache(), budget, rows, execution.chunk_rows)

@@ -47,7 +47,9 @@ class FilterOperator(UnaryOperator):
     remainder: RemainderCheck | None
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        context, predicate, budget = execution.context, self.predicate, execution.budget
+        context = execution.context
+        predicate = self.predicate
+        budget = execution.budget
 
         def test(rows: Chunk) -> BoolArray:
             lent = budget.lent_bytes
@@ -80,12 +82,14 @@ class ExtendOperator(UnaryOperator):
     items: tuple[tuple[str, Compiled], ...]
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        context, budget = execution.context, execution.budget
+        context = execution.context
+        budget = execution.budget
         for chunk in by_bytes(self.input.stream(execution), self.keys_read, execution):
             budget.check()
             lent = budget.lent_bytes
             columns = {name: item.evaluate(chunk, context) for name, item in self.items}
-            lent, holdings = budget.lent_bytes - lent, budget.holdings
+            lent = budget.lent_bytes - lent
+            holdings = budget.holdings
             yield chunk.with_columns(columns)
             budget.returned(lent, holdings)
 
@@ -96,12 +100,15 @@ class ProjectOperator(UnaryOperator):
     items: tuple[tuple[str, Compiled], ...]
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        context, items, budget = execution.context, self.items, execution.budget
+        context = execution.context
+        items = self.items
+        budget = execution.budget
         for chunk in by_bytes(self.input.stream(execution), self.keys_read, execution):
             budget.check()
             lent = budget.lent_bytes
             columns = {name: item.evaluate(chunk, context) for name, item in items}
-            lent, holdings = budget.lent_bytes - lent, budget.holdings
+            lent = budget.lent_bytes - lent
+            holdings = budget.holdings
             for name in execution.carried:
                 columns[name] = chunk.columns[name]
             yield Chunk(columns, chunk.length)
@@ -145,7 +152,8 @@ class UnwindOperator(UnaryOperator):
     dropped: tuple[str, ...] = ()
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        context, budget = execution.context, execution.budget
+        context = execution.context
+        budget = execution.budget
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             budget.check()
             lent = budget.lent_bytes
@@ -156,7 +164,8 @@ class UnwindOperator(UnaryOperator):
                 found = self._one(self._narrow(chunk), boxed(lists)[0], execution)
             else:
                 found = self._many(self._narrow(chunk), as_lists(lists), execution)
-            lent, holdings = budget.lent_bytes - lent, budget.holdings
+            lent = budget.lent_bytes - lent
+            holdings = budget.holdings
             yield from found
             budget.returned(lent, holdings)
 
@@ -178,7 +187,8 @@ class UnwindOperator(UnaryOperator):
             step = values[2] if len(values) == 3 else 1
             # Near the 64-bit limits, the end of the range could overflow, so a list is used.
             if all(type(value) is int and abs(value) < 1 << 62 for value in values) and step != 0:
-                start, end = values[0], values[1]
+                start = values[0]
+                end = values[1]
                 return range(start, end + (1 if step > 0 else -1), step)
         return self.source.evaluate(chunk, context)
 
@@ -255,7 +265,8 @@ def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> 
     relationships = joined(list(map(as_lists, steps)))
     if relationships is None or any(v.null_mask().any() for v in (*nodes, relationships)):
         return None
-    at, walked = nodes[0].data, [singletons(nodes[0])]
+    at = nodes[0].data
+    walked = [singletons(nodes[0])]
     for place, step in enumerate(steps, 1):
         if not isinstance(step, ListVector):
             at = nodes[place].data
@@ -277,7 +288,8 @@ def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> 
 def _path_objects(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> Vector:
     if any(vector.null_mask().all() for vector in steps):  # for example after a ``PathSummary``
         return Vector.nulls(Kind.OBJECT, len(nodes[0]))
-    ids, relationships = [vector.to_list() for vector in nodes], list(map(boxed, steps))
+    ids = [vector.to_list() for vector in nodes]
+    relationships = list(map(boxed, steps))
     ends = _ends(root, relationships)
     return Vector.objects(
         [

@@ -81,7 +81,8 @@ class NodeScanOperator(UnaryOperator):
     equal: tuple[str, Compiled] | None = None
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        root, rows = execution.context.root, execution.chunk_rows
+        root = execution.context.root
+        rows = execution.chunk_rows
         first, end = execution.ids_of(self)
         sizes = page_sizes(execution, FEW_ROWS)
         for chunk in self.input.stream(execution):
@@ -157,7 +158,8 @@ class IdSeekOperator(UnaryOperator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         context = execution.context
-        root, database = context.root, context.root.database
+        root = context.root
+        database = context.root.database
         of_nodes = self.kind is Kind.NODE
         read = node_number if of_nodes else relationship_number
         exists = root.nodes_alive if of_nodes else root.relationships_alive
@@ -166,7 +168,8 @@ class IdSeekOperator(UnaryOperator):
             asked = lookup_values(self.value, self.timing, self.remainder, chunk, execution)
             rows, ids = _ids_asked(asked, lambda text: read(text, database), many=self.many)
             alive = exists(ids)
-            rows, ids = rows[alive], ids[alive]
+            rows = rows[alive]
+            ids = ids[alive]
             found = pick(chunk, rows, {self.variable: Vector(self.kind, ids)})
             yield from slices(found, execution.chunk_rows)
             if has_deferred_error(execution):
@@ -191,7 +194,8 @@ class RelationshipScanOperator(UnaryOperator):
     direction: Direction
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        root, rows = execution.context.root, execution.chunk_rows
+        root = execution.context.root
+        rows = execution.chunk_rows
         first, end = execution.ids_of(self)
         sizes = page_sizes(execution, FEW_ROWS)
         types: tuple[str | None, ...] = tuple(dict.fromkeys(self.types)) or (None,)

@@ -88,7 +88,8 @@ class TopOperator(UnaryOperator):
         for chunk in self._candidates(execution, wanted):
             execution.budget.check()
             if sorter.count > max(2 * wanted, _TOP_ROWS_HELD) and partition is None:
-                before, sorter = sorter, _sorter(self.items, execution)
+                before = sorter
+                sorter = _sorter(self.items, execution)
                 for best in _first_rows(before, wanted):
                     sorter.add(best)
                     last = best.slice(best.length - 1, best.length)
@@ -199,18 +200,22 @@ def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None
         cells = cell_operands(vector, one)
         if not cells or cells[0].type is not cells[1].type:
             return None
-        less, equal = np.zeros(len(vector), np.bool_), np.ones(len(vector), np.bool_)
+        less = np.zeros(len(vector), np.bool_)
+        equal = np.ones(len(vector), np.bool_)
         for a, b in zip(
             order_keys(cells[0], cells[1:]), order_keys(cells[1], cells[:1]), strict=True
         ):
-            less, equal = less | (equal & (a < b)), equal & (a == b)
+            less = less | (equal & (a < b))
+            equal = equal & (a == b)
     else:
-        data, value = vector.data, one.data
+        data = vector.data
+        value = one.data
         if value[0] != value[0]:  # the bound is NaN; a NaN in ``data`` correctly counts as greater
             return None
         if vector.kind is Kind.STRING and nulls is not None and nulls.any():
             data = np.where(nulls, value, data)
-        less, equal = data < value, data == value
+        less = data < value
+        equal = data == value
     return (less, equal) if nulls is None else (less & ~nulls, equal & ~nulls)
 
 
@@ -239,7 +244,8 @@ class Window:
 
         Returns the (start, stop) range of the rows that pass.
         """
-        start, stop = 0, rows
+        start = 0
+        stop = rows
         if self.skips is not None:
             start = min(self.skips[number], rows)
             self.skips[number] -= start
@@ -304,7 +310,8 @@ class LimitOperator(UnaryOperator):
             return
         rest: Execution | None = execution.limited(self._wanted(window, execution))
         while rest is not None:
-            begun, rest = rest, None
+            begun = rest
+            rest = None
             for chunk in self.input.stream(begun):
                 execution.budget.check()
                 cut = window.apply(chunk, execution.partition)

@@ -36,7 +36,8 @@ _RANKED_ROWS_MAX = 1 << 17  # randomized: 64..4
 # The memory of one list or map element within a sort key, where it is a pair in a tuple.
 _KEY_BYTES = 64
 # Sort memory per row: for each NumPy key, and for ranking strings or other objects first.
-_SORTED_BYTES, _RANKED_BYTES = 24, 220
+_SORTED_BYTES = 24
+_RANKED_BYTES = 220
 
 
 def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: Budget) -> IntArray:
@@ -68,7 +69,8 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
         return keys
     if isinstance(vector, NestedVector) and (keys := _nested_keys(vector, descending, budget)):
         return keys
-    kind, data = vector.kind, vector.data
+    kind = vector.kind
+    data = vector.data
     if vector.typed and (kind is not Kind.FLOAT or not np.isnan(data).any()):
         # ~x is -x - 1: it reverses the order without overflow at the smallest integer.
         key = (-data if kind is Kind.FLOAT else ~data) if descending else data

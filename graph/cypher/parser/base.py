@@ -159,7 +159,8 @@ class TokenCursor:
         declared with that name, and the keyword's usual meaning does not fit here. In ``NOT not``,
         the first word is the operator and the second is a variable.
         """
-        kind, follows = self.kinds[at], self.kinds[at + 1]
+        kind = self.kinds[at]
+        follows = self.kinds[at + 1]
         if follows == "{" and self.kinds[at + 2] == ".":
             return True  # a map projection
         if kind in CONSTANTS or follows in _CALLS.get(kind, ()):

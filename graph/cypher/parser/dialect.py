@@ -21,7 +21,8 @@ _SHOWN: Final = {"indexes": "index info", "constraints": "constraint info"}
 
 def call_meaning(call: s.FunctionCall) -> s.FunctionCall:
     """Rewrite a function call to Memgraph's variant, unless Memgraph would refuse the call."""
-    name, count = call.name, len(call.arguments)
+    name = call.name
+    count = len(call.arguments)
     if name in MEMGRAPH_NAMES and not call.distinct and count in (1, name != "timestamp"):
         return replace(call, name=MEMGRAPH_NAMES[name])
     if name in ("localtime", "localdatetime", "datetime") and count == 1:

@@ -61,7 +61,8 @@ class _BodyReader:
     """
 
     def __init__(self, parser: Parser, action: str) -> None:
-        self._parser, self._action = parser, action
+        self._parser = parser
+        self._action = action
         self._elements: dict[tuple[str, str], tuple[ElementType, list[_Reference]]] = {}
         self._constraints: list[tuple[SchemaCommand, _Reference]] = []
         self._dropped: list[str] = []
@@ -102,7 +103,8 @@ class _BodyReader:
         return self._parser.accept(":") or self._parser.accept("IS")
 
     def _reference(self, entity: str) -> _Reference:
-        parser, at = self._parser, self._parser.at
+        parser = self._parser
+        at = self._parser.at
         alias = "" if parser.kinds[at] in (":", "IS", ")", "]") else parser.name("':' or an alias")
         if not self._accept_colon():
             return _Reference(entity, alias, "", False, at)
@@ -132,7 +134,9 @@ class _BodyReader:
         parser = self._parser
         if not parser.accept("("):
             parser.fail("'('", "CONSTRAINT")
-        owner, ends, implied = self._reference(NODE), [], []
+        owner = self._reference(NODE)
+        ends = []
+        implied = []
         if parser.kinds[parser.at : parser.at + 2] == [")", "<"]:
             parser.error(
                 "A relationship element type must point from left to right", at=parser.at + 1
@@ -168,7 +172,8 @@ class _BodyReader:
             parser.error(f"Two element types have the alias `{owner.alias}`", at=owner.at)
 
     def _properties(self, owner: _Reference) -> tuple[tuple[str, ValueType], ...]:
-        parser, found = self._parser, dict[str, ValueType]()
+        parser = self._parser
+        found = dict[str, ValueType]()
         has_more = not parser.accept("}")
         while has_more:
             key = parser.any_name("a property key")

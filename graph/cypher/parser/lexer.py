@@ -233,9 +233,11 @@ def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | Non
         elif group == "comment":
             continue
         elif group == "quoted":
-            kind, value = "NAME", _quoted_name(value)
+            kind = "NAME"
+            value = _quoted_name(value)
         elif group == "parameter":
-            kind, value = "PARAMETER", _parameter_name(text, start, value)
+            kind = "PARAMETER"
+            value = _parameter_name(text, start, value)
         elif group == "string":
             kind = "STRING"
             if tokens.ends and tokens.ends[-1] == start and tokens.values[-1] in ("s", "S"):
@@ -265,7 +267,8 @@ def _interpolated(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
 
 def _plain_part(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
     """Tokenize an interpolated string's next literal part, and return the offset after it."""
-    text, quote = tokens.text, opened[-1].quote
+    text = tokens.text
+    quote = opened[-1].quote
     end = start
     while True:
         match = _PLAIN.match(text, end)
@@ -465,12 +468,15 @@ def locate(text: str, offset: int) -> str:
     begin = offset - column + 1
     stops = [stop for stop in (text.find("\n", offset), text.find("\r", offset)) if stop >= 0]
     stop = min(stops, default=len(text))
-    left, right = "", ""
+    left = ""
+    right = ""
     shown = begin
     if offset - begin > _EXCERPT_CHARS:
-        shown, left = offset - _EXCERPT_CHARS, "..."
+        shown = offset - _EXCERPT_CHARS
+        left = "..."
     if stop - offset > _EXCERPT_CHARS:
-        stop, right = offset + _EXCERPT_CHARS, "..."
+        stop = offset + _EXCERPT_CHARS
+        right = "..."
     excerpt = f'"{left}{text[shown:stop]}{right}"'.replace("\t", " ")
     caret = " " * (1 + len(left) + offset - shown) + "^"
     return f"(line {line}, column {column} (offset: {offset}))\n{excerpt}\n{caret}"

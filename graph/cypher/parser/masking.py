@@ -29,7 +29,8 @@ def masked_text(text: str, masks: Mapping[str, str]) -> str:
     brackets: list[str] = []
     end = 0
     for kind, start, stop in zip(tokens.kinds[:-2], tokens.starts, tokens.ends, strict=False):
-        space, end = " " if parts and start > end else "", stop
+        space = " " if parts and start > end else ""
+        end = stop
         # A parameter whose name begins with a space replaces a literal (see ``normalise``).
         mask = masks.get("STRING" if tokens.text.startswith("$ ", start) else kind)
         if kind in ("(", "[", "{"):

@@ -177,7 +177,8 @@ class Parser(ExpressionParser):
         self._is_parallel |= options.get("runtime") == "parallel"
         self._is_optimized &= options.get("optimizer") != "off"
         if version is not None:
-            self.asked, self.memgraph = version, False
+            self.asked = version
+            self.memgraph = False
 
     # ------------------------------------------------------------------ queries
 
@@ -191,7 +192,8 @@ class Parser(ExpressionParser):
         return query
 
     def _query(self) -> s.Query:
-        query, before = self._union(), self._given
+        query = self._union()
+        before = self._given
         clauses: list[s.Clause] = []  # the clauses of all queries before the last NEXT
         while self.accept_word("NEXT"):
             position = self.starts[self.at - 1]
@@ -232,7 +234,9 @@ class Parser(ExpressionParser):
     def _union_part(self, *, may_choose: bool = False) -> s.Query:
         """Parse one part of a UNION: clauses, or ``{ query }`` with a UNION of its own."""
         read_use(self)
-        has_use, partial, self.after_use = self.after_use, self.partial, False
+        has_use = self.after_use
+        partial = self.partial
+        self.after_use = False
         if self.accept("{"):
             query = self._in_braces()
         else:
@@ -325,7 +329,8 @@ class Parser(ExpressionParser):
         return self._match(position, optional=True)
 
     def _match(self, position: int, optional: bool = False) -> s.Clause:
-        patterns, hints = self.matched(), read_hints(self)
+        patterns = self.matched()
+        hints = read_hints(self)
         match = s.Match(patterns, self._where(), optional, hints, position=position)
         self._before, clause = read_search(self, match)
         return clause
@@ -755,7 +760,8 @@ def parse(
     try:
         parser = Parser(tokenize(text))
         parser.own_functions = own_functions or {}
-        parser.asked, parser.memgraph = version, memgraph
+        parser.asked = version
+        parser.memgraph = memgraph
         return parser.statement()
     except CypherSyntaxError as error:
         raise without_secrets(error, text) from None

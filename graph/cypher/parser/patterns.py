@@ -96,7 +96,8 @@ def _at_most(condition: Lambda | None, hops: Parameter | None) -> Lambda | None:
     """Extend a relationship's filter so that it limits each path to ``hops`` relationships."""
     if hops is None:
         return condition
-    given, place = condition.variables if condition else (), hops.position
+    given = condition.variables if condition else ()
+    place = hops.position
     names = (*given, *(" relationship", " node", " path")[len(given) :])
     length = FunctionCall("length", (Variable(names[2], position=place),), False, position=place)
     test: Expression = Binary("<=", length, hops, position=place)
@@ -164,7 +165,8 @@ class PatternParser(TokenCursor):
 
     def _with_ampersands(self, begin: int, colons: list[int]) -> str:
         """Return the label expression's text with ``&`` for its inner colons, as a suggestion."""
-        text, at = "", self.starts[begin]
+        text = ""
+        at = self.starts[begin]
         for colon in colons:
             text += self.tokens.text[at : self.starts[colon]] + "&"
             at = self.ends[colon]
@@ -289,7 +291,8 @@ class PatternParser(TokenCursor):
         if advice := _OF_KUZU.get(self.values[self.at].upper()):
             self.error(f"Write this before the pattern instead: {advice}")
         if self.accept_word("BFS"):
-            bounds, most = self._bounds(), self._bound_as_parameter()
+            bounds = self._bounds()
+            most = self._bound_as_parameter()
             self._before_lambda = self._properties()
             return bounds, _at_most(self._lambda("a filter", 3), most), PathSearch("one")
         for word, kind in _WEIGHTED.items():
@@ -302,7 +305,8 @@ class PatternParser(TokenCursor):
                 self.fail("a number")
             self._paths_wanted = limit
             return (low or 1, high), None, None
-        bounds, most = self._bounds(), self._bound_as_parameter()
+        bounds = self._bounds()
+        most = self._bound_as_parameter()
         return bounds, _at_most(self._lambda("a filter", 3), most), None
 
     def _bound_as_parameter(self) -> Parameter | None:
@@ -361,7 +365,8 @@ class PatternParser(TokenCursor):
             self.fail(*(["','"] if len(names) < variables_max else []), "'|'")
         if self.kinds[self.at] == "WHERE" and self.begins_operand(self.at + 1):  # as in Kuzu
             self.error("Leave WHERE out: write (r, n | condition)")
-        separator, self.separator = self.separator, None
+        separator = self.separator
+        self.separator = None
         self.deeper(2)
         body = self.climb(1)
         self.depth -= 2
@@ -384,7 +389,8 @@ class PatternParser(TokenCursor):
             test = self.labels()
             names = names_of(test, "&")
             if names is not None:
-                labels, test = names, None
+                labels = names
+                test = None
         properties = self._properties()
         where = self.where_inside()
         if self.kinds[self.at] != ")":
@@ -397,7 +403,8 @@ class PatternParser(TokenCursor):
 
         A reserved word counts as the variable only if one of the tokens ``inside`` follows it.
         """
-        kind, follows = self.kinds[self.at], self.kinds[self.at + 1]
+        kind = self.kinds[self.at]
+        follows = self.kinds[self.at + 1]
         if kind in RESERVED:
             # ``(IS A)`` and ``(WHERE {a: 1}.a = 1)`` have no variable.
             begins = kind in ("IS", "WHERE") and follows not in (")", "]", ":")
@@ -434,7 +441,8 @@ class PatternParser(TokenCursor):
             return None
         if not self.depth:
             return self.expression()
-        separator, self.separator = self.separator, None
+        separator = self.separator
+        self.separator = None
         # The pattern around this predicate also uses stack, so it counts towards the depth limit.
         self.deeper(2)
         predicate = self.climb(1)
@@ -474,7 +482,8 @@ class PatternParser(TokenCursor):
                 test = self.labels(TYPE)
                 names = names_of(test, "|")
                 if names is not None:
-                    types, test = names, None
+                    types = names
+                    test = None
             if self.kinds[self.at] == "*":
                 self._before_lambda = None
                 hops, condition, search = self.hops_and_search()
@@ -672,7 +681,8 @@ class PatternParser(TokenCursor):
 
     def _path_inside(self) -> bool:
         """Whether the next token is a ``(`` that opens a path rather than a node."""
-        kinds, at = self.kinds, self.at + 1
+        kinds = self.kinds
+        at = self.at + 1
         if not self._open():
             return False
         return kinds[at] == "(" or (kinds[at] in ANY_NAMES and kinds[at + 1] == "=")

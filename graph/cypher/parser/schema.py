@@ -63,7 +63,8 @@ _DUMP: Final = ["DUMP", "DATABASE"]  # as in Memgraph
 
 def read_schema_command(parser: Parser, mode: s.Mode) -> s.SchemaCommand | s.ShowCommand | None:
     """Parse a schema or SHOW command if one is next."""
-    kind, follows = parser.kinds[parser.at], parser.kinds[parser.at + 1]
+    kind = parser.kinds[parser.at]
+    follows = parser.kinds[parser.at + 1]
     if kind == "CREATE" and follows != "(" and parser.kinds[parser.at + 2] != "=":
         if follows == "CONSTRAINT":
             parser.at += 2
@@ -232,10 +233,12 @@ def _lookup(parser: Parser) -> str:
     parser.accept_word("EACH")
     call = parser.expression()
     if path.singles:
-        entity, function = "relationship", "type"
+        entity = "relationship"
+        function = "type"
         variable = path.singles[0].variable
     else:
-        entity, function = "node", "labels"
+        entity = "node"
+        function = "labels"
         variable = path.nodes[0].variable
     if not (
         isinstance(call, s.FunctionCall)
@@ -523,7 +526,8 @@ def _parameter(parser: Parser) -> s.Parameter | None:
 
 
 def _optional_name(parser: Parser) -> str | s.Parameter | None:
-    kind, follows = parser.kinds[parser.at], parser.kinds[parser.at + 1]
+    kind = parser.kinds[parser.at]
+    follows = parser.kinds[parser.at + 1]
     if (kind in ("FOR", "ON") and follows == "(") or (kind == "IF" and follows == "NOT"):
         return None
     return parser.name("a name") if kind in ANY_NAMES else _parameter(parser)
@@ -562,7 +566,8 @@ def _entities(parser: Parser) -> tuple[str, str, tuple[str, ...]]:
     """Parse ``(n:A|B)`` or ``()-[r:R|S]-()``; return the entity kind, variable and names."""
     at = parser.at
     path = parser.path()
-    nodes, relationships = path.nodes, path.relationships
+    nodes = path.nodes
+    relationships = path.relationships
     relationship = relationships[0] if len(relationships) == 1 else None
     if isinstance(relationship, s.RelationshipPattern):
         bare = all(n == s.NodePattern(None, (), None) for n in nodes)

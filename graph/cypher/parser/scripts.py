@@ -69,14 +69,16 @@ class ScriptReader:
         self.__init__()  # type: ignore[misc]
 
     def _read(self, last: bool) -> Iterator[ScriptStatement]:
-        text, position = self._text, self._position
+        text = self._text
+        position = self._position
         self._enough = 0
         while True:
             if self._begin >= 0:
                 position = _dull_end(text, position)
             match = TOKEN_PATTERN.match(text, position)
             assert match is not None and match.lastgroup is not None
-            group, end = match.lastgroup, match.end()
+            group = match.lastgroup
+            end = match.end()
             start = match.start(group)
             if group == "end":
                 break
@@ -86,7 +88,8 @@ class ScriptReader:
             is_open = group == "bad" and (text[start] in _QUOTES or text.startswith("/*", start))
             if text[start] in "'\"" and _follows_s(text, start):
                 interpolated = _interpolated_end(text, start)
-                is_open, end = interpolated is None, interpolated or end
+                is_open = interpolated is None
+                end = interpolated or end
             if is_open:
                 if last:  # Treat the rest as a statement, so that the database reports the error.
                     self._begin = start if self._begin < 0 else self._begin
@@ -125,7 +128,8 @@ class ScriptReader:
     def _line_of(self, offset: int) -> int:
         before, line = self._counted
         if offset < before:
-            before, line = 0, self._line
+            before = 0
+            line = self._line
         line += self._text.count("\n", before, offset)
         self._counted = (offset, line)
         return line
@@ -163,7 +167,8 @@ def _follows_s(text: str, start: int) -> bool:
 
 def _interpolated_end(text: str, start: int) -> int | None:
     """The end of the interpolated string whose quote is at ``start``; None if it is not closed."""
-    quote, position = text[start], start + 1
+    quote = text[start]
+    position = start + 1
     while position < len(text):
         character = text[position]
         if character == "\\":
@@ -182,11 +187,13 @@ def _interpolated_end(text: str, start: int) -> int | None:
 
 def _braces_end(text: str, start: int) -> int | None:
     """The offset after the brace that closes the one at ``start``; None if it is not closed."""
-    depth, position = 0, start
+    depth = 0
+    position = start
     while True:
         match = TOKEN_PATTERN.match(text, position)
         assert match is not None and match.lastgroup is not None
-        group, position = match.lastgroup, match.end()
+        group = match.lastgroup
+        position = match.end()
         begin = match.start(group)
         if group == "end":
             return None

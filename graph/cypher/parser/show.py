@@ -207,7 +207,8 @@ def shown_rows(
 
 def _names(parser: Parser, what: str) -> tuple[s.Expression, ...]:
     """Parse the optional names of the rows to show: strings, or lists of strings."""
-    at, kind = parser.at, parser.kinds[parser.at]
+    at = parser.at
+    kind = parser.kinds[parser.at]
     if what not in ("settings", *CHOSEN_BY) or kind in (*_ENDS, *_FOLLOWING, "EOF", ";"):
         return ()
     if what == "databases" and kind in ANY_NAMES:

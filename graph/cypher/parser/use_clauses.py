@@ -62,7 +62,8 @@ def _find(text: str) -> UseClauses | None:
         partial = parser.partial
     except CypherError, RecursionError:
         partial = False  # the server will report the mistake
-    pieces, done = [], 0
+    pieces = []
+    done = 0
     for start, stop in sorted(uses):
         pieces += [text[done:start], _NOT_A_LINE_END.sub(" ", text[start:stop])]
         done = stop

@@ -93,7 +93,8 @@ class IndexSeek(FallibleStep):
     @property
     def predicate(self) -> Expression:
         """The predicate that is equivalent to this lookup: ``n.key = value`` for every key."""
-        own, pairs = Variable(self.variable), zip(self.keys, self.values, strict=True)
+        own = Variable(self.variable)
+        pairs = zip(self.keys, self.values, strict=True)
         return joined_by("AND", [Binary("=", Property(own, key), value) for key, value in pairs])
 
 

@@ -96,7 +96,8 @@ def _present(
     """Yield the term with the forbidden link ``number`` added, unless another link implies it."""
 
     def ways(number: int) -> set[tuple[int, ...]]:
-        way, direction = tuple(term.nodes[end] for end in ends[number]), links[number].direction
+        way = tuple(term.nodes[end] for end in ends[number])
+        direction = links[number].direction
         if direction is Direction.BOTH:
             return {way, way[::-1]}
         return {way if direction is Direction.OUT else way[::-1]}
@@ -122,7 +123,8 @@ def _same_link(
     if common_types([links[number] for number in members]) == ():
         return
     (a, b), (c, d) = ends[one], ends[other]
-    straight, crossed = ((a, c), (b, d)), ((a, d), (b, c))
+    straight = ((a, c), (b, d))
+    crossed = ((a, d), (b, c))
     for pairs, sign in ((straight, 1), (crossed, 1), (straight + crossed, -1)):
         nodes = _united(term.nodes, *pairs)
         starts = {

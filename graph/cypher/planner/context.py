@@ -354,7 +354,8 @@ class PlannerContext:
         return self._column(plan, inner, "exists" if is_test else "count")
 
     def _column(self, plan: p.Plan, inner: p.Plan, *how: str) -> tuple[p.Plan, s.Variable]:
-        row, name = self.fresh("row"), self.fresh("v")
+        row = self.fresh("row")
+        name = self.fresh("v")
         return p.RollUp(plan, inner, row, name, *how, rows=plan.rows), s.Variable(name)
 
     def _collected(
@@ -368,10 +369,13 @@ class PlannerContext:
     ) -> tuple[p.Plan, s.Case]:
         """Plan a list comprehension that contains a pattern: unwind, filter, and collect again."""
         plan, source = self.lift(plan, node.source, scope)
-        item, held = node.variable, s.Variable(self.fresh("l"))
-        test, value = node.predicate, node.projection
+        item = node.variable
+        held = s.Variable(self.fresh("l"))
+        test = node.predicate
+        value = node.projection
         inner: p.Plan = p.Unwind(p.Argument(), held, item, rows=10.0)
-        plan, scope = extended(plan, {held.name: source}), {**scope, item: None}
+        plan = extended(plan, {held.name: source})
+        scope = {**scope, item: None}
         with self.for_each_row(plan):
             inner = p.Filter(*self.lift(inner, test, scope), rows=5.0) if test else inner
             plan, listed = self._collected(plan, (inner, scope), value or s.Variable(item))

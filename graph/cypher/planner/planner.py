@@ -120,7 +120,8 @@ def _plan_operators(
         lost = {n: k for n, k in imported.items() if n not in scope and last_reads.get(n, 0) >= at}
         is_join = isinstance(operator, (logical.MultiJoin, logical.PatternJoin))
         if lost and (is_join or not operator.reads.isdisjoint(lost)):
-            plan, scope = p.Recall(plan, tuple(lost), rows=plan.rows), lost | scope
+            plan = p.Recall(plan, tuple(lost), rows=plan.rows)
+            scope = lost | scope
         if isinstance(operator, (logical.MultiJoin, logical.RecursiveJoin)):
             names = _distinct_reads(operators[at + 1 : at + 3])
             context.distinct_ends.update(names if len(names) == 1 else ())
@@ -266,7 +267,8 @@ def _join(
     rows: float | None,
 ) -> Planned:
     """Plan an inner join. ``rows`` estimates its input, or is None if that has no variables."""
-    clause, apart = join.match, None
+    clause = join.match
+    apart = None
     if rows is not None and isinstance(join, logical.RecursiveJoin):
         apart = apart_from_rows(clause, scope.keys(), rows)
     if apart is None:
@@ -274,7 +276,8 @@ def _join(
     own, later = apart
     paths, found = plan_pattern(context, p.Argument(), clause.patterns, all_of(own), {})
     # A subquery without imports runs only once, unless its result is too large to be cached.
-    plan, scope = applied(context, plan, paths, {}, found), scope | found
+    plan = applied(context, plan, paths, {}, found)
+    scope = scope | found
     return context.filtered(plan, later, scope), scope
 
 
@@ -319,7 +322,8 @@ def _mutation(
 
 
 def _call(context: PlannerContext, plan: p.Plan, call: s.CallProcedure, scope: Scope) -> Planned:
-    procedure, yields = find_procedure(context.procedures, call.name), call.yields or ()
+    procedure = find_procedure(context.procedures, call.name)
+    yields = call.yields or ()
     step = p.WritingCall if procedure.writes else p.ProcedureCall
 
     def plan_on(plan: p.Plan) -> Planned:

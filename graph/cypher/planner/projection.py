@@ -72,7 +72,8 @@ def _merged(context: PlannerContext, scope: Scope) -> Scope:
 def _sorted(
     context: PlannerContext, plan: p.Plan, order: tuple[s.SortItem, ...], scope: Scope
 ) -> p.Plan:
-    columns, added = [], {}
+    columns = []
+    added = {}
     for key in order:
         if isinstance(key.expression, s.Variable):
             name = key.expression.name

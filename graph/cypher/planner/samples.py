@@ -27,7 +27,8 @@ _ENDS_MIN = 64  # randomized: 1..16
 _ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
 _ARRIVALS_MAX = 256
 # The sample size for a property, and for a property that may have large values.
-_VALUES_MAX, _LARGE_MAX = 255, 16
+_VALUES_MAX = 255
+_LARGE_MAX = 16
 # The sample size for a user with read restrictions. It is the same for all properties, so that
 # estimates do not reveal whether a hidden value is large.
 _RESTRICTED_MAX = 64
@@ -39,7 +40,9 @@ _UNSEEN_VALUES = 10.0
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 # Relationships are sampled in at most ``_RUNS`` runs of ``_RUN_IDS`` consecutive ids. The runs are
 # spaced so that about ``_RUNS_WANTED`` of them have the wanted types.
-_RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
+_RUN_IDS = 32
+_RUNS = 128
+_RUNS_WANTED = 8
 # Samples are cached only for graphs with at least ``_KEPT_RELATIONSHIPS_MIN`` relationships. The
 # other two constants limit the cached arrays and numbers. A cache that exceeds one is discarded.
 _KEPT_RELATIONSHIPS_MIN = 10_000  # randomized: 0..16
@@ -110,9 +113,11 @@ class Sample:
     __slots__ = ("_degrees", "_known", "_nodes", "_root", "_values")
 
     def __init__(self, root: GraphReads) -> None:
-        self._root, self._nodes = root, dict[str | None, IntArray]()
+        self._root = root
+        self._nodes = dict[str | None, IntArray]()
         self._values: dict[tuple[str, str | None, str], tuple[float, float]] = {}
-        self._known, self._degrees = _known_of(root), dict[Way, IntArray]()
+        self._known = _known_of(root)
+        self._degrees = dict[Way, IntArray]()
 
     def degree(self, label: str | None, types: tuple[str, ...], direction: str) -> float:
         """Estimate the average degree of the nodes with a label.
@@ -181,7 +186,8 @@ class Sample:
 
     def _relationships(self, types: tuple[str, ...]) -> IntArray:
         """Sample relationships of ``types`` in short runs of ids, since a scan could take long."""
-        root, counts = self._root, counts_of(self._root)
+        root = self._root
+        counts = counts_of(self._root)
         count = sum(map(counts.type_count, types))
         if count < max(_ENDS_MIN, counts.relationship_count // _RUNS):
             return np.zeros(0, np.int64)
@@ -216,7 +222,8 @@ class Sample:
     def _ends(self, way: Way) -> IntArray:
         """Expand the sampled nodes, and return at most ``_RELATIONSHIPS_MAX`` of the neighbours."""
         degrees = self._degrees_along(way)
-        nodes, totals = self._of(way[0])[degrees > 0], degrees[degrees > 0].cumsum()
+        nodes = self._of(way[0])[degrees > 0]
+        totals = degrees[degrees > 0].cumsum()
         if not len(nodes):
             return nodes
         few = nodes[: int(np.searchsorted(totals, _RELATIONSHIPS_MAX)) + 1]
@@ -236,7 +243,8 @@ class Sample:
 
     def few_values(self, entity: str, label: str | None, key: str) -> bool:
         """Whether the property ``key`` has few distinct values in a sample of a label or type."""
-        is_node, root = entity == "node", self._root
+        is_node = entity == "node"
+        root = self._root
         ids = self._of(label) if is_node else root.scan_relationships(label, 0, _NODES_MAX)[0]
         counts = self._value_counts(ids, key, is_node)
         return len(counts) * _COMMON_ROWS <= sum(counts)
@@ -269,13 +277,17 @@ class Sample:
 
         The sample is smaller if the property ``key`` may have large values.
         """
-        counts, is_node = counts_of(self._root), entity == "node"
+        counts = counts_of(self._root)
+        is_node = entity == "node"
         if label is None:
-            ids, total = self._of(None), counts.node_count
+            ids = self._of(None)
+            total = counts.node_count
         elif is_node:
-            ids, total = self._of(label), counts.label_count(label)
+            ids = self._of(label)
+            total = counts.label_count(label)
         else:
-            ids, total = self._relationships((label,)), counts.type_count(label)
+            ids = self._relationships((label,))
+            total = counts.type_count(label)
         size = _LARGE_MAX if self._root.may_be_large(key, of_nodes=is_node) else _VALUES_MAX
         if self._root.restrictions is not None:
             size = _RESTRICTED_MAX
@@ -315,7 +327,8 @@ def _distinct(counts: list[int], sampled: float) -> float:
 
     The values that occur once indicate how many were missed (Haas and Stokes 1998, Duj1).
     """
-    held, once = sum(counts), counts.count(1)
+    held = sum(counts)
+    once = counts.count(1)
     return held * len(counts) / (held - once + once * sampled) if held else _UNSEEN_VALUES
 
 

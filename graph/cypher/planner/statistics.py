@@ -96,8 +96,10 @@ def graph_magnitude(root: GraphReads, counted: tuple[Counted, ...]) -> Hashable:
     labels may be distributed quite differently, and a bad plan would be expensive. For the same
     reason, the result for a large graph includes the size of each label and type in ``counted``.
     """
-    nodes, relationships = root.node_count, root.relationship_count
-    owner, sizes = "", 0
+    nodes = root.node_count
+    relationships = root.relationship_count
+    owner = ""
+    sizes = 0
     if nodes + relationships > _SHARED_PLANS_ENTITIES_MAX:
         owner = root.database
         for is_label, name in counted:

@@ -36,7 +36,8 @@ def plan_call(context: PlannerContext, plan: p.Plan, join: DependentJoin, scope:
         ]
     inner, _, found = united(parts, distinct=join.distinct, in_order=True)
     if branches[0].columns is not None:
-        step, scope = applied(context, plan, inner, imports, found), scope | found
+        step = applied(context, plan, inner, imports, found)
+        scope = scope | found
         plan = replace(step, optional=join.optional, rows=max(step.rows, 1.0))
     else:
         plan = applied(context, plan, inner, imports, None)
@@ -53,7 +54,8 @@ def applied(
 
     If ``found`` is None, the rows of ``plan`` pass through unchanged.
     """
-    ids, changes = (Kind.NODE, Kind.RELATIONSHIP), writes(inner)
+    ids = (Kind.NODE, Kind.RELATIONSHIP)
+    changes = writes(inner)
     names = tuple((n, int(k if k and k in ids else Kind.OBJECT)) for n, k in (found or {}).items())
     step = p.Apply(plan, inner, context.fresh("row"), tuple(seen), names, unit=found is None)
     rows = plan.rows if step.unit else plan.rows * inner.rows

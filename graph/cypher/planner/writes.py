@@ -44,11 +44,13 @@ class _Created:
             names.append(name)
         edges: list[str] = []
         for position, relationship in enumerate(pattern.singles):
-            source, target = names[position], names[position + 1]
+            source = names[position]
+            target = names[position + 1]
             if relationship.direction is s.Direction.IN:
                 source, target = target, source
             name = relationship.variable or self.context.fresh("r")
-            test, kind = relationship.test, "".join(relationship.types)
+            test = relationship.test
+            kind = "".join(relationship.types)
             given = test.names if isinstance(test, s.DynamicLabels) else None
             self.relationships.append(
                 p.CreateRelationship(name, kind, source, target, relationship.properties, given)
@@ -221,7 +223,8 @@ def _merge_steps(context: PlannerContext, clause: s.Merge, scope: Scope, plan: p
     on_create = with_nested_updates(map(_update_item, clause.on_create), created.scope)
     on_match = with_nested_updates(map(_update_item, clause.on_match), created.scope)
     bound = tuple(sorted(scope.keys() & {node.variable for node in pattern.nodes}))
-    new, row = (tuple(created.nodes), tuple(created.relationships)), context.fresh("row")
+    new = (tuple(created.nodes), tuple(created.relationships))
+    row = context.fresh("row")
     undirected = any(r.direction is s.Direction.BOTH for r in pattern.singles)
     merge = p.Merge(plan, match, row, *new, None, on_create, on_match, bound, undirected=undirected)
     way = _FAST_WAYS.get((len(merge.nodes), len(merge.relationships)), "")

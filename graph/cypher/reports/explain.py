@@ -133,7 +133,8 @@ def _operators(
     stack: list[tuple[p.Plan, tuple[p.Plan, ...], list[dict[str, Any]]]] = [(plan, (), top)]
     while stack:
         node, earlier, siblings = stack.pop()
-        measured, has_run = Measured(), False
+        measured = Measured()
+        has_run = False
         # These steps are not shown. Their measurements are added to the step below them.
         while isinstance(node, (p.Prune, p.Stages, p.PreviousStage)):
             has_run |= _add(measured, profile, numbers[id(node)])

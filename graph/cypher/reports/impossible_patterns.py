@@ -34,7 +34,8 @@ def _cleared(schema: Schema) -> set[int]:
 
 def impossible_patterns(shape: Shape, root: GraphReads) -> list[Remark]:
     """A remark for each relationship pattern of a statement that cannot match."""
-    cleared, key = _cleared(root.schema), hash((shape.text, root.restrictions))
+    cleared = _cleared(root.schema)
+    key = hash((shape.text, root.restrictions))
     if key in cleared or not (shape.text and isinstance(shape.statement, s.Query)):
         return []
     found = [
@@ -85,10 +86,12 @@ def _reason(root: GraphReads, hop: _Hop) -> str:
         return ""
     if step.direction is s.Direction.IN:
         source, target = target, source
-    declared, is_reversed = [], False
+    declared = []
+    is_reversed = False
     for name in step.types:
         ends = {rule.kind: rule.type for rule in root.constraints_on(RELATIONSHIP, name)}
-        start, end = ends.get(SOURCE, ""), ends.get(TARGET, "")
+        start = ends.get(SOURCE, "")
+        end = ends.get(TARGET, "")
         if _may_have(root, source, start) and _may_have(root, target, end):
             return ""
         is_reversed |= _may_have(root, target, start) and _may_have(root, source, end)

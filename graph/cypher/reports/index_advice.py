@@ -56,7 +56,8 @@ class AdvisedIndex(NamedTuple):
         return any((i.entity, i.label, i.properties, i.kind == TEXT) == wanted for i in indexes)
 
     def __str__(self) -> str:
-        label, key = cypher_name(self.label), cypher_name(self.key)
+        label = cypher_name(self.label)
+        key = cypher_name(self.key)
         index = "TEXT INDEX" if self.kind == TEXT else "INDEX"
         if self.entity == "node":
             return f"CREATE {index} FOR (n:{label}) ON (n.{key})"
@@ -80,7 +81,8 @@ def advised_indexes(shape: Shape, root: GraphReads) -> tuple[AdvisedIndex, ...]:
         return ()
     if not may_need_index(shape.executable(root).plan):
         return ()
-    actual, tokens = statistics_of(root), tokenize(shape.text)
+    actual = statistics_of(root)
+    tokens = tokenize(shape.text)
     names = [
         value
         for at, (kind, value) in enumerate(zip(tokens.kinds, tokens.values, strict=True))
@@ -135,13 +137,15 @@ def _imagined(
     if count < _ENTITIES_MIN:
         return
     if entity == "node":
-        ids, read = root.some_nodes(label, _SAMPLE_ROWS), root.node_property
+        ids = root.some_nodes(label, _SAMPLE_ROWS)
+        read = root.node_property
     else:
         ids = root.scan_relationships(label, 0, _SAMPLE_ROWS)[0][:_SAMPLE_ROWS]
         read = root.relationship_property
     for key in keys:
         counts = value_counts(read(ids, key))
-        different, held = len(counts), sum(counts)
+        different = len(counts)
+        held = sum(counts)
         if different >= _DISTINCT_MIN:
             size = count * held / len(ids)
             # If most sampled values repeat, assume that the sample has seen all distinct values.

@@ -75,7 +75,8 @@ _BEFORE_NAMES: Final = frozenset(":|&!.{,(") | {"IS"}
 
 def _place(remark: Remark, key: str, text: str) -> Position:
     """Map the position of a remark in the normalised ``key`` to the client's ``text``."""
-    number, before = None, ""
+    number = None
+    before = ""
     for at, (start, token) in enumerate(placed_tokens(key)):
         if start >= remark.position:
             if remark.kind not in _IS_KNOWN:

@@ -51,7 +51,8 @@ def length_warnings(
                 info = index.info
                 if not isinstance(index, VectorIndex) or not index.dimensions or info.name in found:
                     continue
-                key, wanted = info.properties[0], int(index.dimensions)
+                key = info.properties[0]
+                wanted = int(index.dimensions)
                 for owner in _suspects(step, key, wanted):
                     if set(info.labels).isdisjoint(_names(graph, info.entity, owner)):
                         continue

@@ -58,7 +58,8 @@ def _pruned(plan: p.Plan, needed: Names) -> tuple[p.Plan, Names]:
         parts: list[p.Plan] = []
         for part in reversed(first.parts):
             pruned, below = _pruned(part, needed)
-            parts, needed = [_only(pruned, needed), *parts], below
+            parts = [_only(pruned, needed), *parts]
+            needed = below
         first = replace(first, parts=tuple(parts))
     else:
         first = _pruned_inside(first, needed)

@@ -183,7 +183,8 @@ class _Rewriter:
 
     def _without_optional(self, plan: p.Aggregation) -> p.Aggregation:
         """Replace an OPTIONAL MATCH whose rows are only counted by a sum of per-row counts."""
-        step, found = plan.input, self._fresh("found")
+        step = plan.input
+        found = self._fresh("found")
         if not isinstance(step, p.Optional) or is_random_step(plan) or is_random_step(step):
             return plan
         names = {name for name in bound_by(step) if _marked(step.inner, name, "") is step.inner}
@@ -266,7 +267,8 @@ class _Rewriter:
         orders = {type(step) for step in steps(top) if sorts(step)}
         is_given = any(isinstance(n, (p.Unwind, p.ProcedureCall)) for n in (*steps(top), *chain))
         paying = place._replace(rows=0.0) if p.IndexRange in orders else place
-        rows, at = self._weighted_leaf(top, needed, counts, place), 0
+        rows = self._weighted_leaf(top, needed, counts, place)
+        at = 0
         while at < len(chain):
             reader = None if rows.weight else reader
             asked = _ChainRequirements(needs[at:], reader, bool(orders), is_given, self._statistics)
@@ -333,9 +335,11 @@ class _Rewriter:
         inner = self.visit(inner, _OuterRows(0.0, True))
         if weight != rows.weight:
             inner = p.Extend(inner, ((weight or "", s.Literal(1)),), rows=inner.rows)
-        tested, parts = [], []
+        tested = []
+        parts = []
         for node, own in run.parts.items():
-            row, inside = self._fresh("place"), _OuterRows(place.rows, True)
+            row = self._fresh("place")
+            inside = _OuterRows(place.rows, True)
             part = self._weighted(_stacked(own, None), frozenset((row,)), counts, inside)
             tested.append(p.NodePlan(node, row, part.weight))
             parts.append(part.plan)
@@ -368,7 +372,8 @@ def _longest_run(
     """Return the longest prefix of ``chain`` that forms a pattern worth counting, if any."""
     if not isinstance(chain[0], (p.Expand, p.RelationshipScan, p.IndexSeek)):
         return None
-    gathered, longest = CountedPatternBuilder(), None
+    gathered = CountedPatternBuilder()
+    longest = None
     for length, step in enumerate(chain, 1):
         if not gathered.take(step):
             return None if _is_join(step, gathered) else longest
@@ -398,7 +403,8 @@ def _run_of(
     place: _OuterRows,
 ) -> _PatternSteps | None:
     """Plan the count for the steps ``run``. Return None if that is impossible or does not pay."""
-    pattern, needed = gathered.pattern(), asked.needs[len(run) - 1]
+    pattern = gathered.pattern()
+    needed = asked.needs[len(run) - 1]
     if pattern is None:
         return None
     links = [link for link in pattern.links if link.relationship in needed]
@@ -425,7 +431,8 @@ def _run_of(
     measurables: Names = frozenset()
     if asked.reader is not None and len(run) == len(asked.needs):
         measurables = measurable(asked.reader, pattern, is_tree=is_tree)
-    kept, anchored = tuple(sorted(needed - gathered.columns)), gathered.anchor is not None
+    kept = tuple(sorted(needed - gathered.columns))
+    anchored = gathered.anchor is not None
     is_apart = bool(kept) or asked.is_sorted or (place.is_inner and anchored)
     is_apart = is_apart or (asked.is_given and gathered.anchor in needed - measurables)
     if not anchored and (is_apart or not isinstance(run[0], p.RelationshipScan)):
@@ -442,7 +449,8 @@ def _run_of(
     if _lists_last_link(listed[-1], axes, asked.statistics, work * place.rows):
         return None
     outputs = tuple(name for name in pattern.nodes if name in needed & axes)
-    given, rows = run[0].input, run[-1].rows if axes else 1.0
+    given = run[0].input
+    rows = run[-1].rows if axes else 1.0
     rows_min = int(fixed * given.rows / work) if anchored and fixed else 0
     shape = p.CountMatches(
         given, given, pattern, anchored, outputs, kept, is_apart, rows_min, rows=rows
@@ -483,13 +491,16 @@ def _as_degree(gathered: CountedPatternBuilder, first: p.Step, needed: Names) ->
     """
     link, *others = gathered.links
     looked_at = needed | {*gathered.parts, *(node for node, _ in gathered.labels)}
-    source, target, direction = link.source, link.target, link.direction
+    source = link.source
+    target = link.target
+    direction = link.direction
     if target in looked_at and gathered.anchor is None:
         source, target, direction = target, source, flipped(direction)
     if others or gathered.unequal or link.role != "each" or target in {*looked_at, source}:
         return None
     nodes: p.Plan = first.input
-    labels, tests = [label for _, label in gathered.labels], gathered.parts.get(source, [])
+    labels = [label for _, label in gathered.labels]
+    tests = gathered.parts.get(source, [])
     if isinstance(first, p.RelationshipScan):
         may_move = all(type(t) is p.Filter and t.timing is p.Timing.WRITTEN for t in tests)
         if not 0 < first.nodes <= first.rows or not may_move:
@@ -509,7 +520,8 @@ def _of_degree(step: p.RollUp | p.SemiApply, degree: p.Degree) -> p.Plan:
     """Replace a step whose inner plan is a single ``Degree`` by steps without an inner plan."""
     if isinstance(step, p.SemiApply) and not step.negated:
         return degree
-    count, degree = s.Variable(degree.name), replace(degree, every=True)
+    count = s.Variable(degree.name)
+    degree = replace(degree, every=True)
     if isinstance(step, p.SemiApply):
         return p.Filter(degree, s.Binary("=", count, s.Literal(0)), rows=step.rows)
     if step.mode == "count":

@@ -53,7 +53,9 @@ class CountedPatternBuilder:
         """Return the pattern with its links in traversal order; None if empty or disconnected."""
         if not self.links:
             return None
-        reached, left, links = {self.anchor or self.links[0].source}, [*self.links], []
+        reached = {self.anchor or self.links[0].source}
+        left = [*self.links]
+        links = []
         while ready := [link for link in left if _can_follow(link, reached)]:
             left.remove(link := ready[0])
             link = link if link.source in reached else turned(link)
@@ -118,8 +120,10 @@ class CountedPatternBuilder:
 
     def _link(self, step: p.Expand) -> p.Link:
         unnamed = f"{p.HIDDEN}link{len(self.links)}"
-        relationship, target = step.relationship or unnamed, step.target or f"{unnamed}end"
-        types, others = step.types, step.distinct_from
+        relationship = step.relationship or unnamed
+        target = step.target or f"{unnamed}end"
+        types = step.types
+        others = step.distinct_from
         return p.Link(step.source, relationship, target, types, step.direction, others)
 
     def _filter(self, test: Expression) -> bool:

@@ -66,7 +66,8 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Step]) -> p
         replace(step, rows=step.rows / max(below.rows, 1.0)) for step in branch if step not in later
     ]
     inner = p.Aggregation(stacked(each, p.Argument()), (), plan.aggregates)
-    seen, key = argument_names(inner, ()), key_of(below)
+    seen = argument_names(inner, ())
+    key = key_of(below)
     if len(seen) != 1 or (key is not None and key <= seen) or is_random(plan) or writes(plan):
         return None
     # The key must be a node, since other values can be equal but not identical, like 1 and 1.0. The

@@ -146,14 +146,16 @@ class _IndexOrderRule:
         trace = _traced(plan, order, self.statistics if limited else None)
         if trace is None or (not trace.plain and (extreme or not limited)) or has_state(plan):
             return plan, 0
-        leaf, upward = trace.leaf, trace.steps[::-1]
+        leaf = trace.leaf
+        upward = trace.steps[::-1]
         if not self.one_row or not is_single(leaf.input) or writes(leaf.input):
             return plan, 0
         keys = [(property_of(leaf.variable, v) if v else None, down) for v, down in trace.order]
         # The filters right above the leaf show which variables are bound before it.
         filters = takewhile(lambda step: isinstance(step, p.Filter), upward)
         tests = tuple(test for step in filters for test in ensured_by(step))
-        known, distinct = free_variables(tests) - bound_by(leaf), p.Distinct in map(type, upward)
+        known = free_variables(tests) - bound_by(leaf)
+        distinct = p.Distinct in map(type, upward)
         wanted = LeafRequirements(
             keys, _filters(trace.steps), known, limited, not extreme, distinct
         )
@@ -193,7 +195,8 @@ def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace
             continue
         turned = statistics and beginning_at(plan, variable or "", _filters(steps), statistics)
         if turned:
-            plan, statistics = turned, None
+            plan = turned
+            statistics = None
             continue
         order = [(value_below(plan, value), descending) for value, descending in order]
         if _loses_order(plan, subject_of(order[0][0])):

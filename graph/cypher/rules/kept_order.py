@@ -42,7 +42,8 @@ def kept_order(plan: p.Plan, names: tuple[str, ...], ordered: bool) -> p.Plan:
 
 
 def _visit(plan: p.Plan, shows: bool, numbers: Iterator[int], ordered: bool = False) -> p.Plan:
-    chain, shown = chain_of(plan), [shows]
+    chain = chain_of(plan)
+    shown = [shows]
     for step in chain[:0:-1]:
         shown.append(_shows_below(step, shown[-1]))
     is_sorted = ordered

@@ -92,7 +92,8 @@ def _lengths_first(step: p.Project, path: p.BuildPath, lists: set[str]) -> p.Pla
 
 def _lists_among(path: p.BuildPath) -> set[str] | None:
     """Return the path's relationship columns that hold lists, or None if that is not known."""
-    unknown, lists = set(path.relationships), set()
+    unknown = set(path.relationships)
+    lists = set()
     for step in reversed(chain_of(path.input)):
         found = unknown & bound_by(step)
         if isinstance(step, (p.VariableExpand, p.Repeat)):
@@ -133,7 +134,8 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
 
 def _by_parts(fold: Reduce, path: p.BuildPath, lists: set[str]) -> Expression:
     """Split a ``reduce`` over a path's relationships into nested ones, one per part of the path."""
-    total, value = Variable(fold.accumulator), fold.initial
+    total = Variable(fold.accumulator)
+    value = fold.initial
     is_plain = isinstance(fold.body, Binary) and total in (fold.body.left, fold.body.right)
     if (
         not is_plain

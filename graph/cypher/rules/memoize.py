@@ -120,7 +120,8 @@ class _ChainPrefix:
             for left, right in equal_sides(test):
                 is_apart = not free_variables(left) & self.bound
                 if is_apart and set() < free_variables(right) <= self.bound:
-                    work, rows = self.work + self.rows, self.rows * share
+                    work = self.work + self.rows
+                    rows = self.rows * share
                     return replace(branch, equal=(left, right), work=work, rows=rows)
         return branch
 
@@ -163,8 +164,11 @@ class _MemoizeRule:
             parts = (self.visit(part, bound_by(first), key) for part in first.parts)
             first = replace(first, parts=tuple(parts))
         firsts = [at for at, step in enumerate(chain) if isinstance(step, _FIRST)]
-        is_inner, key = key != frozenset(), key if isinstance(first, p.Argument) else None
-        singles, at = frozenset[str](), 0  # the columns that hold one relationship
+        is_inner = key != frozenset()
+        key = key if isinstance(first, p.Argument) else None
+        # The columns that hold one relationship.
+        singles = frozenset[str]()
+        at = 0
         while firsts and at <= firsts[-1]:
             branch = self._branch(chain[at : at + _STEPS_MAX], key, constants, singles)
             taken = chain[at : at + (branch.length if branch else 1)]
@@ -203,7 +207,8 @@ class _MemoizeRule:
         keys -= singles.intersection(first.distinct_from if isinstance(first, p.Expand) else ())
         if not keys or (key is not None and key <= keys):
             return None
-        branch, found = _ChainPrefix(keys), []
+        branch = _ChainPrefix(keys)
+        found = []
         for step in chain:
             if (longer := self._longer(branch, step, constants, singles)) is None:
                 break
@@ -277,8 +282,10 @@ class _MemoizeRule:
         inner = self.visit(
             stacked(inside, p.Argument(rows=below.rows)), names, own, branch.keys - own
         )
-        keys, added = tuple(sorted(branch.keys)), tuple(sorted(names))
-        row, rows = self._fresh("row"), last.rows
+        keys = tuple(sorted(branch.keys))
+        added = tuple(sorted(names))
+        row = self._fresh("row")
+        rows = last.rows
         plan: p.Plan = p.Memoize(below, inner, row, keys, added, branch.equal, rows=rows)
         for test in branch.outside:
             plan = p.Filter(plan, test, rows=rows)

@@ -61,7 +61,8 @@ def ordered_access(
     if isinstance(leaf, p.RelationshipScan):
         if len(leaf.types) != 1 or leaf.source == leaf.target:
             return None
-        entity, label = "relationship", leaf.types[0]
+        entity = "relationship"
+        label = leaf.types[0]
     else:
         entity = "node" if isinstance(leaf, p.NodeLabelScan) else leaf.entity
         label = leaf.label
@@ -100,7 +101,8 @@ def _branches(tests: Conditions, keys: Sequence[str]) -> tuple[p.KeyRange, ...]:
             continue
         found = [branch(*way) for way in ways]
         # ``a >= x AND (a > x OR b > y)``: the second branch only adds rows with ``a = x``.
-        above, below = replace(whole, low_inclusive=False), replace(whole, high_inclusive=False)
+        above = replace(whole, low_inclusive=False)
+        below = replace(whole, high_inclusive=False)
         for bound, strict in ((whole.low, above), (whole.high, below)):
             if bound is not None and strict != whole and strict in found:
                 tie = s.Binary("=", property_at(tests.variable, keys[len(whole.equal)]), bound)
@@ -115,7 +117,8 @@ def _alternatives(test: s.Expression) -> list[list[s.Expression]]:
     """Convert a predicate to an OR of ANDs, truncated to ``_BRANCHES_MAX + 1`` branches."""
     if not isinstance(test, s.Binary) or test.operator not in ("AND", "OR"):
         return [[test]]
-    left, right = _alternatives(test.left), _alternatives(test.right)
+    left = _alternatives(test.left)
+    right = _alternatives(test.right)
     found = left + right if test.operator == "OR" else [a + b for a in left for b in right]
     return found[: _BRANCHES_MAX + 1]
 
@@ -132,7 +135,8 @@ def _scan(
         if key not in equal:
             if free[used : used + 1] != [key] or (used and down != descending):
                 break
-            used, descending = used + 1, down
+            used = used + 1
+            descending = down
         provided += 1
     present = s.IsNull(property_at(leaf.variable, index.keys[0]), negated=True) in tests.tests
     scan = tests.index_range(leaf.input, label, index.keys)

@@ -79,7 +79,8 @@ def parallel_plan(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     first = _first_scan(chain)
     if first is None or not isinstance(leaf, p.Argument):
         return plan
-    scan, end = chain[first], first + 1
+    scan = chain[first]
+    end = first + 1
     assert isinstance(scan, Scan)
     entity, label = _scanned(scan)
     identities: _Identities = {scan.variable: None} if entity == NODE else {}
@@ -92,7 +93,8 @@ def parallel_plan(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
             unique_keys += [] if None in keys else [*filter(None, keys)][:1]
         elif not _is_row_wise(step):
             break
-        identities, end = identities_after, end + 1
+        identities = identities_after
+        end = end + 1
     if _is_limited(chain[end:]):
         return plan
     below = stacked(chain[: first + 1], leaf)

@@ -37,7 +37,8 @@ def in_two_steps(plan: p.Aggregation, gather: Callable[[p.Plan], p.Plan]) -> p.A
     is_reduced = all(map(takes_weights, plan.aggregates))
     keys = tuple((name, column(value)) for name, value in plan.keys)
     aggregates = tuple(map(merged, plan.aggregates))
-    items, below = tuple(columns.items()), plan.input
+    items = tuple(columns.items())
+    below = plan.input
     if is_reduced:
         first = [replace(a, function="partial_sum") if a.function == "sum" else a for a in first]
         below = p.Aggregation(below, items, tuple(first), rows=plan.rows)

@@ -48,7 +48,8 @@ def beginning_at(
     elif not isinstance(scan, p.AllNodesScan):
         return None
     tests = [step.predicate for step in filters]
-    own, last = bound_by(scan).union(*map(bound_by, edges)), edges[-1]
+    own = bound_by(scan).union(*map(bound_by, edges))
+    last = edges[-1]
     is_tree = all(_may_turn(e) and read_for(e, ()) <= own for e in edges)
     is_wide = all(isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests)
     if not is_tree or not is_wide or is_random(tuple(tests)):

@@ -77,11 +77,15 @@ def _cut(top: p.Plan, steps_max: int) -> p.Plan:
     first, chain = split_chain(top)
     cut_inner = partial(_cut, steps_max=steps_max)
     stages: list[p.Plan] = []
-    below, length, wanted = with_children(first, cut_inner), 0, _STAGE_STEPS
+    below = with_children(first, cut_inner)
+    length = 0
+    wanted = _STAGE_STEPS
     for at, step in enumerate(chain):
         if length >= steps_max or (length >= wanted and not _awaits_limit(chain, at)):
             stages.append(below)
-            below, length, wanted = p.PreviousStage(rows=below.rows), 0, _STAGE_STEPS
+            below = p.PreviousStage(rows=below.rows)
+            length = 0
+            wanted = _STAGE_STEPS
         below = replace(with_inner_plans(step, cut_inner), input=below)
         length += 1
         if isinstance(step, _REDUCING):

@@ -128,7 +128,8 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
     if not isinstance(plan, (p.Limit, p.Top)) or (count := rows_wanted(plan)) is None:
         return plan
     groupings: list[list[Expression | None]] = []  # the keys of each aggregation that was passed
-    found, passed = None, list[p.Step]()
+    found = None
+    passed = list[p.Step]()
     for step, values in _descent(plan, _keeps_groups):
         passed.insert(0, step)
         groupings += [[*map(Variable, dict(step.keys))]] if type(step) is p.Aggregation else []
@@ -151,7 +152,8 @@ def _keeps_groups(step: p.Plan) -> bool:
 
 def rows_wanted(plan: p.Limit | p.Top) -> Expression | None:
     """Return an expression for SKIP + LIMIT, or None unless both are literals or parameters."""
-    limit, skip = plan.limit, plan.skip
+    limit = plan.limit
+    skip = plan.skip
     if limit is None or (isinstance(plan, p.Top) and plan.presorted):
         return None
     if not {type(limit), type(skip or limit)} <= {Literal, Parameter}:

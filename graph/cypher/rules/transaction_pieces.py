@@ -67,11 +67,13 @@ def plan_pieces(
     query: BoundQuery, statistics: Statistics, procedures: Procedures
 ) -> list[PlannedPiece]:
     """Plan and rewrite all pieces of a statement."""
-    pieces, scope = cut(query), Scope()
+    pieces = cut(query)
+    scope = Scope()
     planned: list[tuple[p.Plan, Scope]] = []
     fields: tuple[str, ...] = ()
     for number, piece in enumerate(pieces, 1):
-        context, before = context_of(query, statistics, procedures), scope
+        context = context_of(query, statistics, procedures)
+        before = scope
         # The input rows come from an earlier transaction of this statement, so their nodes and
         # relationships may have been deleted since.
         context.has_deleted = bool(scope)

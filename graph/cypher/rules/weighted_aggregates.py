@@ -49,7 +49,8 @@ def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool)
     ``is_tree`` says that the pattern has no cycle and one term (``plan/terms.py``). Otherwise, only
     sums and counts over relationships qualify.
     """
-    found, others = set[str](), free_variables(tuple(key for _, key in plan.keys))
+    found = set[str]()
+    others = free_variables(tuple(key for _, key in plan.keys))
     for item in plan.aggregates:
         names = free_variables(_measured(item).arguments)
         subject = _subject(names, pattern)
@@ -82,7 +83,8 @@ def with_weights(plan: p.Aggregation, rows: p.Plan, weight: str | None) -> p.Agg
     """
     items = [i if weight is None else _with_weight(i, Variable(weight)) for i in plan.aggregates]
     if isinstance(rows, p.CountMatches):
-        pattern, partials = rows.pattern, list[p.AggregateItem]()
+        pattern = rows.pattern
+        partials = list[p.AggregateItem]()
         hidden = {*pattern.nodes, *(link.relationship for link in pattern.links)} - {*rows.outputs}
         for at, item in enumerate(plan.aggregates):
             if hidden & free_variables(item):

@@ -45,7 +45,8 @@ _REPORT_BYTES = 1 << 20
 _REPORT_CHECKS = 8
 # Rows are not spilled while they are below both 1 / ``_SPILLED_DIVISOR`` of the memory limit and
 # ``_SPILLED_BYTES``.
-_SPILLED_DIVISOR, _SPILLED_BYTES = 64, 4 << 20
+_SPILLED_DIVISOR = 64
+_SPILLED_BYTES = 4 << 20
 # What an algorithm may hold for each node and relationship of its graph, if the limit is no
 # operator's choice. It suffices for a packed projection, and for the algorithms that read in pages.
 _NODE_BYTES = 64
@@ -225,7 +226,8 @@ class Budget:
         self.write_bytes_max = limits.write_bytes_max
         # The writes that are left to the caller; None if it takes none.
         self.write_parts: list[WritePart] | None = [] if limits.may_split else None
-        self._disk, self._disk_bytes_max = limits.temporary_files, limits.disk_bytes_max
+        self._disk = limits.temporary_files
+        self._disk_bytes_max = limits.disk_bytes_max
         self._files: StatementFiles | None = None
         self.may_spill = self._disk is not None and self._disk_bytes_max > 0
         self.reservation: MemoryReservation | None = None
@@ -432,7 +434,8 @@ class Budget:
         before = self._clock, self._deadline
         limit = inf if self._time is None else self._time() + seconds
         if self._time is not None and (self._clock is None or limit < self._deadline):
-            self._clock, self._deadline = self._time, limit
+            self._clock = self._time
+            self._deadline = limit
         try:
             yield
         except LimitError as error:
@@ -501,10 +504,13 @@ class Budget:
 
     def savepoint(self) -> Callable[[], None]:
         """Return a function that releases all that is counted from now on."""
-        used, lent, written = self.used_bytes, self.lent_bytes, self._written
+        used = self.used_bytes
+        lent = self.lent_bytes
+        written = self._written
 
         def go_back() -> None:
-            self.lent_bytes, self._written = lent, written
+            self.lent_bytes = lent
+            self._written = written
             self.release(self.used_bytes - used)
 
         return go_back
@@ -552,7 +558,8 @@ class _NestedMemory:
 
     def resize(self, size_bytes: int, /) -> None:
         if self.outer is not None:
-            more, self.held_bytes = size_bytes - self.held_bytes, size_bytes
+            more = size_bytes - self.held_bytes
+            self.held_bytes = size_bytes
             self.outer._count(more)
 
     def reserve(self, size_bytes: int, /) -> None:

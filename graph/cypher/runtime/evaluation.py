@@ -334,8 +334,10 @@ def counted(values: Iterable[Any], context: Context) -> list[Any]:
     sample of each batch.
     """
     found: list[Any] = []
-    rest, budget = iter(values), context.budget
-    made_bytes, lent = 0, budget.lent_bytes
+    rest = iter(values)
+    budget = context.budget
+    made_bytes = 0
+    lent = budget.lent_bytes
     for size in _piece_sizes(context):
         piece = []
         for value in islice(rest, size):
@@ -453,7 +455,8 @@ def scatter(pieces: Sequence[tuple[IntArray, Vector]], length: int) -> Vector:
             return _scattered_texts(pieces, length)
         pieces = in_buffers
     if length >= NESTED_ROWS_MIN:
-        places, start = np.full(length, -1), 0
+        places = np.full(length, -1)
+        start = 0
         for rows, vector in pieces:
             places[rows] = np.arange(start, start + len(vector))
             start += len(vector)

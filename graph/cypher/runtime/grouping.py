@@ -39,7 +39,8 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 # Up to this many rows, a dictionary is the faster way to remove duplicates.
 _FIRST_ROWS = 512  # randomized: 0..16
 # The approximate bytes per group key: in tables of integers, and in a dictionary.
-_CODED_KEY_BYTES, _KEY_BYTES = 56, 120
+_CODED_KEY_BYTES = 56
+_KEY_BYTES = 120
 # A (group, code) pair is encoded as ``group * width + code``. The width grows with the number of
 # codes while it is at most ``_NARROW_WIDTH``, or while groups times width is at most
 # ``_SMALL_CELLS``. After that it is ``_FULL_WIDTH``, which is enough for any code.
@@ -49,7 +50,8 @@ _FULL_WIDTH = 1 << 31
 # The number of strings decoded in one batch. Other threads can run between batches.
 _DECODED_AT_ONCE = 16_384  # randomized: 1..16
 
-_pack_float, _unpack_bits = Struct("=d").pack, Struct("=q").unpack
+_pack_float = Struct("=d").pack
+_unpack_bits = Struct("=q").unpack
 _NO_CODES: IntArray = np.zeros(0, dtype=np.int64)
 
 
@@ -92,7 +94,8 @@ class _PairCodes:
             self._counter.count = code_count
             return codes, code_count
         if code_count > self._width:
-            before, width = self._width, max(code_count, 2 * self._width)
+            before = self._width
+            width = max(code_count, 2 * self._width)
             if width > _NARROW_WIDTH and width * group_count > _SMALL_CELLS:
                 width = _FULL_WIDTH
             self._width = width
@@ -110,7 +113,8 @@ class _Texts:
     __slots__ = ("_codes", "_counter", "_dictionary")
 
     def __init__(self, first: TextVector) -> None:
-        self._dictionary, self._counter = first.dictionary, Counter()
+        self._dictionary = first.dictionary
+        self._counter = Counter()
         self._codes = IntegerCodes(self._counter)
 
     @property
@@ -217,7 +221,9 @@ class _ListCodes(_Composites):
 
     def __init__(self, first: ListVector) -> None:
         super().__init__(first)
-        self._elements, self._contents, self._seen = _Coder(), Codes(Counter()), Counter()
+        self._elements = _Coder()
+        self._contents = Codes(Counter())
+        self._seen = Counter()
         self._order = IntegerCodes(self._seen)  # renumbers the lists in order of appearance
         self._table: ListTable | None = None
         # For each list in ``_table``: its code plus 1, or 0 if not yet read.
@@ -227,7 +233,8 @@ class _ListCodes(_Composites):
         return isinstance(vector, ListVector)
 
     def _numbers(self, vector: ListVector) -> tuple[IntArray, int]:
-        table, present = vector.table, ~vector.null_mask()
+        table = vector.table
+        present = ~vector.null_mask()
         if table is not self._table:
             self._table, self._known = table, np.zeros(len(table.sizes), np.int64)
         missing = vector.numbers[(self._known.take(vector.numbers) == 0) & present]
@@ -330,7 +337,8 @@ class _Coder:
                 self._decode_source()
             source = self._source = new_source(vector)
             self._decoded = None if source.is_distinct and not self.count else _NO_CODES
-        before, numbers = source.count, source.assign(vector)
+        before = source.count
+        numbers = source.assign(vector)
         if self._decoded is None:
             self._counter.count = source.count
             return numbers
@@ -356,7 +364,8 @@ class _Coder:
         numbers = iter(range(self.count))
         for values in self._source.values():
             self.others.update(zip(map(group_key, values.data.tolist()), numbers, strict=False))
-        self._source, self._decoded = None, _NO_CODES
+        self._source = None
+        self._decoded = _NO_CODES
 
     def _objects(self, values: list[Any]) -> IntArray:
         """Assign codes to Python values. An object that several rows share is looked up once."""
@@ -379,7 +388,8 @@ class _Coder:
         whole = (np.abs(data) < 2.0**63) & (np.floor(data) == data) & present
         nan = np.isnan(data) & present
         others = present & ~whole & ~nan
-        codes, before = np.empty(len(data), dtype=np.int64), self.count
+        codes = np.empty(len(data), dtype=np.int64)
+        before = self.count
         parts = (
             (whole, self._of(Kind.INT), data[whole].astype(np.int64)),
             (others, self._of(Kind.FLOAT), data[others].view(np.int64)),
@@ -392,7 +402,8 @@ class _Coder:
         if self.count - before < 2 or whole.all() or others.all():
             return codes
         # New codes were assigned table by table. Renumber them in order of first appearance.
-        first, is_first = first_rows(codes, before, self.count), np.zeros(len(data), np.bool_)
+        first = first_rows(codes, before, self.count)
+        is_first = np.zeros(len(data), np.bool_)
         is_first[first], is_new = True, codes >= before
         codes[is_new] = is_first.cumsum().take(first).take(codes[is_new] - before) + (before - 1)
         for rows, table, values in parts:
@@ -460,7 +471,8 @@ class Grouper:
         for coder, stage, key in zip(self._coders[1:], self._stages, keys[1:], strict=True):
             codes = coder.assign(key)
             groups, count = stage.assign(groups, count, codes, coder.count)
-        before, self.group_count = self.group_count, count
+        before = self.group_count
+        self.group_count = count
         if self.group_count > before:
             self._remember(keys, groups, before)
         return groups, self.group_count

@@ -28,7 +28,8 @@ _MOVED_AT_ONCE = 65_536  # randomized: 1..16
 # last slot, which probing never reaches.
 _EMPTY = -(2**63)
 # The constants of SplitMix64 (Steele, Lea and Flood 2014).
-_FIRST_FACTOR, _SECOND_FACTOR = np.uint64(0xBF58476D1CE4E5B9), np.uint64(0x94D049BB133111EB)
+_FIRST_FACTOR = np.uint64(0xBF58476D1CE4E5B9)
+_SECOND_FACTOR = np.uint64(0x94D049BB133111EB)
 
 
 class Counter:
@@ -143,7 +144,9 @@ class IntegerCodes:
     def _rebuild(self, values: IntArray, codes: IntArray, rows: int) -> None:
         """Rebuild the table from the given entries, with room for ``rows`` more."""
         self._few.clear()
-        self._size, self._table, self._keys = len(values), None, None
+        self._size = len(values)
+        self._table = None
+        self._keys = None
         if len(values):
             self._low = min(self._low, int(values.min()))
             self._high = max(self._high, int(values.max()))
@@ -162,25 +165,31 @@ class IntegerCodes:
     def _slots(self, values: IntArray) -> IntArray:
         if self._keys is None:
             return values - self._base if self._base else values
-        keys, mask = self._keys, len(self._keys) - 2
+        keys = self._keys
+        mask = len(self._keys) - 2
         slots = _hashed(values, mask.bit_length())
         if self._low == _EMPTY:
             slots[values == _EMPTY] = mask + 1
         held = keys.take(slots)
         rows = np.flatnonzero(held != values)
-        tried, values, held, step = slots.take(rows), values.take(rows), held.take(rows), 0
+        tried = slots.take(rows)
+        values = values.take(rows)
+        held = held.take(rows)
+        step = 0
         while len(rows):
             # If several integers collide on an empty slot, the last write wins.
             keys[tried] = np.where(held == _EMPTY, values, held)
             missed = np.flatnonzero(keys.take(tried) != values)
             step += 1  # steps of 1, 2, 3 ... visit every slot
-            rows, values = rows.take(missed), values.take(missed)
+            rows = rows.take(missed)
+            values = values.take(missed)
             slots[rows] = tried = (tried.take(missed) + step) & mask
             held = keys.take(tried)
         return slots
 
     def _by_slots(self, slots: IntArray) -> IntArray:
-        table, counter = self._table, self._few.counter
+        table = self._table
+        counter = self._few.counter
         assert table is not None
         found = table.take(slots)
         if not found.all():

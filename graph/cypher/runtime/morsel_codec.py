@@ -86,7 +86,8 @@ def _in_its_form(vector: Vector) -> _EncodedColumn:
     keys: tuple[str, ...] = ()
     if isinstance(vector, StructVector):
         form = next(name for name, kind in _STRUCTS.items() if kind is type(vector))
-        children, keys = vector.fields, vector.keys
+        children = vector.fields
+        keys = vector.keys
     elif isinstance(vector, ListVector) and len(vector):
         lists, places = vector.distinct()
         form = "lists"

@@ -61,7 +61,8 @@ class OutsideCalls:
     def kept_if_raised(self, context: Any) -> Iterator[None]:
         """Make the block's calls in ``context``, and keep them for later if the block raises."""
         made: list[_MadeCall] = []
-        self._context, self._made = context, made
+        self._context = context
+        self._made = made
         try:
             yield
         except BaseException:

@@ -117,7 +117,8 @@ class Procedure:
         missing = len(self.inputs) - len(arguments)
         if arguments and self.inputs[-1] == SUBGRAPH and isinstance(arguments[0], dict):
             between = self.defaults[len(self.defaults) - missing - 1 : -1]
-            arguments, missing = (*arguments[1:], *between, arguments[0]), 0
+            arguments = (*arguments[1:], *between, arguments[0])
+            missing = 0
         if missing:
             arguments = (*arguments, *self.defaults[len(self.defaults) - missing :])
         for (name, kind), value in zip(self.inputs, arguments, strict=True):

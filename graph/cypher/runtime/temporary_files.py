@@ -36,7 +36,8 @@ class StatementFiles:
     """The temporary files of one statement, which hold at most ``bytes_max`` at a time."""
 
     def __init__(self, files: TemporaryFiles, bytes_max: int) -> None:
-        self._files, self._bytes_max = files, bytes_max
+        self._files = files
+        self._bytes_max = bytes_max
         self._open: WeakSet[TemporaryFile] = WeakSet()
 
     @property

@@ -20,7 +20,8 @@ from rayft.graph.values.temporal import arithmetic
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, temporal_text
 
 ARITHMETIC_ERROR = "Neo.ClientError.Statement.ArithmeticError"
-INT_MIN, INT_MAX = -(2**63), 2**63 - 1
+INT_MIN = -(2**63)
+INT_MAX = 2**63 - 1
 # Size limits for one value: `reduce(s = 'a', i IN range(1, 60) | s + s)` would end the process.
 STRING_CHARS_MAX = 64 * 1024 * 1024
 LIST_ELEMENTS_MAX = 10_000_000

@@ -105,7 +105,8 @@ def type_of(value: Any, work: Work | None = None) -> TypeName:
     """
     name = type_name_of(value)
     if name == "VECTOR":
-        kind, size = value.coordinate_type, len(value)
+        kind = value.coordinate_type
+        size = len(value)
         return TypeName(name, not_null=True, coordinates=kind, dimension=size)
     if name != "LIST":
         return TypeName(name, not_null=name != "NULL")

@@ -52,7 +52,8 @@ class AnchorFinder:
             elif isinstance(clause, s.With):
                 self._project(clause.projection)
             elif not isinstance(clause, _KEEP_SCOPE):
-                self.bound, self._constants = set(), {}
+                self.bound = set()
+                self._constants = {}
 
     def anchor(self, node: s.NodePattern) -> tuple[str | None, set[Any]] | None:
         """A node pattern's property key with its ``comparable`` values; None if it is no anchor."""

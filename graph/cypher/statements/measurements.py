@@ -46,7 +46,8 @@ _CHEAP_FUNCTIONS |= {"date", "datetime", "duration", "localdatetime", "localtime
 _CHEAP_FUNCTIONS |= {"tofloat", "tointeger", "tolower", "tostring", "toupper"}
 _PARTS_MAX = 24
 # The maximum length of a string, and of a list or map, that counts as small.
-_CHARS_MAX, _MEMBERS_MAX = 256, 16
+_CHARS_MAX = 256
+_MEMBERS_MAX = 16
 # The number of runs that reuse a sample. It is then redrawn, to include newly added entities.
 _SAMPLE_USES = 32  # randomized: 1..4
 _UNUSED_RANDOM = Random(0)  # noqa: S311  # no cheap function is random
@@ -92,11 +93,13 @@ def measurement_of(probe: Probe) -> Measurement | None:
 
 class _IndexCount(Measurement):
     def __init__(self, probe: IndexProbe) -> None:
-        self._probe, self._shape = probe, probe.bounds.shape
+        self._probe = probe
+        self._shape = probe.bounds.shape
         self._given = [compile_expression(value, Scope({})) for value in probe.bounds.given]
 
     def _size(self, context: Context) -> float | None:
-        probe, root = self._probe, context.root
+        probe = self._probe
+        root = context.root
         index = root.find_index(probe.label, probe.keys, RANGE, probe.entity)
         if index is None or root.restrictions is not None:
             return None
@@ -130,7 +133,8 @@ class _SampleCount(Measurement):
             self._skipped -= 1
             return None
         given = [*map(context.parameters.get, self._test.parameters)]
-        key, last = hash((context.root.database, repr(given))), self._last
+        key = hash((context.root.database, repr(given)))
+        last = self._last
         self._uses += 1
         if last is None or last[0] != key or self._uses > _SAMPLE_USES:
             self._last = key, None  # the size stays unknown if the predicate raises an error
@@ -148,7 +152,8 @@ class _SampleCount(Measurement):
         return max(passed, 0.5) * total / len(values)  # never 0: a sample can miss matches
 
     def _sampled(self, root: GraphReads) -> tuple[Vector, int]:
-        probe, sample = self._probe, self._sample
+        probe = self._probe
+        sample = self._sample
         if sample is None or sample[0] != root.database or self._uses > _SAMPLE_USES:
             ids, total = Sample(root).some_holders(probe.entity, probe.label, probe.key)
             self._sample = sample = root.database, ids, total

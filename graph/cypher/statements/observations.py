@@ -27,7 +27,8 @@ _ROWS_MIN = 4.0
 # A predicate that tested fewer rows is not corrected: replanning would cost more than it saves.
 _CANDIDATES_MIN = 4_000  # randomized: 1..16
 # Limits for one statement: the predicates that have corrections, and the corrections in total.
-_PREDICATES_MAX, _CORRECTIONS_MAX = 4, 64
+_PREDICATES_MAX = 4
+_CORRECTIONS_MAX = 64
 # A corrected estimate is withdrawn if its plan does more than this multiple of the earlier work.
 _GROWTH_MAX = 2
 # A plan without one of these steps has no join order to improve.
@@ -89,7 +90,8 @@ class Observations:
                 self._parameters[count.test] = [x.name for x in parts if isinstance(x, s.Parameter)]
             if (key := self._key(count.test, *given)) is None:
                 continue
-            old, share = corrections.get(key), max(count.passed, 0.5) / count.candidates
+            old = corrections.get(key)
+            share = max(count.passed, 0.5) / count.candidates
             if old is not None and old.share is not None:
                 corrections[key] = old._replace(share=share)
             elif old is None or work > old.work:

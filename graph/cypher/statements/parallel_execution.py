@@ -40,7 +40,8 @@ _MANY_ROWS = 500_000
 _WARM_SECONDS = 5.0
 # The time that the statement's thread needs to merge one row of a morsel, and the maximum share of
 # the total time that merging may take.
-_MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
+_MERGE_SECONDS = 100e-9
+_MERGE_SHARE = 0.25
 # If morsels repeat each other's work, a parallel run must be predicted to take at most this share
 # of the serial time. The margin is needed because the prediction is optimistic: it ignores waiting
 # for the GIL, and is based on the middle morsel, which has no hubs.
@@ -50,7 +51,8 @@ _TIME_SHARE = 0.65
 _CLEAR_GAIN = 2
 # The backoff after a parallel run brought no gain: the initial and maximum number of serial runs
 # before the next attempt. It doubles each time.
-_PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
+_PAUSE_RUNS = 16
+_PAUSE_RUNS_MAX = 1_024
 
 
 def one_partition(
@@ -80,12 +82,14 @@ class _Timer:
     __slots__ = ("_clock", "_thread_seconds", "elapsed", "seconds")
 
     def __init__(self, thread_seconds: Callable[[], float], clock: Callable[[], float]) -> None:
-        self._thread_seconds, self._clock = thread_seconds, clock
+        self._thread_seconds = thread_seconds
+        self._clock = clock
         self.seconds = self.elapsed = 0.0
 
     def watch(self, chunks: Iterator[Chunk]) -> Iterator[Chunk]:
         while True:
-            seconds, now = self._thread_seconds(), self._clock()
+            seconds = self._thread_seconds()
+            now = self._clock()
             chunk = next(chunks, None)
             self.seconds += self._thread_seconds() - seconds
             self.elapsed += self._clock() - now
@@ -103,7 +107,9 @@ class _SpeedupTrial:
     __slots__ = ("_seconds", "_workers", "is_doubtful")
 
     def __init__(self, seconds: float, workers: int) -> None:
-        self._seconds, self._workers, self.is_doubtful = seconds, workers, not seconds
+        self._seconds = seconds
+        self._workers = workers
+        self.is_doubtful = not seconds
 
     def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
         if not plan.is_linear and count * elapsed_seconds > self._workers * self._seconds:
@@ -112,7 +118,8 @@ class _SpeedupTrial:
     def judge(self, plan: Gather, count: int, outcome: MorselOutcome | None) -> None:
         if outcome is None or count < 2:
             raise SerialFallback
-        seconds, rows = count * outcome.seconds, count * sum(c.length for c in outcome.rows)
+        seconds = count * outcome.seconds
+        rows = count * sum(c.length for c in outcome.rows)
         if self.is_doubtful and seconds < LONG_SECONDS:
             raise SerialFallback
         if rows * _MERGE_SECONDS > _MERGE_SHARE * max(seconds, self._seconds):
@@ -127,12 +134,14 @@ class ParallelExecution:
     """
 
     def __init__(self, plan: Plan, operator: Operator) -> None:
-        self._plan, self._operator = plan, operator
+        self._plan = plan
+        self._operator = operator
         self._divided: _Divided | None = None
         self._is_made = False
         self._runs = 0  # the number of serial runs
         self._seconds = 0.0  # the processor time of the last serial run
-        self._pause, self._next_pause = 0, _PAUSE_RUNS
+        self._pause = 0
+        self._next_pause = _PAUSE_RUNS
 
     def explained(self, root: GraphReads) -> Plan:
         """The plan that ``runtime=parallel`` runs."""
@@ -152,7 +161,8 @@ class ParallelExecution:
                 return
         timer = _Timer(limits.workers.thread_seconds, execution.budget.seconds)
         yield from timer.watch(self._operator.stream(execution))
-        self._runs, self._seconds = self._runs + 1, timer.seconds
+        self._runs = self._runs + 1
+        self._seconds = timer.seconds
 
     def _made(self, root: GraphReads) -> _Divided | None:
         def is_unique(label: str, key: str) -> bool:
@@ -187,7 +197,9 @@ class ParallelExecution:
 
         Returns False, having yielded nothing, if the caller must run the read serially instead.
         """
-        context, workers, budget = execution.context, limits.workers, execution.budget
+        context = execution.context
+        workers = limits.workers
+        budget = execution.budget
         found = self._made(context.root)
         if found is None or workers is None:
             return False
@@ -200,14 +212,17 @@ class ParallelExecution:
             queue, limits, workers.thread_seconds, trial, self._seconds * (not is_asked)
         )
         context.cache[ParallelRun], context.refuses_float_sums = run, not is_asked
-        timer, used_bytes = _Timer(workers.thread_seconds, budget.seconds), budget.used_bytes
-        profile, has_rows = execution.profile, False
+        timer = _Timer(workers.thread_seconds, budget.seconds)
+        used_bytes = budget.used_bytes
+        profile = execution.profile
+        has_rows = False
         try:
             if profile is not None:
                 profile.begin(found.plan)
             for chunk in timer.watch(found.operator.stream(execution)):
                 # After the first row, the read can no longer fall back to a serial run.
-                has_rows, context.refuses_float_sums = True, False
+                has_rows = True
+                context.refuses_float_sums = False
                 yield chunk
         except GraphError, SerialFallback, OverflowError:
             if has_rows:
@@ -232,7 +247,8 @@ class ParallelExecution:
         ``seconds`` is the total processor time of all threads.
         """
         if seconds < max(self._seconds / 2, LONG_SECONDS):  # the new parameters need less work
-            self._runs, self._seconds = max(self._runs, 1), 0.0
+            self._runs = max(self._runs, 1)
+            self._seconds = 0.0
         elif self._runs and elapsed > self._seconds:
             self._begin_pause()
         elif not self._runs and seconds < _CLEAR_GAIN * elapsed:

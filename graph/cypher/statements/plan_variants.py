@@ -68,7 +68,8 @@ class PlanVariants[Planned]:
         self, plan: _Planner[Planned], root: GraphReads, values: RunValues | None
     ) -> Planned:
         """Choose or create the plan that fits a run's parameters; with None, the generic plan."""
-        variants, observed = self._variants, self._observed(root, values)
+        variants = self._variants
+        observed = self._observed(root, values)
         if not (self._measurements or observed or variants[0].observed):
             return variants[0].planned
         sizes = {each: each.size(root, values) for each in self._measurements.copy().values()}

@@ -134,9 +134,11 @@ class Shape:
     def variants(self, root: GraphReads, values: RunValues | None) -> PlanVariants[Executable]:
         """The plans for this schema and graph size. The first one is made for ``values``."""
         if root.restrictions is None:
-            plans, stored = self._plans, root
+            plans = self._plans
+            stored = root
         else:
-            plans, stored = self._plans_for(root.restrictions), stored_root(root)
+            plans = self._plans_for(root.restrictions)
+            stored = stored_root(root)
         magnitude = self._magnitude(stored)
         latest = plans.latest
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
@@ -155,7 +157,8 @@ class Shape:
         """Return the cached plan for an unrestricted graph, or None. This never plans."""
         if root.restrictions is not None:
             return None
-        latest, magnitude = self._plans.latest, self._magnitude(root)
+        latest = self._plans.latest
+        magnitude = self._magnitude(root)
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2].current
         found = self._plans.executables.get((magnitude, root.schema.key))
@@ -175,7 +178,8 @@ class Shape:
         if type(root) is not Root:
             return graph_magnitude(root, self._counted)
         epochs = root.alive.epoch, root.labels_members.epoch, root.topology.epoch
-        state, known = (epochs, root.database, not root.dangling, self._counted), self._measured
+        state = (epochs, root.database, not root.dangling, self._counted)
+        known = self._measured
         if state != known[0]:
             known = state, graph_magnitude(root, state[3])
             # Do not cache the result while this root can still change its counts in place.
@@ -269,7 +273,8 @@ class Prepared:
     @property
     def only_catalog(self) -> bool:
         """Whether the statement changes only the graph projections of Graph Data Science."""
-        analysed, procedures = self.shape.analysed, self.shape.procedures
+        analysed = self.shape.analysed
+        procedures = self.shape.procedures
         return analysed.only_gds_writes and all(
             procedures[name].only_catalog for name in analysed.calls if procedures[name].writes
         )

@@ -22,7 +22,8 @@ def with_fields[Node](node: Node, changes: Mapping[str, object]) -> Node:
     if not changes:
         return node
     # Rewrites copy many nodes, and ``dataclasses.replace`` inspects the class for each of them.
-    copy, assign = object.__new__(type(node)), object.__setattr__
+    copy = object.__new__(type(node))
+    assign = object.__setattr__
     for name in field_names(type(node)) or ():
         assign(copy, name, changes[name] if name in changes else getattr(node, name))
     return copy

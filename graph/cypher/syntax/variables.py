@@ -157,7 +157,8 @@ def with_children[Tree](tree: Tree, change: Callable[[object], object]) -> Tree:
     """Apply ``change`` to each child of a node or tuple. Return ``tree`` itself if none changes."""
     if isinstance(tree, tuple):
         # Use a loop, because a comprehension would cost an extra stack frame per tree level.
-        parts, is_changed = [], False
+        parts = []
+        is_changed = False
         for old in tree:
             if TREE_FIELDS[type(old)] is not None:
                 new = change(old)

@@ -52,21 +52,26 @@ def nth(rows: Rows) -> Any:
 def cut(rows: Rows) -> list[Any]:
     if not rows:
         return []
-    start, length = max(rows[0][1], 0), rows[0][2]
+    start = max(rows[0][1], 0)
+    length = rows[0][2]
     return _given(rows)[start : None if length < 0 else start + length]
 
 
 def _extreme(rows: Rows, greatest: bool) -> dict[str, Any]:
     items: list[Any] = []
     best: Any = None
-    value, limit = None, -1
+    value = None
+    limit = -1
     for item, each, most in rows:
         if item is None or each is None:
             continue
         check_size(each)
-        key, limit = order_key(each), limit if items else most
+        key = order_key(each)
+        limit = limit if items else most
         if best is None or (key > best if greatest else key < best):
-            best, value, items = key, each, [item]
+            best = key
+            value = each
+            items = [item]
         elif key == best:
             items.append(item)
     return {"items": items if limit < 0 else items[: max(limit, 1)], "value": value}

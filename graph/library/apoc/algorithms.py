@@ -33,7 +33,9 @@ class _CostReader:
     """Reads the costs of relationships. A valid cost is a non-negative number."""
 
     def __init__(self, root: GraphReads, key: str, default: float) -> None:
-        self._root, self._key, self._default = root, key, default
+        self._root = root
+        self._key = key
+        self._default = default
 
     def _read(self, ids: IntArray) -> FloatArray:
         values = self._root.relationship_property(ids, self._key)
@@ -84,7 +86,8 @@ def _cheapest(
 
 
 def _routes(search: CheapestPaths, start: int, end: int, count: int) -> list[tuple[PathRef, float]]:
-    route, network = search.route(start, end), search.network
+    route = search.route(start, end)
+    network = search.network
     if route is None or count == 1:
         return [] if route is None else [route]
     part = network.weighed(reached_subgraph(network, np.array([start])))
@@ -127,7 +130,8 @@ def a_star_config(
     call: Call, start: Any, end: Any, types: str, config: Mapping[str, Any] | None
 ) -> Iterator[Any]:
     given = config or {}
-    key, default = str(given.get("weight", "distance")), float(given.get("default", math.inf))
+    key = str(given.get("weight", "distance"))
+    default = float(given.get("default", math.inf))
     yield from _cheapest(call, start, end, types, key, default, 1)
 
 

@@ -34,7 +34,8 @@ from rayft.graph.values.values import DeletedRelationship
 CONVERSIONS = Namespace()
 _ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 _INTEGERS = range(-(1 << 63), 1 << 63)
-_NODES, _RELATIONSHIPS = (NodeRef, Node), (RelationshipRef, Relationship)
+_NODES = (NodeRef, Node)
+_RELATIONSHIPS = (RelationshipRef, Relationship)
 
 
 @CONVERSIONS.function(
@@ -106,11 +107,13 @@ def _node_json(context: Context, node: Any) -> dict[str, Any]:
 def _relationship_json(context: Context, value: Any) -> dict[str, Any]:
     label: str | None
     if isinstance(value, Relationship):  # a virtual relationship, or a deleted one in a trigger
-        label, ids = value.type, (value.start, value.end)
+        label = value.type
+        ids = (value.start, value.end)
     else:
         own = np.array([value.id], dtype=np.int64)
         sources, targets = context.root.relationship_ends(own)
-        label, ids = type_names(own, context)[0], (sources.item(0), targets.item(0))
+        label = type_names(own, context)[0]
+        ids = (sources.item(0), targets.item(0))
     ends: list[Any] = [NodeRef(id) if id >= 0 else Node(id, (), {}) for id in ids]
     if isinstance(value, DeletedRelationship):
         ends = [end if gone is None else gone for end, gone in zip(ends, value.ends, strict=True)]
@@ -300,7 +303,8 @@ def to_tree(
         types = type_names(np.array(path.relationships, dtype=np.int64), context)
         of(path.nodes[0])
         for place, (relationship, type) in enumerate(zip(path.relationships, types, strict=True)):
-            above, below = of(path.nodes[place]), of(path.nodes[place + 1])
+            above = of(path.nodes[place])
+            below = of(path.nodes[place + 1])
             name = (type or "").lower() if lower else type or ""
             if not (children := linked.setdefault((path.nodes[place], name), set())):
                 if above.get(name, []) != []:

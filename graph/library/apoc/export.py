@@ -213,21 +213,26 @@ class _ApocCsvWriter:
 )
 def export_csv(call: Call, text: str | None, file: str | None, config: Any) -> Iterator[Any]:
     config = config or {}
-    size, quotes = config.get("batchSize", _BATCH_ROWS), config.get("quotes", "always")
+    size = config.get("batchSize", _BATCH_ROWS)
+    quotes = config.get("quotes", "always")
     if type(size) is not int or size < 1:
         raise ValueError("`batchSize` must be a positive Integer.")
     if quotes not in _QUOTES:
         raise ValueError("`quotes` must be 'always', 'ifNeeded' or 'none'.")
     fields, rows = _run(call, text, file, config)
-    delimiter, marks_nulls = str(config.get("delim") or ","), bool(config.get("differentiateNulls"))
+    delimiter = str(config.get("delim") or ",")
+    marks_nulls = bool(config.get("differentiateNulls"))
     writer = _ApocCsvWriter(
         call.execution.context, delimiter, _QUOTES[quotes], marks_nulls, config.get("raw") is True
     )
-    header, written = writer.line(fields), 0
+    header = writer.line(fields)
+    written = 0
     for batch in count(1):
         lines = list(_limited(writer.line(row.values()) for row in islice(rows, size)))
         written += len(lines)
-        data, header, done = header + "".join(lines), "", len(lines) < size
+        data = header + "".join(lines)
+        header = ""
+        done = len(lines) < size
         call.budget.charge(len(data))
         cells = written * len(fields)
         yield None, _source(fields), "csv", 0, 0, cells, 0, written, size, batch, done, data

@@ -77,7 +77,8 @@ def group(
     of_nodes, of_links = aggregates[:2]
     nodes, places = _node_groups(call, labels, keys)
     links = _link_groups(call, places, given)
-    context, limits = call.execution.context, given.get("filter") or {}
+    context = call.execution.context
+    limits = given.get("filter") or {}
     shown = {}
     for place, each in enumerate(nodes):
         held = each.properties(of_nodes)
@@ -94,7 +95,8 @@ def group(
     chosen = [place for place in shown if given.get("orphans", True) or place in joined]
     most, each_most = (int(given.get(name, -1)) for name in ("limitNodes", "relsPerNode"))
     for place in chosen if most < 0 else chosen[:most]:
-        node, found = shown[place], leaving.get(place, [])
+        node = shown[place]
+        found = leaving.get(place, [])
         found = found if each_most < 0 else found[:each_most]
         yield [node], found, node, found[0] if found else None
         yield from (([node], [link], node, link) for link in found[1:])
@@ -166,7 +168,9 @@ def _within(limits: Map, name: str, held: Map) -> bool:
     "mergeVirtualRels: false, countMerge: false, collapsedLabel: true} say how.",
 )
 def collapse(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Iterator[Any]:
-    given, root, context = config or {}, call.root, call.execution.context
+    given = config or {}
+    root = call.root
+    context = call.execution.context
     chosen = [node for node in dict.fromkeys(nodes or ()) if node is not None]
     if len(nodes or ()) < 2:
         yield from ((node, None, None) for node in chosen)
@@ -234,7 +238,8 @@ def _way(
 ) -> PathRef | None:
     """A shortest path between two nodes, found breadth first."""
     before: dict[int, tuple[int, int]] = {start: (-1, -1)}
-    level, depth = [start], 0
+    level = [start]
+    depth = 0
     while level and end not in before and (most is None or depth < most):
         call.budget.check()
         rows, relationships, targets = call.root.expand(np.array(level), "out", types)
@@ -246,10 +251,12 @@ def _way(
                 before[target] = relationship, level[row]
                 reached.append(target)
         call.budget.charge(_STEP_BYTES * len(reached))
-        level, depth = reached, depth + 1
+        level = reached
+        depth = depth + 1
     if end not in before:
         return None
-    nodes, relationships_back = [end], []
+    nodes = [end]
+    relationships_back = []
     while nodes[-1] != start:
         relationship, previous = before[nodes[-1]]
         relationships_back.append(relationship)

@@ -47,7 +47,8 @@ from rayft.graph.values.vector import Kind
 LISTS = Namespace()
 List = Sequence[Any]
 # The nesting depths that `flatten` unpacks. No value is nested deeper (`references.py`).
-_ONE_LEVEL, _ALL_LEVELS = 1, 200
+_ONE_LEVEL = 1
+_ALL_LEVELS = 200
 
 
 def _distinct(items: List) -> dict[Any, Any]:
@@ -670,7 +671,8 @@ def _compare(first: Any, second: Any) -> int:
     found = compare(first, second)
     if found in (-1, 0, 1):
         return found
-    a, b = text_of(first), text_of(second)
+    a = text_of(first)
+    b = text_of(second)
     return (a > b) - (a < b)
 
 

@@ -28,7 +28,8 @@ def _lock(call: Call, *lists: Sequence[Any] | None) -> None:
                 call.changes.set_property(entity, LOCK_KEY, None)
 
 
-_NODES, _RELATIONSHIPS = "nodes :: LIST<NODE>", "rels :: LIST<RELATIONSHIP>"
+_NODES = "nodes :: LIST<NODE>"
+_RELATIONSHIPS = "rels :: LIST<RELATIONSHIP>"
 for _name, _arguments, _what in (
     ("nodes", _NODES, "nodes"),
     ("rels", _RELATIONSHIPS, "relationships"),

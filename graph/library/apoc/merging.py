@@ -45,7 +45,8 @@ class _NodesByKey:
 
     def __init__(self, call: Call, labels: tuple[str, ...], keys: tuple[str, ...]) -> None:
         root = call.changes.root
-        self.labels, self.keys = labels, keys
+        self.labels = labels
+        self.keys = keys
         self._call = call
         self._known: dict[Any, list[int]] = {}
         known = all(counts_of(root).label_count(label) for label in labels)
@@ -118,7 +119,8 @@ def _merge_node(
     # tables.
     kinds: dict[tuple[str, ...], dict[Any, _NodesByKey]] = call.memo.setdefault("kinds", {})
     keys: set[str] = call.memo.setdefault("keys", set())
-    place, alike = (names, tuple(sorted(identity))), kinds.setdefault(names[:1], {})
+    place = (names, tuple(sorted(identity)))
+    alike = kinds.setdefault(names[:1], {})
     if place not in alike:
         alike[place] = _NodesByKey(call, *place)
         keys.update(identity)
@@ -178,7 +180,8 @@ def _between(call: Call, source: Any, type: str, held: Map, target: Any) -> list
 
     Pending writes are applied first only if an earlier row had the same nodes and type.
     """
-    asked, place = call.memo.setdefault("asked", set()), (source.id, type, target.id)
+    asked = call.memo.setdefault("asked", set())
+    place = (source.id, type, target.id)
     root = call.changes.root if place in asked else call.graph
     asked.add(place)
     found, _ = root.connector("out", (type,))(source.id, target.id)

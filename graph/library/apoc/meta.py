@@ -53,7 +53,8 @@ def _graph(call: Call, config: Config) -> Iterator[Any]:
     source label, ``in`` those that end at the target label, and ``count`` all of the type. Ids are
     negative, since nothing is stored.
     """
-    root, choice = call.root, _NameFilter(config)
+    root = call.root
+    choice = _NameFilter(config)
     found = survey(root, call.budget, properties=False)
     joined = joined_labels(found)
     labels = [label for label in sorted(root.labels()) if choice.has_label(label)]

@@ -214,10 +214,12 @@ def to_roman(number: Any) -> str | None:
     "apoc.number.romanToArabic(romanNumber :: STRING) :: INTEGER | FLOAT", "Parses Roman numerals."
 )
 def from_roman(text: str) -> int:
-    rest, found = text.upper(), 0
+    rest = text.upper()
+    found = 0
     for value, letters in _ROMANS:
         while rest.startswith(letters):
-            rest, found = rest[len(letters) :], found + value
+            rest = rest[len(letters) :]
+            found = found + value
     if rest:
         raise ValueError(f"`{text}` is not a Roman number.")
     return found
@@ -246,14 +248,16 @@ _cosh, _sinh, _exp = map(_of_float, (math.cosh, math.sinh, math.exp))
 def _tanh(value: float) -> float:
     if abs(value) > 20:
         return math.copysign(1.0, value)
-    up, down = math.exp(value), math.exp(-value)
+    up = math.exp(value)
+    down = math.exp(-value)
     return (up - down) / (up + down)
 
 
 def _coth(value: float) -> float:
     if abs(value) > 20:
         return math.copysign(1.0, value)
-    up, down = math.exp(value), math.exp(-value)
+    up = math.exp(value)
+    down = math.exp(-value)
     if up == down:
         return 1 / value if value else math.nan
     return (up + down) / (up - down)
@@ -298,7 +302,8 @@ def bitwise(a: int, operator: str | None, b: int | None) -> int | None:
         return ~a
     if operator is None or b is None:
         return None
-    shift, mask = b & 63, (1 << 64) - 1
+    shift = b & 63
+    mask = (1 << 64) - 1
     results: dict[str, Callable[[], int]] = {
         "&": lambda: a & b,
         "|": lambda: a | b,

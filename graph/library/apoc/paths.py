@@ -206,7 +206,8 @@ def count_at_hop(call: Call, node: Any, types: str | None, distance: int) -> Ite
     context=True,
 )
 def create(context: Context, start: Any, relationships: Sequence[Any] | None) -> PathRef:
-    nodes, walked = [start.id], []
+    nodes = [start.id]
+    walked = []
     for relationship in relationships or ():
         if relationship is None:
             break

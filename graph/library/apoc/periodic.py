@@ -66,10 +66,13 @@ else:
 PERIODIC = Namespace()
 # The internal procedures that compute a periodic call's result columns. Clients cannot call them.
 SUMMARIES = Namespace()
-ITERATE, COMMIT = "apoc.periodic.iterate", "apoc.periodic.commit"
-ITERATE_OF_MEMGRAPH, DELETE = "periodic.iterate", "periodic.delete"
+ITERATE = "apoc.periodic.iterate"
+COMMIT = "apoc.periodic.commit"
+ITERATE_OF_MEMGRAPH = "periodic.iterate"
+DELETE = "periodic.delete"
 # The name prefixes of the hidden columns that hold a periodic call's arguments and outcome.
-_ARGUMENTS, _OUTCOME = "@arguments", "@outcome"
+_ARGUMENTS = "@arguments"
+_OUTCOME = "@outcome"
 _UPDATES: Final = "@updates"
 # The parameters that APOC gives to each batch, and the variables that stand for them.
 _OF_BATCH: Final = {"_count": "@count", "_batch": "@batch"}
@@ -131,7 +134,8 @@ def with_call_pieces(statement: Query) -> Query:
         given = call.arguments
         if given is None:
             given = tuple(Parameter(name) for name, _ in procedure.required)
-        arguments, outcome = f"{_ARGUMENTS}{number}", f"{_OUTCOME}{number}"
+        arguments = f"{_ARGUMENTS}{number}"
+        outcome = f"{_OUTCOME}{number}"
         listed = _projection(ListLiteral((Literal(call.name), *given)), arguments)
         body = SingleQuery((Return(_projection(Variable(arguments), outcome)),))
         each_row = InTransactions(Literal(1), None, "fail")

@@ -110,7 +110,8 @@ for _prefix, _writes, _kind in (("apoc.", False, "reads"), ("apoc.do.", True, "m
 def run_many(call: Call, text: str, given: Parameters, config: Any) -> Iterator[Any]:
     counters = call.execution.writer.counters
     for statement in split_script([text]):
-        before, count = asdict(counters), 0
+        before = asdict(counters)
+        count = 0
         for count, (row,) in enumerate(_rows(call, statement.text, given, True), 1):
             yield count - 1, row
         if (config or {}).get("statistics", True):

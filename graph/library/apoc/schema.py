@@ -128,7 +128,8 @@ def distinct_values(call: Call, label: str, key: str) -> Iterator[Any]:
     right=Right.SCHEMA,
 )
 def assert_schema(call: Call, indexes: Wanted, constraints: Wanted, drop: bool) -> Iterator[Any]:
-    root, step = call.changes.root, WriteSet()
+    root = call.changes.root
+    step = WriteSet()
     rows: list[tuple[Any, ...]] = []
     missing: list[SchemaCommand] = []
     own = [info for info in root.indexes() if info.constraint is None]
@@ -170,5 +171,6 @@ def _places(wanted: Wanted) -> dict[tuple[str, tuple[str, ...]], None]:
 
 
 def _row(place: tuple[str, tuple[str, ...]], unique: bool, action: str) -> tuple[Any, ...]:
-    label, keys = place[0], [*map(dotted, place[1])]
+    label = place[0]
+    keys = [*map(dotted, place[1])]
     return label, keys[0] if len(keys) == 1 else None, keys, unique, action

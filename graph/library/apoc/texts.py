@@ -559,7 +559,8 @@ def sorensen_dice(first: str, second: str | None, language: str | None) -> float
     if second is None or language is None:
         return None
     _check_compared(first, second)
-    a, b = _pairs(first), _pairs(second)
+    a = _pairs(first)
+    b = _pairs(second)
     both = a.total() + b.total()
     return 2 * (a & b).total() / both if both else 0.0
 
@@ -571,7 +572,8 @@ def _soundex(word: str) -> str:
     letters = [letter for letter in word.upper() if "A" <= letter <= "Z"]
     if not letters:
         return ""
-    found, last = letters[0], _CODES.get(letters[0])
+    found = letters[0]
+    last = _CODES.get(letters[0])
     for letter in letters[1:]:
         code = _CODES.get(letter)
         if code and code != last:
@@ -606,7 +608,8 @@ def double_metaphone(text: str) -> str:
     "How alike two strings sound, by Soundex: 4 if they sound the same.",
 )
 def phonetic_delta(call: Any, first: str | None, second: str | None) -> Iterator[Any]:
-    a, b = _soundex(first or ""), _soundex(second or "")
+    a = _soundex(first or "")
+    b = _soundex(second or "")
     yield a, b, sum(x == y for x, y in zip(a, b, strict=False))
 
 
@@ -626,7 +629,8 @@ def to_cypher(context: Context, value: Any, config: dict[str, Any] | None) -> st
 
 
 def _cypher(context: Context, value: Any, config: dict[str, Any]) -> str | None:
-    keep, skip = config.get("keepValues"), config.get("skipValues")
+    keep = config.get("keepValues")
+    skip = config.get("skipValues")
     if (keep is not None and value not in keep and not isinstance(value, _NESTED)) or (
         skip is not None and value in skip
     ):
@@ -659,7 +663,8 @@ _NESTED = (list, tuple, dict, NodeRef, RelationshipRef)
 
 
 def _map(context: Context, held: dict[str, Any], config: dict[str, Any]) -> str:
-    keep, skip = config.get("keepKeys"), config.get("skipKeys") or ()
+    keep = config.get("keepKeys")
+    skip = config.get("skipKeys") or ()
     parts = []
     for key in sorted(held):
         if (keep is None or key in keep) and key not in skip:

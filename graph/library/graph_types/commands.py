@@ -54,7 +54,9 @@ def graph_type_write_set(
 
     Raises ``SchemaError`` if the command is invalid.
     """
-    write_set, action, body = WriteSet(allows_nested=allows_nested), command.action, command.body
+    write_set = WriteSet(allows_nested=allows_nested)
+    action = command.action
+    body = command.body
     assert body is not None, "the parser gives each such command a body"
     if action == "close" and not schema.is_closed:
         write_set.create_constraint(CLOSED_SCHEMA.spec, if_not_exists=True)
@@ -89,7 +91,8 @@ def dependent_constraint(
 
 
 def _constraints_of(element: ElementType) -> list[ConstraintInfo]:
-    entity, label = element.entity, element.label
+    entity = element.entity
+    label = element.label
     if element.is_bare:
         raise SchemaError(
             f"The element type `{label}` is empty. Give it a property or a required label. To "

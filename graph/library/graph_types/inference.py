@@ -31,7 +31,8 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 
 def _infer(call: Call, arguments: tuple[object, ...]) -> Iterator[Chunk]:
-    found, present = survey(call.root, call.budget), call.root.constraints()
+    found = survey(call.root, call.budget)
+    present = call.root.constraints()
     inferred = [*_node_rules(found, present), *_relationship_rules(found)]
     identified = {(rule.entity, rule.label) for rule in inferred if rule.is_dependent}
     rules = {rule.name: rule for rule in inferred}

@@ -50,7 +50,8 @@ def _pattern(expression: str) -> str:
 def _options(name: str, config: Any) -> tuple[Any, int]:
     """Parse a search's last argument, an options map or a limit, to (limit, fuzzy distance)."""
     given = {**_DEFAULTS, **config} if isinstance(config, dict) else {**_DEFAULTS, "limit": config}
-    limit, distance = given.pop("limit"), given.pop("fuzzy_distance")
+    limit = given.pop("limit")
+    distance = given.pop("fuzzy_distance")
     if type(distance) is not int or not 0 <= distance <= 2:
         raise call_failed(name, "fuzzy_distance must be 0, 1 or 2")
     for key, value in given.items():
@@ -208,7 +209,8 @@ def vector_indexes(root: GraphReads, arguments: Row = ()) -> Iterator[Row]:
     for info in root.indexes():
         if info.kind != VECTOR:
             continue
-        options, size = dict(info.options), root.index_size(info)
+        options = dict(info.options)
+        size = root.index_size(info)
         metric = "cos" if options["vector.similarity_function"] == "COSINE" else "l2sq"
         place = "label" if info.entity == NODE else "edge-type"
         yield (

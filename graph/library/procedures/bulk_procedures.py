@@ -238,7 +238,8 @@ def _find(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     treats ``5`` and ``'5'`` as one key, so with mixed types it has to look up both.
     """
     label, key, data = arguments
-    keys, root = decoded_column(FIND_NODES, data), call.root
+    keys = decoded_column(FIND_NODES, data)
+    root = call.root
     index = None if label is None or key is None else root.find_index(label, (key,))
     if index is None or not index_ranks(call, index) <= {rank_of(keys.data.item(0))}:
         yield Chunk({"ids": Vector.objects([None])}, 1)

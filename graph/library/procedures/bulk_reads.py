@@ -31,7 +31,8 @@ PAGE_ROWS_MAX: Final = 65_536
 
 def decode_page(page: bytes) -> list[Vector]:
     """Decode a page into its columns. Raises ``CorruptionError`` if it is malformed."""
-    reader, columns = ByteReader(bytes(page), 0, len(page)), []
+    reader = ByteReader(bytes(page), 0, len(page))
+    columns = []
     count = reader.u32()
     while reader.position < reader.end:
         columns.append(reader.vector(count))

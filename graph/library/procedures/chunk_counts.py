@@ -74,7 +74,8 @@ class ChunkCounts:
         chunk = properties.sparse.chunks.get(self.number)
         if chunk is None:
             return found
-        stamp, known = _stamp(chunk), self._types.get(None)
+        stamp = _stamp(chunk)
+        known = self._types.get(None)
         if known is None or known[0] is not stamp:
             known = self._types[None] = stamp, self._sparse_types(chunk, properties.sparse.heap)
         names, table = known[1]
@@ -100,7 +101,8 @@ class ChunkCounts:
 
     def _column_types(self, key: int, column: columns.Column) -> TypeCounts:
         chunk = column.chunks[self.number]
-        stamp, known = _stamp(chunk), self._types.get(key)
+        stamp = _stamp(chunk)
+        known = self._types.get(key)
         if known is not None and known[0] is stamp:
             kept: TypeCounts = known[1]
             return kept
@@ -216,7 +218,8 @@ class _NodeLabels:
 
     def __init__(self, nodes: dict[int, ChunkCounts], packing: Packing) -> None:
         numbers: dict[tuple[str, ...], int] = {(): 0}
-        self._packing, self._index = packing, ChunkIndex(list(nodes), 1)
+        self._packing = packing
+        self._index = ChunkIndex(list(nodes), 1)
         self._table = np.zeros(self._index.count * CHUNK_IDS + 2, dtype=np.int32)
         for number, counts in nodes.items():
             known = [numbers.setdefault(labels, len(numbers)) for labels in counts.groups]

@@ -29,7 +29,8 @@ def _statements(call: Call, schema: list[str]) -> Iterator[str]:
     script = GraphScript()
     # The TTL statements come last if TTL is running, and first if it is stopped. Either way nothing
     # expires while the dump is being restored.
-    ttl, runs = ttl_statements(root.schema), is_running(root.schema)
+    ttl = ttl_statements(root.schema)
+    runs = is_running(root.schema)
     yield from () if runs else ttl
     yield from script.begin()
     for ids in scan_pages(root.scan_nodes, None, _PAGE, call.budget.check):

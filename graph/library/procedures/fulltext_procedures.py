@@ -27,21 +27,25 @@ def query_texts(name: str, entity: str, call: Call, arguments: tuple[Any, ...]) 
         GraphError: there is no such index, or the query cannot be read.
     """
     index = searched_index(call, name, arguments[0], FULLTEXT, entity)
-    query, options = arguments[1], arguments[2] or {}
+    query = arguments[1]
+    options = arguments[2] or {}
     if query is None:
         raise call_failed(name, "'queryString' must not be null")
-    skip, limit = _number(name, options, "skip") or 0, _number(name, options, "limit")
+    skip = _number(name, options, "skip") or 0
+    limit = _number(name, options, "limit")
     analyzer = options.get("analyzer")
     if analyzer is not None and not (isinstance(analyzer, str) and analyzer in ANALYZERS):
         raise call_failed(name, f"Could not create fulltext analyzer: {analyzer}")
     stop = None if limit is None else skip + limit
     at = 0
     try:
-        check, announce = call.budget.check, call.budget.before_long_step
+        check = call.budget.check
+        announce = call.budget.before_long_step
         for found in find_texts(
             call.root, index.info, query, check, analyzer, stop, before_long_step=announce
         ):
-            first, last = max(skip - at, 0), None if stop is None else stop - at
+            first = max(skip - at, 0)
+            last = None if stop is None else stop - at
             yield hits_chunk(entity, found.numbers[first:last], found.scores[first:last])
             at += len(found.numbers)
             if stop is not None and at >= stop:

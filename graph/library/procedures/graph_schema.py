@@ -49,7 +49,9 @@ class Survey:
     """
 
     def __init__(self, root: GraphReads, budget: Budget, properties: bool) -> None:
-        self._root, self._budget, self._properties = root, budget, properties
+        self._root = root
+        self._budget = budget
+        self._properties = properties
         self._rules = rules_by_names(root)
         self._is_scanned = root.restrictions is not None and self._rules is None
         self.nodes = list(self._groups(of_nodes=True).values())
@@ -83,7 +85,8 @@ class Survey:
         The two groups are indexes into ``nodes``.
         """
         places = {group.labels: place for place, group in enumerate(self.nodes)}
-        numbers, found = self._root.type_names.ids, []
+        numbers = self._root.type_names.ids
+        found = []
         for (name, *ends), group in self._groups(of_nodes=False).items():
             for labels in ends:
                 # The transaction has deleted this end node, but not yet the relationship.
@@ -100,16 +103,20 @@ class Survey:
         Nodes are grouped by their labels. Relationships are grouped by (type, source labels, target
         labels), or by type alone without ``with_ends``.
         """
-        root, budget, rules = self._root, self._budget, self._rules
+        root = self._root
+        budget = self._budget
+        rules = self._rules
         length = None if with_ends else 1
         if self._is_scanned:
             known = _only_types(root, budget, of_nodes) if self._properties else None
             return _scanned(root, budget, of_nodes, known, length)
-        whole, found = stored_root(root), dict[Any, SchemaGroup]()
+        whole = stored_root(root)
+        found = dict[Any, SchemaGroup]()
         counts = node_counts(whole, budget)
         columns = whole.node_columns if of_nodes else whole.relationship_columns
         is_shown = None if rules is None else _name_test(rules, of_nodes)
-        keys, hidden = whole.key_names.names, SchemaGroup(())
+        keys = whole.key_names.names
+        hidden = SchemaGroup(())
         for chunk in counts.values() if of_nodes else relationship_counts(whole, counts, budget):
             budget.check()
             groups = [
@@ -120,7 +127,8 @@ class Survey:
                 group.count += size
             if self._properties:
                 for number, place, name, count in chunk.types(columns):
-                    key, held = keys[number], groups[place].properties
+                    key = keys[number]
+                    held = groups[place].properties
                     types = held.get(key) or held.setdefault(key, Counter())
                     types[name] = types.get(name, 0) + count
         if rules is not None and rules.hides_keys[of_nodes]:
@@ -145,7 +153,8 @@ def _group(groups: dict[Any, SchemaGroup], name: Any) -> SchemaGroup:
 
 def _name_test(rules: ReadRules, of_nodes: bool) -> Callable[[Any], bool]:
     """Build a predicate that says whether a user may see a group, by its labels and type."""
-    shows_nodes, shows_type = cache(rules.nodes.allows), cache(rules.relationships.allows)
+    shows_nodes = cache(rules.nodes.allows)
+    shows_type = cache(rules.relationships.allows)
     if of_nodes:
         return shows_nodes
     return lambda name: shows_type(name[:1]) and shows_nodes(name[1]) and shows_nodes(name[2])

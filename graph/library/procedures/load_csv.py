@@ -67,7 +67,8 @@ def load_csv(source: CsvSource) -> Procedure:
         name, headers, delimiter, quote, empty, ignore_bad = arguments
         if not isinstance(name, str):
             raise CypherTypeError("LOAD CSV FROM expects the name of a file, which is a string.")
-        delimiter, quote = _character("delimiter", delimiter), _character("quote", quote)
+        delimiter = _character("delimiter", delimiter)
+        quote = _character("quote", quote)
         form = CsvForm(delimiter, quote, ignore_bad)
         names: list[str] | None = None
         for batch, (file, numbers, lines) in enumerate(source(name, form, call.budget.check)):
@@ -76,7 +77,9 @@ def load_csv(source: CsvSource) -> Procedure:
                 found = layout_notifications(shown_name(name), lines, delimiter, headers=headers)
                 call.execution.context.notify(found)
             if headers and names is None:
-                names, lines, numbers = lines[0], lines[1:], numbers[1:]
+                names = lines[0]
+                lines = lines[1:]
+                numbers = numbers[1:]
             rows: list[list[Any]] = [
                 [None if field == empty else field for field in line] if empty in line else line
                 for line in lines

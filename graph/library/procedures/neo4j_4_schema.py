@@ -20,7 +20,8 @@ from rayft.graph.library.procedures.schema_show import shown_constraints, shown_
 from rayft.graph.storage.schema import KEY, RANGE, TEXT, UNIQUE
 
 NEO4J_4_SCHEMA = Namespace()
-_BTREE, _LUCENE = "native-btree-1.0", "lucene+native-3.0"
+_BTREE = "native-btree-1.0"
+_LUCENE = "lucene+native-3.0"
 _OLD_PROVIDERS = {"RANGE": _BTREE, "TEXT": _LUCENE}
 _KINDS = {_BTREE: RANGE, _LUCENE: TEXT, "range-1.0": RANGE, "text-1.0": TEXT}
 

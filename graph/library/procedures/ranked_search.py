@@ -122,7 +122,9 @@ def _ranked(call: Call, sources: list[_IndexQuery], count: int, ids: Sequence[in
 
 def _hits(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -> Hits:
     index, query, is_plain, analyzer = source
-    root, info, check = call.root, index.info, call.budget.check
+    root = call.root
+    info = index.info
+    check = call.budget.check
     check()
     wait_until_filled(index, call)
     if isinstance(index, VectorIndex):
@@ -137,7 +139,8 @@ def _hits(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -
             f"The full-text index '{info.name}' needs a String to search for, but got"
             f" {type_name(query)}."
         )
-    parts, left = [_NO_HITS], count
+    parts = [_NO_HITS]
+    left = count
     for found in find_texts(
         root, info, query, check, analyzer, count, is_plain=is_plain, owners=among
     ):

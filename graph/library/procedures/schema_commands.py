@@ -147,7 +147,8 @@ def _name(command: SchemaCommand) -> str | None:
 
 
 def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, options: Any) -> None:
-    label, schema = command.label, root.schema
+    label = command.label
+    schema = root.schema
     assert label is not None, "the grammar asks for a label"
     content = command.if_exists or command.lenient
     if command.target == "index":

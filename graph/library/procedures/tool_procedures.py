@@ -183,7 +183,8 @@ def _properties(group: SchemaGroup) -> list[dict[str, Any]]:
 
 def schema_info(call: Call, arguments: Row) -> Iterable[Chunk]:
     """SHOW SCHEMA INFO: one row with a JSON text, as Memgraph's tools read it."""
-    root, found = call.root, survey(call.root, call.budget)
+    root = call.root
+    found = survey(call.root, call.budget)
     nodes = [
         {"labels": list(g.labels), "count": g.count, "properties": _properties(g)}
         for g in found.nodes

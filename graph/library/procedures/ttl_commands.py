@@ -26,7 +26,8 @@ _DAY_SECONDS: Final = PERIOD_UNITS["d"]
 
 def ttl_write_set(action: str, given: Mapping[str, Any], schema: Schema, now: Moment) -> WriteSet:
     """Translate a TTL command (``parser/ttl.py``) to a write set; empty if nothing changes."""
-    before, after = schedule_of(schema), None
+    before = schedule_of(schema)
+    after = None
     if action == "create":
         after = _enabled(before, given, epoch_nanos(now) // NANOS_PER_SECOND)
     elif action == "stop" and before is not None:
@@ -67,7 +68,8 @@ def _period_text(seconds: int) -> str:
 
 
 def _show(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    root, row = call.root, dict.fromkeys(TTL_COLUMNS) | {"state": "disabled"}
+    root = call.root
+    row = dict.fromkeys(TTL_COLUMNS) | {"state": "disabled"}
     if (schedule := schedule_of(root.schema)) is not None:
         row["state"] = "stopped" if schedule.is_stopped else "enabled"
         row["every"], row["at"] = _period_text(schedule.period_seconds), schedule.at or None

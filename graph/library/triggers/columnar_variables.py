@@ -71,7 +71,8 @@ def event_maps(events: Events, root: Root, entity: str, event: str, word: str) -
         entities = created(events, root, entity)
         event_type = Vector.constant(f"created_{word}", len(entities))
         return [_maps(event_type=event_type, **{word: entities})]
-    maps, columns = [], []
+    maps = []
+    columns = []
     for how, column in _updates(events, root, entity):
         what = "label" if column.old is None else "property"
         event_type = Vector.constant(f"{how}_{word}_{what}", len(column.ids))

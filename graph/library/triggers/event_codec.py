@@ -79,7 +79,8 @@ def _encoded_updates(column: UpdateColumn) -> Vector:
 
 def _encoded_values(values: Vector) -> list[bytes]:
     """Apply ``encode_value`` to each row."""
-    nulls, data = values.null_mask(), None
+    nulls = values.null_mask()
+    data = None
     if nulls.all():
         return [encode_value(None)] * len(values)
     if values.kind in _NUMBERS and not nulls.any():
@@ -123,7 +124,8 @@ def decode_events(data: bytes) -> Events:
 def _read_fields(data: bytes, position: int) -> tuple[tuple[Any, ...], list[int]]:
     """Read one event. Returns its fields, and the start of each field and the end of the last."""
     count, position = read_value(data, position)
-    fields, bounds = [], [position]
+    fields = []
+    bounds = [position]
     for _ in range(count):
         value, position = read_value(data, position)
         fields.append(value)
@@ -156,7 +158,8 @@ def _read_updates(data: bytes, start: int, count: int) -> tuple[Any, int]:
                 start += matrix.size
                 window = 4 * len(matrix)
                 continue
-            next_try, window = rank + _RUN_MIN, _RUN_MIN
+            next_try = rank + _RUN_MIN
+            window = _RUN_MIN
         singles[rank] = fields
         rank += 1
         start = bounds[-1]
@@ -194,7 +197,8 @@ def _column_of(
 def _values_in(cells: npt.NDArray[np.uint8], first: Any) -> Vector:
     """Decode a value from each row. All rows have the tag of the value ``first``."""
     if type(first) is driver.Date:
-        data, width = cells.tobytes(), cells.shape[1]
+        data = cells.tobytes()
+        width = cells.shape[1]
         if (decoded := decoded_cells(data, 0, len(cells))) is not None:
             return decoded[0]
         return objects([read_value(data, start)[0] for start in range(0, len(data), width)])

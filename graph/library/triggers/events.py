@@ -17,7 +17,6 @@ from itertools import chain
 from typing import Any, Final
 
 import numpy as np
-from rayft.graph.storage.schema import NODE, RELATIONSHIP
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.library.triggers.updates import (
@@ -37,6 +36,7 @@ from rayft.graph.storage.import_checkpoints import (
     CHECKPOINT_LABELS,
     import_checkpoint_count,
 )
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import LABEL_STEPS
 from rayft.graph.values import Node, Relationship
@@ -161,11 +161,14 @@ class EventFinder:
 
     def _rows(self, kind: Kind) -> Iterator[tuple[Any, ...]]:
         """Yield an event for each row of the steps whose label or property has changed."""
-        entity, before, after = kind[0], self._before, self._after
+        entity = kind[0]
+        before = self._before
+        after = self._after
         for step in self._touched.steps(kind):
             is_label = isinstance(step, LABEL_STEPS)
             name = step.label if is_label else step.key
-            existed, exists = _existence(before, entity), _existence(after, entity)
+            existed = _existence(before, entity)
+            exists = _existence(after, entity)
             old_of = _reader(before, entity, name, is_label)
             new_of = _reader(after, entity, name, is_label)
             for id in (step.id,) if type(step) in ENTITY_CHANGES else step.ids.tolist():
@@ -185,7 +188,8 @@ class EventFinder:
         return [update for each in created for update in _as_updates(each)]
 
     def _update_columns(self, entity: str) -> Iterator[UpdateColumn]:
-        before, after = self._before, self._after
+        before = self._before
+        after = self._after
         self._budget.before_rows(self._touched.rows((entity, UPDATE)))
         for cells in self._touched.cells(entity):
             is_checkpoint = self._are_checkpoints(before, entity, cells.ids)
@@ -211,7 +215,9 @@ class EventFinder:
 
         Import checkpoints fire no triggers, so such an update could otherwise hide data from them.
         """
-        before, after, kind = self._before, self._after, (NODE, UPDATE)
+        before = self._before
+        after = self._after
+        kind = (NODE, UPDATE)
         if is_many(rows := self._touched.rows(kind)):
             self._budget.before_rows(rows)
             column = self._touched.ids(kind)

@@ -184,7 +184,8 @@ def dumped(call: Call) -> list[str]:
         return []
     statements = []
     for trigger in triggers:
-        name, definition = literal(trigger.name), trigger.definition
+        name = literal(trigger.name)
+        definition = trigger.definition
         if definition.apoc_phase:
             settings = {"phase": definition.apoc_phase}, {"params": body_of(definition).constants}
             arguments = ", ".join(map(literal, (definition.statement, *settings)))
@@ -261,7 +262,9 @@ def install(
 ) -> Iterator[Row]:
     _check_database(call, database)
     selector, config = (each or {} for each in settings)
-    phase, given, name = selector.get("phase", "before"), config.get("params") or {}, name or ""
+    phase = selector.get("phase", "before")
+    given = config.get("params") or {}
+    name = name or ""
     if phase not in _APOC_PHASES or not isinstance(given, dict):
         raise CypherArgumentError(
             ErrorText(

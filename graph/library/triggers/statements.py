@@ -51,7 +51,8 @@ def body_of(definition: TriggerDefinition) -> Body:
 
     Raises ``CypherError`` if the statement is invalid.
     """
-    text, fired_by = definition.statement, kinds_of(definition.entity, definition.event)
+    text = definition.statement
+    fired_by = kinds_of(definition.entity, definition.event)
     known = APOC if definition.apoc_phase else MEMGRAPH
     if not definition.apoc_phase:
         text = _with_parameters(text, known)
@@ -95,7 +96,8 @@ _NAMING = (
 def _with_parameters(statement: str, names: Collection[str]) -> str:
     """Rewrite the variables with these names to parameters."""
     tokens = tokenize(statement)
-    text, ends = tokens.text, dict(zip(tokens.starts, tokens.ends, strict=True))
+    text = tokens.text
+    ends = dict(zip(tokens.starts, tokens.ends, strict=True))
     edits: dict[int, tuple[int, str]] = {}  # start offset -> (end offset, replacement)
     imports: set[int] = set()
     for node in all_nodes(parse(text)):  # the walk visits a parent before its children

@@ -106,7 +106,8 @@ def changed_cells(
         if cells.is_label:
             has_label = after.has_label(ids, cells.name)
             is_kept &= has_label != before.has_label(ids, cells.name)
-            old, new = None, Vector(Kind.BOOL, has_label)
+            old = None
+            new = Vector(Kind.BOOL, has_label)
         else:
             old, new = (_property(root, entity, ids, cells.name) for root in (before, after))
             is_kept &= _differing(old, new)
@@ -186,7 +187,8 @@ def differ(old: Any, new: Any) -> bool:
 
 def _differing(old: Vector, new: Vector) -> BoolArray:
     """Apply ``differ`` to each row."""
-    was_null, is_null = old.null_mask(), new.null_mask()
+    was_null = old.null_mask()
+    is_null = new.null_mask()
     differs: BoolArray = was_null != is_null
     is_open = ~(was_null | is_null)
     if not is_open.any():

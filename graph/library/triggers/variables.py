@@ -23,7 +23,8 @@ from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.values import DeletedRelationship
 
 _WORDS: Final = {NODE: "vertex", RELATIONSHIP: "edge"}
-_SET, _REMOVED = columnar.SET, columnar.REMOVED
+_SET = columnar.SET
+_REMOVED = columnar.REMOVED
 
 
 class TriggerVariable(NamedTuple):

@@ -61,8 +61,11 @@ class FlatAdjacency:
     ) -> None:
         bounds = np.zeros(len(counts) + 1, dtype=counts.dtype)
         counts.cumsum(dtype=counts.dtype, out=bounds[1:])
-        self._positions, self._starts, self._stops = positions, bounds[:-1], bounds[1:]
-        self._relationships, self._neighbours = relationships, neighbours
+        self._positions = positions
+        self._starts = bounds[:-1]
+        self._stops = bounds[1:]
+        self._relationships = relationships
+        self._neighbours = neighbours
         self._marks = np.zeros(len(counts), dtype=np.bool_)
         self.longest = int(counts.max())  # the maximum degree
 
@@ -149,7 +152,8 @@ def flat_copy(
     counts_bytes = width.itemsize * covered * CHUNK_IDS
     if not COPIES.has_room(8 * count + counts_bytes + covered * CHUNK_IDS, counts_bytes):
         return None
-    positions, end = _GroupPositions(packing, index), 0
+    positions = _GroupPositions(packing, index)
+    end = 0
     counts = np.zeros(covered * CHUNK_IDS + 2, dtype=width)
     columns: list[Array] = [np.empty(count, np.int32), np.empty(count, np.int32)]
     for number in numbers:
@@ -158,7 +162,8 @@ def flat_copy(
         keys, *ids = groups[number].entries(types, table)
         at = index.position(number << CHUNK_BITS)
         counts[at : at + CHUNK_IDS] = np.bincount(keys >> TYPE_BITS, minlength=CHUNK_IDS)
-        start, end = end, end + len(keys)
+        start = end
+        end = end + len(keys)
         for place, part in enumerate(map(narrowed, ids)):
             if part.itemsize > columns[place].itemsize:
                 columns[place] = columns[place].astype(np.int64)

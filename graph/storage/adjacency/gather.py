@@ -60,7 +60,8 @@ class EntryRanges:
         self.inexact = self._marked if self._picked is None else np.ones_like(self._marked)
 
     def _search(self, group: AdjacencyGroup, rows: IntArray, local: IntArray, keys: Array) -> None:
-        found, types = self._found, None if self._picked else self._types
+        found = self._found
+        types = None if self._picked else self._types
         before = len(found)
         searched = [group.latest_entries()] if group.latest_count else []
         for run in group.runs:
@@ -93,7 +94,8 @@ class EntryRanges:
         Returns each range's input row, start and length, and the index of each run's first range.
         """
         runs, rows, starts, stops = zip(*self._found, strict=True)
-        low, high = np.concatenate(starts, dtype=np.int64), np.concatenate(stops, dtype=np.int64)
+        low = np.concatenate(starts, dtype=np.int64)
+        high = np.concatenate(stops, dtype=np.int64)
         lengths = np.array([*map(len, rows)])
         sizes = np.array([len(entries[1]) for entries in runs]).repeat(lengths)
         if ((low < 0) | (low > high) | (high > sizes)).any():

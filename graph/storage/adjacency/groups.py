@@ -192,7 +192,9 @@ class AdjacencyGroup:
         """
         if self.latest_count:
             added += self.latest_table().T.tobytes()
-        runs, size, older = list(self.runs), len(added) // ENTRY_BYTES, None
+        runs = list(self.runs)
+        size = len(added) // ENTRY_BYTES
+        older = None
         if runs and (is_tail(runs[-1].size) or runs[-1].is_open):
             size += runs[-1].size
             older = runs.pop().unsorted()
@@ -214,7 +216,9 @@ class AdjacencyGroup:
 
     def _set_runs(self, runs: tuple[AdjacencyRun, ...], removed: int) -> None:
         """Replace the runs. The new ones have all entries except ``removed`` dead ones."""
-        self.runs, self.latest, self.latest_count = runs, {}, 0
+        self.runs = runs
+        self.latest = {}
+        self.latest_count = 0
         self._newest = self._joined = None
         self.size -= removed
         self.dead -= removed
@@ -332,7 +336,8 @@ class AdjacencyGroup:
 
 def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
     offsets, keys, _, _, only_type = run.views or run.read()
-    low, high = offsets[local], offsets[local + 1]
+    low = offsets[local]
+    high = offsets[local + 1]
     if low == high:
         return []
     arrays = run.arrays()

@@ -144,7 +144,8 @@ class Adjacency:
         )
         if order is not None:
             entries = entries.take(order, axis=0)
-        few, data = _FEW_ENTRIES if len(nodes) < _BULK_ENTRIES else 0, entries.tobytes()
+        few = _FEW_ENTRIES if len(nodes) < _BULK_ENTRIES else 0
+        data = entries.tobytes()
         if not few and _BUFFERED_GROUPS_MIN <= len(groups) > len(nodes) // _BUFFERED_ENTRIES_MAX:
             ends = pairwise([ENTRY_BYTES * cut for cut in cuts])
             parts = [data[start:stop] for start, stop in ends]
@@ -293,7 +294,8 @@ class Adjacency:
         is_ordered = True
         for run in group.runs:
             offsets, of_keys, of_relationships, of_neighbours, only_type = run.views or run.read()
-            low, high = offsets[local], offsets[local + 1]
+            low = offsets[local]
+            high = offsets[local + 1]
             if high - low > LISTED_MAX:
                 return self._viewed(table, None, node)
             if low < high:
@@ -372,11 +374,13 @@ class Adjacency:
         group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
             return 0
-        local, total = slot & CHUNK_MASK, 0
+        local = slot & CHUNK_MASK
+        total = 0
         first = local << TYPE_BITS
         for run in group.runs:
             offsets, keys, _, _, only_type = run.views or run.read()
-            low, high = offsets[local], offsets[local + 1]
+            low = offsets[local]
+            high = offsets[local + 1]
             if types is None or low == high or only_type in types:
                 total += high - low
                 continue
@@ -487,7 +491,8 @@ class Adjacency:
         if _are_few(slots):
             return np.array([self.degree(table, types, node) for node in ids.tolist()], np.int64)
         ranges = EntryRanges(self.groups, slots, types)
-        degrees, inexact = ranges.counts(), ranges.inexact
+        degrees = ranges.counts()
+        inexact = ranges.inexact
         if inexact.any():
             sizes = degrees[inexact]
             degrees[inexact] = self.listed_counts(table, types, count, ids[inexact], sizes)
@@ -567,7 +572,8 @@ def _joined(older: Incident, newer: Incident) -> Incident:
 
     ``newer`` may have lower ids, because transactions do not commit in the order of their ids.
     """
-    relationships, neighbours = [*older[0], *newer[0]], [*older[1], *newer[1]]
+    relationships = [*older[0], *newer[0]]
+    neighbours = [*older[1], *newer[1]]
     if older[0] and newer[0] and older[0][-1] > newer[0][0]:
         return _sorted(relationships, relationships, neighbours)
     return relationships, neighbours

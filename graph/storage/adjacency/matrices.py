@@ -27,7 +27,8 @@ from rayft.graph.storage.cells.relationships import DEAD, RelationshipTable
 from rayft.graph.values.vector import IntArray
 
 # Bytes per relationship that a matrix needs while it is built, and approximately afterwards.
-BUILDING_BYTES, _KEPT_BYTES = 48, 24
+BUILDING_BYTES = 48
+_KEPT_BYTES = 24
 # The maximum number of changes recorded since a matrix was built. Each write copies that list.
 CHANGES_MAX = 512  # randomized: 2..16
 # The source and the target of a relationship, and 1 if it was created or -1 if it was deleted.
@@ -115,7 +116,9 @@ class MatrixCopy:
         with self._making:
             if (matrix := self.matrix) is None:
                 matrix = make()
-                self.matrix, self.debt, self._older = matrix, 0, None
+                self.matrix = matrix
+                self.debt = 0
+                self._older = None
                 COPIES.add(self, matrix.size_bytes)
         return matrix
 
@@ -129,9 +132,11 @@ def matrix_between(sources: IntArray, targets: IntArray) -> AdjacencyMatrix:
     if len(sources) and (sources[1:] >= sources[:-1]).all():
         is_first = np.concatenate(([True], sources[1:] != sources[:-1], [True]))
         if (is_first[1:-1] | (columns[1:] > columns[:-1])).all():  # the entries are in order
-            starts, ones = is_first.nonzero()[0], _ones(len(columns))
+            starts = is_first.nonzero()[0]
+            ones = _ones(len(columns))
             sources = sources if len(starts) > len(sources) else sources.take(starts[:-1])
-            starts, columns = narrowed(starts), narrowed(columns)
+            starts = narrowed(starts)
+            columns = narrowed(columns)
             return AdjacencyMatrix(sources, targets, starts, columns, ones, True, {})
     sources, rows = numbered(sources)
     return _sorted_matrix(sources, targets, rows, columns)
@@ -162,9 +167,11 @@ def _sorted_matrix(
     else:
         firsts = np.flatnonzero(np.concatenate(([True], is_new)))
         counts = np.diff(firsts, append=len(cells)).astype(np.float64)
-        cells, starts = cells.take(firsts), firsts.searchsorted(starts)
+        cells = cells.take(firsts)
+        starts = firsts.searchsorted(starts)
     cells &= (1 << bits) - 1
-    starts, cells = narrowed(starts), narrowed(cells)
+    starts = narrowed(starts)
+    cells = narrowed(cells)
     return AdjacencyMatrix(sources, targets, starts, cells, counts, is_simple, {})
 
 
@@ -201,7 +208,8 @@ def _ends(table: RelationshipTable, types: Selection, total: int) -> tuple[IntAr
 
     ``total`` is the number of these relationships. The scan stops once it has found them all.
     """
-    sources, targets = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
+    sources = [np.empty(0, dtype=np.int64)]
+    targets = [np.empty(0, dtype=np.int64)]
     for number in table.order():
         chunk = table.chunks[number]
         rows: slice | IntArray = slice(None)

@@ -38,8 +38,10 @@ def patched(
     targets, gaps = _with_nodes(old_targets, pairs[:, 1])
     if len(gaps) and gaps[0] < len(old_targets):
         columns = _shifted(np.arange(len(old_targets), dtype=columns.dtype), gaps, 1).take(columns)
-    rows, wanted = sources.searchsorted(pairs[:, 0]), targets.searchsorted(pairs[:, 1])
-    lows, highs = starts[rows], starts[rows + 1]
+    rows = sources.searchsorted(pairs[:, 0])
+    wanted = targets.searchsorted(pairs[:, 1])
+    lows = starts[rows]
+    highs = starts[rows + 1]
     # With another dtype, each search would convert its whole row.
     wanted = wanted.astype(columns.dtype)
     found = zip(lows.tolist(), highs.tolist(), wanted, strict=True)
@@ -58,7 +60,8 @@ def patched(
     starts = _shifted(starts, rows + 1, is_new.astype(np.int64) - is_gone)
     if is_gone.any():
         empty = distinct(rows[starts[rows] == starts[rows + 1]])
-        sources, starts = np.delete(sources, empty), np.delete(starts, empty)
+        sources = np.delete(sources, empty)
+        starts = np.delete(starts, empty)
         gone = distinct(wanted[is_gone])
         if len(empty := _unmet(gone, columns)):
             if empty[0] < len(targets) - len(empty):

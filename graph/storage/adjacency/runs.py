@@ -341,7 +341,8 @@ class AdjacencyRun:
     @property
     def heap_bytes(self) -> int:
         """The bytes that the run takes outside of mapped files and caches."""
-        chain, arrays = self._unsorted, self._arrays
+        chain = self._unsorted
+        arrays = self._arrays
         if chain is not None:
             return ENTRY_BYTES * self.size
         return 0 if arrays is None or self.extent is not None else arrays.size_bytes

@@ -58,7 +58,8 @@ class Topology:
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
-        self.outgoing, self.incoming = Adjacency(epoch), Adjacency(epoch)
+        self.outgoing = Adjacency(epoch)
+        self.incoming = Adjacency(epoch)
         self.counts: MutableMapping[int, int] = {}
         self.loops: MutableMapping[int, int] = {}
         self.loop_count = 0
@@ -119,7 +120,8 @@ class Topology:
         """
         changes: list[Any] | None = None
         if not isinstance(sources, np.ndarray):
-            written, changes = {numbers}, [(numbers, sources, targets)]
+            written = {numbers}
+            changes = [(numbers, sources, targets)]
         else:
             types = np.broadcast_to(numbers, len(sources))
             written = {*distinct(np.atleast_1d(numbers)).tolist()}
@@ -328,7 +330,8 @@ class Topology:
         takes about as long as building the matrix.
         """
         total = self.count(table, types)
-        copy, count = self._holder((direction, types)), total * len(self.sides(direction))
+        copy = self._holder((direction, types))
+        count = total * len(self.sides(direction))
         matrix = copy.matrix
         if matrix is None:
             price = count // _ENTERED + table.count // _PASSED

@@ -34,7 +34,8 @@ class ChunkMap[T](MutableMapping[int, T]):
     __slots__ = ("_count", "_own", "_pages")
 
     def __init__(self, pages: dict[int, dict[int, T]], count: int) -> None:
-        self._pages, self._count = pages, count
+        self._pages = pages
+        self._count = count
         self._own: set[int] = set()  # the pages that are not shared with any fork
 
     def fork(self) -> ChunkMap[T]:

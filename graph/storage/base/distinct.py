@@ -42,7 +42,8 @@ def numbered(ids: IntArray) -> tuple[IntArray, IntArray]:
     if span > _CELLS_PER_ID * len(ids):
         found = distinct(ids)
         return found, found.searchsorted(ids)
-    offsets, is_met = ids - low, np.zeros(span, dtype=np.bool_)
+    offsets = ids - low
+    is_met = np.zeros(span, dtype=np.bool_)
     is_met[offsets] = True
     met = np.flatnonzero(is_met)
     if len(met) < span:

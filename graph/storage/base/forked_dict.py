@@ -29,7 +29,9 @@ class Layered[K, V](MutableMapping[K, V]):
     __slots__ = ("_changes", "_count", "_shared")
 
     def __init__(self, shared: dict[K, V], changes: dict[K, V], count: int) -> None:
-        self._shared, self._changes, self._count = shared, changes, count
+        self._shared = shared
+        self._changes = changes
+        self._count = count
 
     def copy(self) -> Layered[K, V]:
         return Layered(self._shared, self._changes.copy(), self._count)
@@ -53,12 +55,14 @@ class Layered[K, V](MutableMapping[K, V]):
         if key not in self._changes:
             self._count += key not in self._shared
             if len(self._changes) >= COPIED_MAX:
-                self._shared, self._changes = self.folded(), {}
+                self._shared = self.folded()
+                self._changes = {}
         self._changes[key] = value
 
     def __delitem__(self, key: K) -> None:
         if key in self._shared:
-            self._shared, self._changes = self._shared | self._changes, {}
+            self._shared = self._shared | self._changes
+            self._changes = {}
             del self._shared[key]
         else:
             del self._changes[key]

@@ -47,7 +47,8 @@ class _Appended(Sequence[str]):
     __slots__ = ("latest", "shared")
 
     def __init__(self, shared: tuple[str, ...], latest: tuple[str, ...]) -> None:
-        self.shared, self.latest = shared, latest
+        self.shared = shared
+        self.latest = latest
 
     def __len__(self) -> int:
         return len(self.shared) + len(self.latest)

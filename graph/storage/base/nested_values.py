@@ -78,7 +78,8 @@ def column_at(path: str, column: Vector) -> Vector:
 
 def has_null_inside(value: Any) -> bool:
     """Whether a list or map holds a null at any depth, and so equals nothing."""
-    waiting, seen = [value], set()
+    waiting = [value]
+    seen = set()
     while waiting:
         value = waiting.pop()
         if type(value) in _CONTAINERS and id(value) not in seen:

@@ -125,7 +125,8 @@ def _fits(allowed: frozenset[str], value: Any) -> bool:
     if type_of(value) in allowed:
         return True
     if type(value) is NumberVector:
-        typed, length = f"VECTOR<{COORDINATE_TYPES[value.kind]} NOT NULL>", f"({len(value)})"
+        typed = f"VECTOR<{COORDINATE_TYPES[value.kind]} NOT NULL>"
+        length = f"({len(value)})"
         return not allowed.isdisjoint((typed, typed + length, "VECTOR" + length))
     if type(value) not in (list, tuple):
         return False

@@ -70,7 +70,8 @@ def _merged(runs: list[list[Any]], check: Check) -> list[IntArray]:
     samples = [key for run in runs for key in run[:: max(_RUN_ITEMS // _SAMPLES, 2)]]
     cuts = sorted_in_pieces(samples)[_SAMPLES::_SAMPLES]
     ranks = [np.empty(len(run), np.int64) for run in runs]
-    starts, smaller = [0] * len(runs), 0
+    starts = [0] * len(runs)
+    smaller = 0
     for number in range(len(cuts) + 1):
         check()
         ends = [
@@ -83,5 +84,6 @@ def _merged(runs: list[list[Any]], check: Check) -> list[IntArray]:
         for of_run, piece in zip(ranks, pieces, strict=True):
             count = piece.stop - piece.start
             of_run[piece], places = places[:count], places[count:]
-        starts, smaller = ends, smaller + len(distinct)
+        starts = ends
+        smaller = smaller + len(distinct)
     return ranks

@@ -181,8 +181,11 @@ def read_float_lists(data: bytes, start: int, rows: int) -> tuple[FloatLists, in
 
     Returns None if the bytes hold any other values.
     """
-    head, width, end = b"", 0, start
-    present, nulls = np.ones(rows, np.bool_), []
+    head = b""
+    width = 0
+    end = start
+    present = np.ones(rows, np.bool_)
+    nulls = []
     for row in range(rows):
         if head and data.startswith(head, end):
             end += _TAG_U32.size + 8 * width
@@ -191,7 +194,8 @@ def read_float_lists(data: bytes, start: int, rows: int) -> tuple[FloatLists, in
             nulls.append(end)
             end += 1
         elif data[end] == _FLOATS and not head:
-            head, width = data[end : end + _TAG_U32.size], _TAG_U32.unpack_from(data, end)[1]
+            head = data[end : end + _TAG_U32.size]
+            width = _TAG_U32.unpack_from(data, end)[1]
             end += _TAG_U32.size + 8 * width
         else:
             return None

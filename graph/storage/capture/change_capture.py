@@ -254,7 +254,8 @@ class _ColumnImages(_Images[IntArray]):
         self, names: set[str] | None, ids: IntArray, *, of_nodes: bool
     ) -> dict[str, Vector]:
         """Read the properties ``names`` (None: all) of ``ids``, omitting all-null columns."""
-        root, columns = self._root, {}
+        root = self._root
+        columns = {}
         read = root.node_property if of_nodes else root.relationship_property
         held = (key for key, _ in root.keys_held(ids, of_nodes=of_nodes))
         for name in held if names is None else sorted(names):

@@ -22,7 +22,9 @@ from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id
 from rayft.graph.values.vector import IntArray
 
-CREATED, UPDATED, DELETED = "c", "u", "d"
+CREATED = "c"
+UPDATED = "u"
+DELETED = "d"
 
 # The batch size, in entities, for building events.
 _PAGE = 256  # randomized: 1..16
@@ -59,8 +61,10 @@ class LoggedTransaction:
         new = old.fork()
         new.apply(WriteSet(self._write_set.steps))
         touched = Touched(self._write_set.steps)
-        nodes, relationships = touched.entities(NODE), touched.entities(RELATIONSHIP)
-        nodes_there, relationships_there = new.nodes_alive(nodes), new.relationships_alive
+        nodes = touched.entities(NODE)
+        relationships = touched.entities(RELATIONSHIP)
+        nodes_there = new.nodes_alive(nodes)
+        relationships_there = new.relationships_alive
         kept = relationships_there(relationships)
         for ids in _pages(nodes[nodes_there]):
             yield from self._node_events(old, new, ids, whole)
@@ -72,10 +76,12 @@ class LoggedTransaction:
             yield from self._node_events(old, new, ids, whole)
 
     def _node_events(self, old: Root, new: Root, ids: IntArray, whole: bool) -> Iterator[Event]:
-        was, is_there = old.nodes_alive(ids).tolist(), new.nodes_alive(ids).tolist()
+        was = old.nodes_alive(ids).tolist()
+        is_there = new.nodes_alive(ids).tolist()
         pairs = zip(old.nodes(ids), new.nodes(ids), was, is_there, strict=True)
         for before, after, existed, exists in pairs:
-            first, last = before if existed else None, after if exists else None
+            first = before if existed else None
+            last = after if exists else None
             states = _states(_node_state(first), _node_state(last), whole)
             if states is None:
                 continue
@@ -168,7 +174,8 @@ def _states(
 ) -> dict[str, Any] | None:
     """The ``before`` and ``after`` states of an entity's event; None if they are equal."""
     if before is not None and after is not None:
-        less, more = _difference(before, after), _difference(after, before)
+        less = _difference(before, after)
+        more = _difference(after, before)
         if not any([*less.values(), *more.values()]):
             return None
         if not whole:

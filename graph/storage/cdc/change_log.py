@@ -54,7 +54,9 @@ class ChangeSegment:
     __slots__ = ("block", "count", "first", "held", "size")
 
     def __init__(self, first: int, count: int, size: int, packed: bytes | Block) -> None:
-        self.first, self.count, self.size = first, count, size
+        self.first = first
+        self.count = count
+        self.size = size
         self.block = packed if isinstance(packed, Block) else None
         self.held = None if isinstance(packed, Block) else packed
 
@@ -89,7 +91,8 @@ class ChangeSegment:
             raw = zstandard.ZstdDecompressor().decompress(self.packed)
         except zstandard.ZstdError as error:
             raise CorruptionError(f"a segment of the change log is damaged: {error}") from error
-        found, position = [], 0
+        found = []
+        position = 0
         while position < len(raw):
             (length,) = _LENGTH.unpack_from(raw, position)
             position += _LENGTH.size + length

@@ -66,7 +66,8 @@ def _flattened(value: Any) -> Iterator[Any]:
 
 
 def _nested(items: Iterator[Any]) -> Any:
-    mark, value = next(items), next(items)
+    mark = next(items)
+    value = next(items)
     if mark == _MAP:
         return {next(items): _nested(items) for _ in range(value)}
     return [_nested(items) for _ in range(value)] if mark == _LIST else value

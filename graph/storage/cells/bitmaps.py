@@ -99,7 +99,8 @@ class Bitmap(Chunked):
         chosen = order[:: -(-len(order) // _SPREAD_CHUNKS)] if order else []
         found: list[IntArray | range] = []
         for number in chosen:
-            chunk, first = self.chunks[number], number << CHUNK_BITS
+            chunk = self.chunks[number]
+            first = number << CHUNK_BITS
             every = range(first, first + CHUNK_IDS)
             found.append(every if chunk.common_cell() else chunk.arrays[0].nonzero()[0] + first)
         starts = [0, *accumulate(map(len, found))]
@@ -136,7 +137,8 @@ def _scan_slots(
         if (common := chunk.common_cell()) and member not in (None, common):
             continue
         low = start & CHUNK_MASK if number == start >> CHUNK_BITS else 0
-        first, count = (number << CHUNK_BITS) + low, CHUNK_IDS - low
+        first = (number << CHUNK_BITS) + low
+        count = CHUNK_IDS - low
         if not common:
             cells = chunk.first_array[low:]
             bits = cells if member is None else cells == member

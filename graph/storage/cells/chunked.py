@@ -505,7 +505,8 @@ def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
         layout = NARROW_LAYOUT
     elif len(data) != size and base is not ZEROS:
         raise base.malformed()
-    arrays, start = [], 0
+    arrays = []
+    start = 0
     for dtype, _ in layout:
         arrays.append(np.frombuffer(data, dtype, CHUNK_IDS, start))
         start += arrays[-1].nbytes
@@ -532,7 +533,8 @@ def base_chunk(base: Block, layout: Layout) -> CellChunk:
 
     The result is cached, so all chunks that patch this block share the same arrays.
     """
-    extent, plain = base.extent, base.parsed
+    extent = base.extent
+    plain = base.parsed
     if plain is None or plain.extent is not extent or len(plain.views) != len(layout):
         assert extent is not None
         plain = CellChunk(None, _arrays_of(base, extent.read(), layout))
@@ -928,7 +930,8 @@ class Chunked:
         patches = {}
         for number in range(first >> CHUNK_BITS, ((stop - 1) >> CHUNK_BITS) + 1):
             patch, arrays = (self.chunks.get(number) or _empty_chunk(self.layout)).layers()
-            start, arrays = number << CHUNK_BITS, arrays[fields]
+            start = number << CHUNK_BITS
+            arrays = arrays[fields]
             if not first <= start <= stop - CHUNK_IDS:
                 arrays = tuple([array[max(first - start, 0) : stop - start] for array in arrays])
             parts.append(arrays)
@@ -1031,7 +1034,8 @@ class Chunked:
 
     def exchange(self, chunks: dict[int, CellChunk]) -> None:
         """Replace chunks by equal ones that are backed by blocks, and release the old arrays."""
-        flat, self._flat = self._flat, None
+        flat = self._flat
+        self._flat = None
         self.is_stored = True
         self.chunks.update(chunks)
         if flat is None:
@@ -1050,7 +1054,8 @@ class Chunked:
 
     def leave_flat(self) -> None:
         """Give each chunk arrays of its own, so that the flat form can be freed."""
-        self._flat, self._debt = None, 0
+        self._flat = None
+        self._debt = 0
         for number, chunk in list(self.chunks.items()):
             if chunk.extent is None and (chunk.epoch is None or chunk.patch is not None):
                 self.chunks[number] = chunk.with_arrays(tuple(map(np.copy, chunk.arrays)))

@@ -33,7 +33,8 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 _LAYOUT: Layout = ((np.uint8, 0), (np.int64, 0))
 _float_at = Struct("d").unpack_from
-_TAGS, _CELLS = slice(0, 1), slice(1, 2)
+_TAGS = slice(0, 1)
+_CELLS = slice(1, 2)
 # Below this many rows, reading the tags together with the cells is faster.
 _UNTAGGED_ROWS_MIN = 1_024  # randomized: 1..16
 # All tags are read if the fraction of cells that are 0 exceeds 1 / _ZEROS_PER_PASS.
@@ -60,7 +61,8 @@ class Column(Chunked, TaggedCells):
         twin.layout = self.layout
         twin._share(self)
         twin._share_heap(self)
-        twin._codes, twin._elsewhere = self._codes, None
+        twin._codes = self._codes
+        twin._elsewhere = None
         return twin
 
     # reads
@@ -132,7 +134,8 @@ class Column(Chunked, TaggedCells):
             return None
         parts: list[tuple[IntArray, IntArray] | None] = []
         for number in members.order():
-            bits, chunk = members.chunks[number], self.chunks.get(number)
+            bits = members.chunks[number]
+            chunk = self.chunks.get(number)
             if chunk is None:
                 parts.append((np.zeros(1, np.int64), np.array([np.count_nonzero(bits.arrays[0])])))
             else:

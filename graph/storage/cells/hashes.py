@@ -58,7 +58,8 @@ def entries_of(values: list[Any], first: int) -> Entries:
     numbers = np.arange(first, first + len(values), dtype=np.uint64)
     if set(map(type, values)) != {str}:
         rows = [row for row, value in enumerate(values) if type(value) is str]
-        values, numbers = [values[row] for row in rows], numbers[rows]
+        values = [values[row] for row in rows]
+        numbers = numbers[rows]
     return _hashes(values) | numbers
 
 
@@ -115,7 +116,10 @@ class HashRun:
     __slots__ = ("__weakref__", "_views", "blocks", "lasts", "start", "stop")
 
     def __init__(self, start: int, stop: int, blocks: list[Block], lasts: list[int]) -> None:
-        self.start, self.stop, self.blocks, self.lasts = start, stop, blocks, lasts
+        self.start = start
+        self.stop = stop
+        self.blocks = blocks
+        self.lasts = lasts
         self._views: list[tuple[memoryview, Extent | None] | None] = [None] * len(blocks)
 
     def leave_old_places(self) -> None:
@@ -129,7 +133,8 @@ class HashRun:
         known = self._views[place]
         if known is None:
             block = self.blocks[place]
-            extent, data = block.extent, block.read()
+            extent = block.extent
+            data = block.read()
             if not data or len(data) % 8:
                 raise block.malformed()
             known = self._views[place] = data.cast("Q"), extent
@@ -190,7 +195,9 @@ class StoredCodes:
     __slots__ = ("_added", "_runs", "_unhashed", "_unhashed_codes", "_values", "add", "add_many")
 
     def __init__(self, runs: Sequence[HashRun], values: StoredValues, unhashed: range) -> None:
-        self._runs, self._values, self._unhashed = runs, values, unhashed
+        self._runs = runs
+        self._values = values
+        self._unhashed = unhashed
         self._unhashed_codes: dict[str | None, int] | None = None
         self._added: Layers[str | None, int] = Layers()
         self._added.add(None, 0)

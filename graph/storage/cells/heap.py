@@ -123,7 +123,8 @@ class Heap:
         self.codes: Layers[str | None, int] | StoredCodes = Layers()
         self.codes.add(None, 0)
         # ``_objects`` holds the in-memory values, starting with the heap number ``_first``.
-        self._first, self._objects = 0, np.full(64, None, dtype=object)
+        self._first = 0
+        self._objects = np.full(64, None, dtype=object)
         self.values: ObjectArray | StoredValues = self._objects
         self.count = 1
         self._entered = 0  # a version counter, incremented after strings are added to ``codes``
@@ -358,7 +359,8 @@ class Heap:
             self.packs, given = True, matrix[start : start + step]
             with np.errstate(over="ignore", invalid="ignore"):
                 narrow = given.astype(np.float32, copy=False)
-                is_exact, own = narrow == given, numbers[start : start + step]
+                is_exact = narrow == given
+                own = numbers[start : start + step]
                 if is_exact.all():
                     own[:] = self.add_alike(_packed_rows(narrow))
                     continue
@@ -403,7 +405,8 @@ class Heap:
 
     def _make_room(self) -> None:
         """Grow the array of values so that it can hold ``count`` of them."""
-        size, needed = len(self._objects), self.count - self._first
+        size = len(self._objects)
+        needed = self.count - self._first
         if needed <= size:
             return
         grown = np.full(max(2 * size, needed, 64), None, dtype=object)
@@ -438,7 +441,8 @@ def value_bytes(value: Any) -> int:
 
 def _plain_bytes(values: list[Any]) -> int | None:
     """Return the sum of ``value_bytes``, or None if an object may be nested or need packing."""
-    classes, size = set(map(type, values)), sys.getsizeof
+    classes = set(map(type, values))
+    size = sys.getsizeof
     if classes.isdisjoint((list, dict, array)):
         return _ENTRY_BYTES * len(values) + sum(map(size, values))
     if classes != {list} or sum(map(len, values)) > _COPY_SLICE:
@@ -459,7 +463,8 @@ def _packed(numbers: list[float]) -> array[float]:
 
 
 def _packed_rows(matrix: npt.NDArray[Any]) -> ObjectArray:
-    whole, width = array(matrix.dtype.char), matrix.shape[1]
+    whole = array(matrix.dtype.char)
+    width = matrix.shape[1]
     whole.frombytes(matrix.ravel().view(np.uint8).data)
     rows = [whole[start : start + width] for start in range(0, len(whole), width)]
     return np.fromiter(rows, object, len(rows))

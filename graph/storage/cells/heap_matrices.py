@@ -107,13 +107,16 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
         return _scattered_rows(heap, numbers, checksums)
     order = None if (numbers[1:] >= numbers[:-1]).all() else numbers.argsort(kind="stable")
     ascending = np.ascontiguousarray(numbers) if order is None else numbers[order]
-    matrix, form, start = None, "", 0
+    matrix = None
+    form = ""
+    start = 0
     for piece in _pieces(heap, ascending):
         if piece is None:
             return None
         typecode, rows, places = piece
         if matrix is None:
-            matrix, form = np.empty((len(numbers), rows.shape[1]), np.uint8), typecode
+            matrix = np.empty((len(numbers), rows.shape[1]), np.uint8)
+            form = typecode
         if (form, matrix.shape[1]) != (typecode, rows.shape[1]):
             return None
         stop = start + len(places)

@@ -36,7 +36,9 @@ TEXT_TESTS: dict[str, Callable[[str, str], bool]] = {
     "CONTAINS": str.__contains__,
 }
 _FIRST_LETTERS: dict[Callable[[str], str], int] = {str.lower: ord("A"), str.upper: ord("a")}
-_LETTERS, _CASE_BIT, _ASCII_MAX = 26, 32, 127
+_LETTERS = 26
+_CASE_BIT = 32
+_ASCII_MAX = 127
 # The number of strings that can be searched as bytes in the time of decoding and testing one.
 _SEARCHED_PER_DECODED = 32  # randomized: 1_000..1
 # A longer search text is not matched as bytes, since each of its bytes may cost a pass over a page.
@@ -72,7 +74,8 @@ class HeapTexts(Dictionary):
         if self.case is None or not len(codes):
             return self.heap.values.take(codes)
         codes, places = distinct_codes(codes)
-        case, texts = self.case, self.heap.values.take(codes).tolist()
+        case = self.case
+        texts = self.heap.values.take(codes).tolist()
         converted = (text and case(text) for text in texts)
         found: npt.NDArray[Any] = np.fromiter(converted, object, len(texts)).take(places)
         return found
@@ -98,7 +101,9 @@ class TextSearch:
     __slots__ = ("_asked", "_ends", "_operator", "_outcomes", "_pages", "_text", "dictionary")
 
     def __init__(self, dictionary: HeapTexts, operator: str, text: str) -> None:
-        self.dictionary, self._operator, self._text = dictionary, operator, text
+        self.dictionary = dictionary
+        self._operator = operator
+        self._text = text
         self._outcomes = np.zeros(dictionary.code_count, dtype=np.uint8)
         self._outcomes[0] = _FALSE
         self._pages: tuple[ValuePage, ...] = ()
@@ -145,7 +150,8 @@ class TextSearch:
 
     def _search(self, page: ValuePage, outcomes: Bytes) -> None:
         offsets, data = page.value_bytes()
-        case, undecided = self.dictionary.case, None
+        case = self.dictionary.case
+        undecided = None
         if case is not None:
             if data.max() > _ASCII_MAX:
                 undecided = np.maximum.reduceat(data, offsets[:-1]) > _ASCII_MAX
@@ -161,7 +167,8 @@ class TextSearch:
         if len(codes) >= KERNEL_ROWS_MIN and (found := self._by_kernel(codes)) is not None:
             self._outcomes[codes] = found + np.uint8(_FALSE)
             return
-        texts, case = self.dictionary.heap.values.take(codes).tolist(), self.dictionary.case
+        texts = self.dictionary.heap.values.take(codes).tolist()
+        case = self.dictionary.case
         test = TEXT_TESTS[self._operator]
         passed = map(test, texts if case is None else map(case, texts), repeat(self._text))
         self._outcomes[codes] = np.fromiter(passed, np.bool_, len(codes)) + np.uint8(_FALSE)
@@ -179,7 +186,8 @@ def _passing(operator: str, offsets: IntArray, data: Bytes, wanted: bytes) -> In
 
     In ``data``, each string is followed by a zero byte.
     """
-    starts, ends = offsets[:-1], offsets[1:] - 1
+    starts = offsets[:-1]
+    ends = offsets[1:] - 1
     if operator == "CONTAINS":
         positions = _occurrences(data, wanted)
         places = offsets.searchsorted(positions, "right") - 1

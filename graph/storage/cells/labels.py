@@ -45,7 +45,8 @@ class Labels(CellTable[Bitmap]):
 
     def __getitem__(self, label: int) -> Bitmap | SparseMembers | PackedMembers:
         """Return a view of a label's nodes, which is valid until the table is changed."""
-        bitmap, sparse = self.arrays.get(label, _NO_MEMBERS), self.sparse
+        bitmap = self.arrays.get(label, _NO_MEMBERS)
+        sparse = self.sparse
         is_sparse = sparse.totals and sparse.total(label)
         members = SparseMembers(bitmap, sparse, label) if is_sparse else bitmap
         return PackedMembers(members, self.packing) if self.packing.stop else members
@@ -64,7 +65,8 @@ class Labels(CellTable[Bitmap]):
         """Return one node's labels in catalog order. ``texts`` maps label numbers to names."""
         if node < self.packing.stop:
             node = self.packing.slot(node)
-        bitmaps, dense = self.arrays, self.dense_in(node >> CHUNK_BITS)
+        bitmaps = self.arrays
+        dense = self.dense_in(node >> CHUNK_BITS)
         if self.sparse.totals and (row := self.sparse.row(node)):
             labels = sorted([*row, *[label for label in dense if node in bitmaps[label]]])
             return tuple([texts[label] for label in labels])
@@ -104,13 +106,17 @@ class Labels(CellTable[Bitmap]):
         rows, labels = self.held(ids)
         labels = labels[np.argsort(rows << 32 | labels)]
         counts = np.bincount(rows, minlength=len(ids))
-        starts, codes = counts.cumsum() - counts, np.zeros(len(ids), dtype=np.int64)
-        longer, position, unused = counts.nonzero()[0], 0, 1
+        starts = counts.cumsum() - counts
+        codes = np.zeros(len(ids), dtype=np.int64)
+        longer = counts.nonzero()[0]
+        position = 0
+        unused = 1
         while len(longer):
             pairs = codes[longer] << 32 | labels[starts[longer] + position]
             known, numbers = np.unique(pairs, return_inverse=True)
             codes[longer] = numbers + unused
-            position, unused = position + 1, unused + len(known)
+            position = position + 1
+            unused = unused + len(known)
             longer = longer[counts[longer] > position]
         _, first, numbers = np.unique(codes, return_index=True, return_inverse=True)
         listed = tuple(texts_of(labels[spans(starts[first], counts[first])], texts))
@@ -123,7 +129,8 @@ class PackedMembers:
     __slots__ = ("_members", "_packing")
 
     def __init__(self, members: Bitmap | SparseMembers, packing: Packing) -> None:
-        self._members, self._packing = members, packing
+        self._members = members
+        self._packing = packing
 
     @property
     def count(self) -> int:
@@ -148,7 +155,9 @@ class SparseMembers:
     __slots__ = ("_bitmap", "_label", "_sparse")
 
     def __init__(self, bitmap: Bitmap, sparse: SparseCells, label: int) -> None:
-        self._bitmap, self._sparse, self._label = bitmap, sparse, label
+        self._bitmap = bitmap
+        self._sparse = sparse
+        self._label = label
 
     @property
     def count(self) -> int:
@@ -177,7 +186,8 @@ class SparseMembers:
         return ids[:limit].copy(), ids.item(limit) if len(ids) > limit else following
 
     def spread(self, limit: int) -> IntArray:
-        listed, dense = self._sparse.listed(self._label).ids, self._bitmap.spread(limit)
+        listed = self._sparse.listed(self._label).ids
+        dense = self._bitmap.spread(limit)
         step = self._bitmap.count // len(dense) if len(dense) else 1
         ids = np.sort(np.concatenate([listed[::step], dense]))
         return ids[:: -(-len(ids) // limit)]

@@ -44,7 +44,10 @@ class Pack:
     __slots__ = ("__weakref__", "_extent", "_loaded", "block", "first", "last", "size")
 
     def __init__(self, first: int, last: int, size: int, block: Block | None) -> None:
-        self.first, self.last, self.size, self.block = first, last, size, block
+        self.first = first
+        self.last = last
+        self.size = size
+        self.block = block
         self._extent: Extent | None = None if block is None else block.extent
         self._loaded: tuple[IntArray, memoryview] | None = None
 
@@ -96,7 +99,8 @@ class Pack:
         """Read the ids from their block from now on, if ``source`` has that block."""
         block = self.block
         if block is not None and block.locate(source) and self._extent is not block.extent:
-            self._extent, self._loaded = block.extent, None
+            self._extent = block.extent
+            self._loaded = None
 
 
 class Packing:
@@ -216,7 +220,8 @@ class Packing:
         if not len(slots) or slots.item(0) >= self.stop:
             return slots
         low, high = (bisect_right(self._bounds, slots.item(end)) for end in (0, -1))
-        first, stop = low >> 1, high + 1 >> 1
+        first = low >> 1
+        stop = high + 1 >> 1
         cuts = slots.searchsorted(self._bound_array[2 * first : 2 * stop]).reshape(-1, 2)
         ids = slots.copy()
         for pack, (start, end) in zip(self._ordered[first:stop], cuts.tolist(), strict=True):

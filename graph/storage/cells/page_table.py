@@ -162,7 +162,8 @@ class CellPages:
         if len(others):
             windows = windows.take(others)
             order = windows.argsort(kind="stable")
-            others, windows = others.take(order), windows.take(order)
+            others = others.take(order)
+            windows = windows.take(order)
             cuts = [0, *((windows[1:] != windows[:-1]).nonzero()[0] + 1).tolist(), len(others)]
             spans = [(windows.item(start), slice(start, stop)) for start, stop in pairwise(cuts)]
         out = []

@@ -58,14 +58,16 @@ class Properties(CellTable[Column]):
         return PackedColumn(column, self.packing) if self.packing.stop else column
 
     def _by_slot(self, key: int) -> Column | SparseColumn:
-        column, sparse = self.arrays.get(key, _NO_VALUES), self.sparse
+        column = self.arrays.get(key, _NO_VALUES)
+        sparse = self.sparse
         return SparseColumn(column, sparse, key) if sparse.totals and sparse.total(key) else column
 
     def reader(self, key: int) -> Callable[[int], Any]:
         """Return a function like ``self[key].value`` that reads dense values in a single call."""
         if self.packing.stop:
             return self[key].value
-        column, sparse = self.arrays.get(key, _NO_VALUES), self.sparse
+        column = self.arrays.get(key, _NO_VALUES)
+        sparse = self.sparse
         if sparse.totals and sparse.total(key):
             return column.reader(SparseColumn(column, sparse, key).value)
         return column.value
@@ -127,7 +129,9 @@ class Properties(CellTable[Column]):
         """Return one entity's properties in catalog order. ``texts`` maps key numbers to names."""
         if owner < self.packing.stop:
             owner = self.packing.slot(owner)
-        columns, sparse, values = self.arrays, self.sparse, {}
+        columns = self.arrays
+        sparse = self.sparse
+        values = {}
         for key in (dense := self.dense_in(owner >> CHUNK_BITS)):
             if (value := columns[key].value(owner)) is not None:
                 values[texts[key]] = value
@@ -176,11 +180,14 @@ class Properties(CellTable[Column]):
     def _of_columns(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
         result: list[dict[str, Any]] = [{} for _ in range(len(ids))]
         for keys, rows in self._dense_groups(ids):
-            some, maps = ids, result
+            some = ids
+            maps = result
             if len(rows) < len(ids):
-                some, maps = ids[rows], list(map(result.__getitem__, rows.tolist()))
+                some = ids[rows]
+                maps = list(map(result.__getitem__, rows.tolist()))
             for key in keys:
-                text, values = texts[key], self.arrays[key].vector(some).to_list()
+                text = texts[key]
+                values = self.arrays[key].vector(some).to_list()
                 for properties, value in zip(maps, values, strict=True):
                     if value is not None:
                         properties[text] = value
@@ -193,7 +200,8 @@ class PackedColumn:
     __slots__ = ("_column", "_packing")
 
     def __init__(self, column: Column | SparseColumn, packing: Packing) -> None:
-        self._column, self._packing = column, packing
+        self._column = column
+        self._packing = packing
 
     @property
     def count(self) -> int:
@@ -225,7 +233,9 @@ class SparseColumn:
     __slots__ = ("_column", "_key", "_sparse")
 
     def __init__(self, column: Column, sparse: SparseCells, key: int) -> None:
-        self._column, self._sparse, self._key = column, sparse, key
+        self._column = column
+        self._sparse = sparse
+        self._key = key
 
     @property
     def count(self) -> int:
@@ -248,7 +258,8 @@ class SparseColumn:
         if column.chunks:
             dense_tags, dense_cells = column.span(ids) or column.gather(ids)
             if dense_tags.any():
-                rows, order = held.nonzero()[0], np.arange(len(ids))
+                rows = held.nonzero()[0]
+                order = np.arange(len(ids))
                 order[rows] = np.arange(len(ids), len(ids) + len(rows))
                 sparse = self._sparse.vector_of(tags[rows], cells[rows])
                 both = Vector.concat([column.vector_of(dense_tags, dense_cells), sparse])
@@ -278,7 +289,8 @@ class SparseColumn:
         return self._column.counted(members)
 
     def holders(self, value: int | str) -> Iterator[IntArray] | None:
-        heap, dense = self._sparse.heap, self._column.holders(value)
+        heap = self._sparse.heap
+        dense = self._column.holders(value)
         ids, tags, cells = self._sparse.listed(self._key)
         cell = heap.codes.get(value) if type(value) is str else value
         if dense is None or heap.retired or (type(value) is int and (tags == FLOAT).any()):

@@ -57,7 +57,9 @@ class RelationshipTable(Chunked):
             type_cell, source, target = patch.cells(offset)
         else:
             types, sources, targets = chunk.views
-            type_cell, source, target = types[offset], sources[offset], targets[offset]
+            type_cell = types[offset]
+            source = sources[offset]
+            target = targets[offset]
         return None if type_cell == DEAD else (type_cell - 1, source, target)
 
     def ends(self, ids: IntArray) -> tuple[TypeArray, IntArray, IntArray]:

@@ -45,7 +45,8 @@ class Relocation(NamedTuple):
 
     def dense_chunks(self, array: Chunked, numbers: list[int]) -> Iterator[tuple[int, CellChunk]]:
         """Yield (number, chunk) for the new chunks that replace the chunks ``numbers``."""
-        offsets, parts = [], []
+        offsets = []
+        parts = []
         for number in numbers:
             arrays = array.chunks[number].arrays
             offsets.append((arrays[0] != 0).nonzero()[0])

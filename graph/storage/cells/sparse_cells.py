@@ -112,7 +112,8 @@ class SparseCells(TaggedCells):
         """Yield all cells of ``ids`` in batches of (rows in ``ids``, names, tags, cell values)."""
         if not self.chunks or not len(ids):
             return
-        every, singles = np.arange(len(ids)), list[tuple[int, int, int, int]]()
+        every = np.arange(len(ids))
+        singles = list[tuple[int, int, int, int]]()
         for number, rows, _, count in split_by_chunk(ids):
             if (chunk := self.chunks.get(number)) is None:
                 continue
@@ -140,18 +141,21 @@ class SparseCells(TaggedCells):
             found = self.in_chunks(name, touched)
         else:
             found = self.listed(name)
-        tags, cells = np.zeros(len(ids), dtype=np.uint8), np.zeros(len(ids), dtype=np.int64)
+        tags = np.zeros(len(ids), dtype=np.uint8)
+        cells = np.zeros(len(ids), dtype=np.int64)
         if len(found.ids):
             rows = ((ids >= found.ids[0]) & (ids <= found.ids[-1])).nonzero()[0]
             positions = found.ids.searchsorted(ids[rows])
             hits = found.ids[positions] == ids[rows]
-            rows, positions = rows[hits], positions[hits]
+            rows = rows[hits]
+            positions = positions[hits]
             tags[rows], cells[rows] = found.tags[positions], found.cells[positions]
         return tags, cells
 
     def in_chunks(self, name: int, numbers: Iterable[int]) -> CellList:
         """Return the cells of the key or label ``name`` in the sorted chunks ``numbers``."""
-        parts, left = [], self.total(name)
+        parts = []
+        left = self.total(name)
         for number in numbers:
             if not left:
                 break
@@ -168,7 +172,8 @@ class SparseCells(TaggedCells):
         if found is None:
             found = self.in_chunks(name, sorted(self.chunks))
         elif stale:
-            parts, start = [], 0
+            parts = []
+            start = 0
             for number in sorted(stale):
                 bounds = found.ids.searchsorted([number << CHUNK_BITS, number + 1 << CHUNK_BITS])
                 parts.append(found.part(start, bounds.item(0)))
@@ -191,7 +196,9 @@ class SparseCells(TaggedCells):
         Returns whether the cell existed before, and whether the write caused the chunk's pending
         edits to be merged into its rows.
         """
-        number, offset, tag = owner >> CHUNK_BITS, owner & CHUNK_MASK, cell[0]
+        number = owner >> CHUNK_BITS
+        offset = owner & CHUNK_MASK
+        tag = cell[0]
         chunk = self.chunks.get(number)
         old = NO_CELL if chunk is None else chunk.cell(offset, name)
         if old == cell:
@@ -222,7 +229,8 @@ class SparseCells(TaggedCells):
         chunk = self.chunks.get(number) or SparseChunk(None, NO_ROWS)
         arrays = chunk.arrays()
         positions = arrays.find(changes.places)
-        old, new = arrays.take(positions[positions >= 0]), changes.take(changes.tags != NULL)
+        old = arrays.take(positions[positions >= 0])
+        new = changes.take(changes.tags != NULL)
         if old.size or new.size:
             self._set_chunk(number, arrays.changed(changes))
             self._count(number, old, -1)
@@ -283,7 +291,8 @@ class SparseCells(TaggedCells):
         self._lists = {}
         for number, chunk in list(self.chunks.items()):
             arrays = chunk.arrays()
-            rows, cells = np.flatnonzero(arrays.tags >= STRING), arrays.cells.copy()
+            rows = np.flatnonzero(arrays.tags >= STRING)
+            cells = arrays.cells.copy()
             # A cell overwritten by an edit may still refer to the old heap.
             if rows.size or chunk.edit_count:
                 cells[rows] = numbers[cells[rows]]

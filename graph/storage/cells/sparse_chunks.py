@@ -107,7 +107,8 @@ class CellArrays(NamedTuple):
 
     def changed(self, changes: CellArrays) -> CellArrays:
         """Return a copy with ``changes`` applied. A null in ``changes`` removes the cell."""
-        old, replaced = self, self.find(changes.places)
+        old = self
+        replaced = self.find(changes.places)
         if (replaced >= 0).any():
             old = self.without(replaced[replaced >= 0])
         new = changes.take(changes.tags != NULL)
@@ -163,7 +164,8 @@ class SparseRows:
         """Switch to reading the cells from their stored block, if ``source`` has that block."""
         block = self.block
         if block is not None and block.locate(source) and self.extent is not block.extent:
-            self.extent, self._loaded = block.extent, None
+            self.extent = block.extent
+            self._loaded = None
 
 
 _NO_CELLS = CellArrays(np.empty(0, np.uint32), np.empty(0, np.uint8), np.empty(0, np.int64))
@@ -194,7 +196,9 @@ class SparseChunk:
     )
 
     def __init__(self, epoch: Epoch | None, rows: SparseRows) -> None:
-        self.epoch, self.rows, self.size = epoch, rows, rows.size
+        self.epoch = epoch
+        self.rows = rows
+        self.size = rows.size
         self._edits = _NO_EDITS
         self.edit_count = 0
         self.counts: Any = None
@@ -296,7 +300,8 @@ class SparseChunk:
             tags.insert(at, cell[0])
             places.insert(at, place)
             self.edit_count += 1
-        self.counts, self.is_hashed = None, False
+        self.counts = None
+        self.is_hashed = False
 
 
 def _row_of(offset: int, places: Any, tags: Any, cells: Any) -> dict[int, Cell]:

@@ -83,7 +83,9 @@ def encode_page(values: list[Any]) -> tuple[bytes, int]:
         ):
             offsets = np.arange(0, width * len(rows) + 1, width, dtype="<u4").tobytes()
             return b"".join([offsets, bytes([_encoded(first)[0]]) * len(rows), *rows]), len(rows)
-    kinds, parts, size = bytearray(), [], 0
+    kinds = bytearray()
+    parts = []
+    size = 0
     for value in values:
         kind, data = _encoded(value)
         kinds.append(kind)
@@ -124,7 +126,10 @@ class ValuePage:
     )
 
     def __init__(self, block: Block, first: int, count: int, size: int) -> None:
-        self.block, self.first, self.count, self.size = block, first, count, size
+        self.block = block
+        self.first = first
+        self.count = count
+        self.size = size
         self._extent: Extent | None = None
         self._peeks = 0
         self._views: tuple[memoryview, memoryview, memoryview] | None = None
@@ -141,7 +146,8 @@ class ValuePage:
     def _read(self) -> tuple[memoryview, memoryview, memoryview]:
         """Views of the offsets, the kinds and the values."""
         self._extent = self.block.extent
-        block, kinds_start = self.block.read(), 4 * self.count + 4
+        block = self.block.read()
+        kinds_start = 4 * self.count + 4
         data = block[kinds_start + self.count :]
         if len(block) != self.size or len(block) < kinds_start + self.count:
             raise self.block.malformed()
@@ -155,7 +161,8 @@ class ValuePage:
     def values(self, numbers: list[int]) -> list[Any]:
         """Decode the values with the ascending heap ``numbers``."""
         offsets, kinds, data = self._views or self._read()
-        low, high = numbers[0] - self.first, numbers[-1] - self.first + 1
+        low = numbers[0] - self.first
+        high = numbers[-1] - self.first + 1
         is_dense = 1 < high - low <= _STRINGS_PER_SINGLE * len(numbers)
         if is_dense and (not any(kinds[low:high]) or self._are_strings_amid_nulls(numbers)):
             joined = data[offsets[low] : offsets[high] - 1]
@@ -234,7 +241,8 @@ class ValuePage:
 
         Returns None if the page can only be read as a whole.
         """
-        extent, start = self.block.extent, 5 * self.count + 4
+        extent = self.block.extent
+        start = 5 * self.count + 4
         if not isinstance(extent, PeekableExtent):
             return None
         self._peeks += 1
@@ -354,7 +362,8 @@ class Decoded:
     def clear(self) -> None:
         """Free all decoded values."""
         with self._lock:
-            caches, self._caches = list(self._caches), WeakSet()
+            caches = list(self._caches)
+            self._caches = WeakSet()
             self._held = self._refused = self._counted = 0
         for cache in caches:
             cache.forget()
@@ -382,7 +391,8 @@ class _Taken(NamedTuple):
 
     def with_room(self, length: int) -> _Taken:
         """Return a copy whose arrays have ``length`` slots."""
-        objects, known = np.empty(length, dtype=object), np.zeros(length, dtype=np.bool_)
+        objects = np.empty(length, dtype=object)
+        known = np.zeros(length, dtype=np.bool_)
         objects[: len(self.known)], known[: len(self.known)] = self.objects, self.known
         return _Taken(self.shifts, objects, known, self.used)
 
@@ -431,7 +441,8 @@ class StoredValues(dict[int, Any]):
 
     def forget(self) -> None:
         """Free the decoded values."""
-        self._taken, self._keeps = _ONLY_NULL, False
+        self._taken = _ONLY_NULL
+        self._keeps = False
         self.cached_bytes = self._decoded = self._room = 0
         self.clear()
 
@@ -445,7 +456,8 @@ class StoredValues(dict[int, Any]):
         size = _STRING_BYTES + len(value) if type(value) is str else _object_bytes(value)
         self._room = room = self._room - size - _ITEM_BYTES
         if room < 0:
-            portion, self._room = _PORTION_BYTES - room, _PORTION_BYTES
+            portion = _PORTION_BYTES - room
+            self._room = _PORTION_BYTES
             self._keeps = DECODED.admits(self, portion, portion)
         if self._keeps:
             self[number] = value
@@ -509,7 +521,8 @@ class StoredValues(dict[int, Any]):
             raise CorruptionError(
                 "a property in the stored graph refers to a value that is not stored"
             )
-        start, stop = bisect_left(listed, 1), bisect_left(listed, count)
+        start = bisect_left(listed, 1)
+        stop = bisect_left(listed, count)
         decoded: list[Any] = [None] * start
         while start < stop:
             page = pages[bisect_right(firsts, listed[start]) - 1]

@@ -258,7 +258,8 @@ class CellTable[Dense: (Column, Bitmap)]:
         return self._put(name, owner, value)
 
     def _put(self, name: int, owner: int, value: Any) -> bool:
-        number, array = owner >> CHUNK_BITS, self.arrays.get(name)
+        number = owner >> CHUNK_BITS
+        array = self.arrays.get(name)
         if array is None or number not in array.chunks:
             if value is None or not self._suits_array(name, number, 1):
                 return self._put_sparse(name, owner, value)
@@ -298,7 +299,8 @@ class CellTable[Dense: (Column, Bitmap)]:
         array = self.arrays.get(name)
         if not len(ids) or (array is None and len(ids) <= _FEW_CELLS):
             return self._put_each(name, ids, values)
-        parts, sparse = parts or split_by_chunk(ids), []
+        parts = parts or split_by_chunk(ids)
+        sparse = []
         average = len(ids) // len(parts)
         for part in parts:
             if array is None or part.chunk not in array.chunks:
@@ -312,7 +314,8 @@ class CellTable[Dense: (Column, Bitmap)]:
             if len(sparse) == len(parts):
                 return had
             is_dense = ~_mask_of(sparse, len(ids))
-            parts, values = split_by_chunk(ids[is_dense]), values.take(is_dense)
+            parts = split_by_chunk(ids[is_dense])
+            values = values.take(is_dense)
         return had + self.own_array(name).write(parts, values, fresh=fresh)
 
     def _put_each(self, name: int, ids: IntArray, values: Vector) -> int:
@@ -554,7 +557,8 @@ class _DenseNames:
     __slots__ = ("by_chunk", "count")
 
     def __init__(self, by_chunk: dict[int, tuple[int, ...]], count: int) -> None:
-        self.by_chunk, self.count = by_chunk, count
+        self.by_chunk = by_chunk
+        self.count = count
 
 
 def _mask_of(parts: list[ChunkRows], count: int) -> BoolArray:
@@ -574,7 +578,8 @@ def by_name(rows: IntArray, names: IntArray) -> Iterator[tuple[int, IntArray]]:
     """Group ``rows`` by their key or label id. Yields (id, rows), both in ascending order."""
     if len(rows):
         order = np.argsort(names << 32 | rows, kind="stable")
-        rows, names = rows[order], names[order]
+        rows = rows[order]
+        names = names[order]
         for start, stop in pairwise([0, *(np.flatnonzero(np.diff(names)) + 1).tolist(), len(rows)]):
             yield names.item(start), rows[start:stop]
 

@@ -46,8 +46,10 @@ NULL, BOOLEAN, INTEGER, FLOAT, STRING, OBJECT = range(6)
 TAGS = 6
 
 # A float is stored in a cell by reinterpreting its bytes as an int64.
-_pack_float, _unpack_float = Struct("=d").pack, Struct("=d").unpack
-_pack_cell, _unpack_cell = Struct("=q").pack, Struct("=q").unpack
+_pack_float = Struct("=d").pack
+_unpack_float = Struct("=d").unpack
+_pack_cell = Struct("=q").pack
+_unpack_cell = Struct("=q").unpack
 
 KINDS = {
     NULL: Kind.OBJECT,
@@ -220,7 +222,8 @@ class TaggedCells:
         Rebuilding a heap that has pages costs memory: its garbage takes little or none, while the
         new heap consists of objects until it is stored.
         """
-        heap, live = self.heap, min(self.counts[STRING] + self.counts[OBJECT], self.heap.count)
+        heap = self.heap
+        live = min(self.counts[STRING] + self.counts[OBJECT], self.heap.count)
         size = heap.size_bytes * live // heap.count
         return not heap.pages or size < _SMALL_HEAP_BYTES or SPARE_MEMORY.has_room(size)
 
@@ -237,7 +240,8 @@ class TaggedCells:
 
     def compact(self, part: float, pause: Callable[[], None] = lambda: None) -> None:
         """Move the values to a new heap if more than the fraction ``part`` of it is garbage."""
-        heap, size = self.heap, self.heap.size_bytes
+        heap = self.heap
+        size = self.heap.size_bytes
         used = self.used_tags()
         unused = np.flatnonzero(used == NULL)[1:]
         sample = heap.peek(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
@@ -245,14 +249,16 @@ class TaggedCells:
         if heap.retired or garbage > part * size:
             self._rebuild_heap(used, retire=True, pause=pause)
         else:  # half of the garbage found counts toward the next scan
-            self._lost, self._searched_bytes = 0, size - garbage // 2
+            self._lost = 0
+            self._searched_bytes = size - garbage // 2
 
     def used_heap_bytes(self) -> int:
         """Estimate the bytes of the heap values that these cells refer to. Scans all cells."""
         if not self.counts[STRING] + self.counts[OBJECT]:
             return 0
         heap = self.heap
-        count, size = heap.filled(), heap.size_bytes
+        count = heap.filled()
+        size = heap.size_bytes
         is_used = self.used_tags()[1:count] != NULL
         used, unused = (np.flatnonzero(mask) + 1 for mask in (is_used, ~is_used))
 
@@ -279,7 +285,8 @@ class TaggedCells:
         ``retire`` first frees the old heap's string dictionary. Set it if the roots that use the
         old heap will be released soon.
         """
-        old, heap = self.heap, Heap()
+        old = self.heap
+        heap = Heap()
         numbers = np.zeros(len(used), dtype=np.int64)
         kept = np.flatnonzero(used)
         repeated = old.retired
@@ -288,7 +295,8 @@ class TaggedCells:
         for start in range(0, len(kept), _MOVED_AT_ONCE):
             pause()
             some = kept[start : start + _MOVED_AT_ONCE]
-            values, are_strings = old.peek(some), used[some] == STRING
+            values = old.peek(some)
+            are_strings = used[some] == STRING
             if repeated:
                 numbers[some] = _encode_objects(values.tolist(), heap)[1]
                 continue
@@ -316,17 +324,21 @@ def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]
         cells[present] = numbers
         return present * np.uint8(OBJECT), cells
     if isinstance(vector, FloatLists):
-        present, cells = ~vector.null_mask(), np.zeros(len(vector), dtype=np.int64)
+        present = ~vector.null_mask()
+        cells = np.zeros(len(vector), dtype=np.int64)
         cells[present] = heap.add_rows(vector.matrix)
         return present * np.uint8(OBJECT), cells
     if kind is Kind.OBJECT:
         return _encode_objects(vector.data.tolist(), heap)
     if kind is Kind.INT:
-        cells, tag = vector.data, INTEGER
+        cells = vector.data
+        tag = INTEGER
     elif kind is Kind.FLOAT:
-        cells, tag = np.ascontiguousarray(vector.data).view(np.int64), FLOAT
+        cells = np.ascontiguousarray(vector.data).view(np.int64)
+        tag = FLOAT
     elif kind is Kind.BOOL:
-        cells, tag = vector.data.astype(np.int64), BOOLEAN
+        cells = vector.data.astype(np.int64)
+        tag = BOOLEAN
     else:
         raise TypeError(f"a {kind.name} vector cannot be stored as a property")
     if vector.valid is None or vector.valid.all():

@@ -254,7 +254,8 @@ def _of_records(
 ) -> TemporalVector | None:
     if (records[:, 0] != records[0, 0]).any():
         return None
-    cells, start = np.zeros((len(records), 4), dtype=np.int64, order="F"), 1
+    cells = np.zeros((len(records), 4), dtype=np.int64, order="F")
+    start = 1
     for column, size in _FIELDS[type]:
         cells[:, column] = records[:, start : start + size].view(f"<i{size}")[:, 0]
         start += size
@@ -337,7 +338,8 @@ def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
     start = 0
     while start < len(numbers):
         if ascending[start] >= first:
-            stop, part = len(numbers), _newest(heap, first, objects, ascending[start:] - first)
+            stop = len(numbers)
+            part = _newest(heap, first, objects, ascending[start:] - first)
         else:
             page = pages[bisect_right(pages, ascending.item(start), key=attrgetter("first")) - 1]
             stop = int(ascending.searchsorted(page.first + page.count))
@@ -364,7 +366,8 @@ def _kept_records(heap: Heap, first: int, count: int) -> tuple[Bytes, Bytes]:
     kept = heap.records
     if kept is not None and kept[0] == first and len(kept[2]) >= count:
         return kept[1:]
-    records, lengths = np.zeros((count, _RECORD_BYTES), np.uint8), np.zeros(count, np.uint8)
+    records = np.zeros((count, _RECORD_BYTES), np.uint8)
+    lengths = np.zeros(count, np.uint8)
     if kept is not None and kept[0] == first:
         # Copy the lengths first, since other threads may add records in the meantime.
         lengths[: len(kept[2])] = kept[2]

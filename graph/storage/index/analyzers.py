@@ -158,7 +158,8 @@ def _pairs(text: str) -> list[str]:
     end = 0
     for run in _CJK_RUNS.finditer(text):
         found += _tokens(text[end : run.start()])
-        characters, end = run[0], run.end()
+        characters = run[0]
+        end = run.end()
         found += [characters[i : i + 2] for i in range(max(len(characters) - 1, 1))]
     return found + _tokens(text[end:])
 
@@ -297,7 +298,8 @@ ANALYZERS: Final = {
 def find_analyzer(name: str) -> Split:
     """Return the named analyzer's function from a text to its terms. Raises ``KeyError``."""
     analyzer = ANALYZERS[name]
-    split, left_out = analyzer.make(), analyzer.stop_words
+    split = analyzer.make()
+    left_out = analyzer.stop_words
 
     def terms(text: str) -> list[str]:
         found = split(text)

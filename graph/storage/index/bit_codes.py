@@ -93,7 +93,8 @@ def coarse_cosines(
     ``owners`` says with which column of ``query_codes`` each code is compared. Without it, there
     is one column.
     """
-    step, differing = 1 + _BATCH_BYTES // (1 + codes[0].nbytes), np.zeros(codes.shape[1], np.uint16)
+    step = 1 + _BATCH_BYTES // (1 + codes[0].nbytes)
+    differing = np.zeros(codes.shape[1], np.uint16)
     for start in range(0, len(codes), step):
         query_words = query_codes[start : start + step]
         if owners is not None:
@@ -109,7 +110,8 @@ def coarse_cosines(
 def _signed_sums(codes: Codes, directions: Floats, owners: npt.NDArray[np.int64]) -> Floats:
     """Return the dot product of each code's signs with its row ``directions[owners[i]]``."""
     rows = np.ascontiguousarray(codes.T).view(np.uint8)
-    sums, step = np.empty(len(rows), np.float32), _BATCH_BYTES // directions[0].nbytes
+    sums = np.empty(len(rows), np.float32)
+    step = _BATCH_BYTES // directions[0].nbytes
     for start in range(0, len(rows), step):
         batch = slice(start, start + step)
         factors = directions.take(owners[batch], axis=0)
@@ -126,7 +128,8 @@ def fine_cosines(
     margin: float,
 ) -> Floats:
     """Upper bounds of the cosines between each coded vector and its row of ``directions``."""
-    sums, bits = _signed_sums(codes, directions, owners), directions.shape[1]
+    sums = _signed_sums(codes, directions, owners)
+    bits = directions.shape[1]
     # The error's deviation is proportional to the sine of the true angle. So the bound is the
     # greater solution c of: (c - estimate) ** 2 = spread * (1 - c ** 2).
     spread = margin**2 * (1 / alignments**2 - 1 / bits)

@@ -110,13 +110,15 @@ def train_centroids(read: ReadVectors, members: IntArray, population: int) -> Ce
 
     Returns None if the first batch has no vector.
     """
-    lists, members_per_vector = min(math.isqrt(population), _LISTS_MAX), len(members) / population
+    lists = min(math.isqrt(population), _LISTS_MAX)
+    members_per_vector = len(members) / population
     drawn = _draw(members, int(_SAMPLES_PER_LIST * lists * members_per_vector))
     batches = (read(np.sort(ids)) for ids in np.array_split(drawn, _SAMPLES_PER_LIST) if len(ids))
     owners, vectors = next(batches)
     if not len(owners):
         return None
-    all_owners, checksums = [owners], [row_checksums(vectors)]
+    all_owners = [owners]
+    checksums = [row_checksums(vectors)]
     origin = np.sort(vectors, axis=0)[len(vectors) // 2]
     seeds = _draw(np.arange(len(vectors)), min(lists, _NUMBERS_MAX // len(origin)))
     with np.errstate(all="ignore"):

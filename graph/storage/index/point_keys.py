@@ -76,7 +76,8 @@ def box_around(centre: driver.Point, distance: float) -> Box:
         return [x - margin for x in centre], [x + margin for x in centre]
     everywhere = [math.inf] * len(centre)
     angle = distance / _EARTH_RADIUS_M + 1e-9
-    longitude, latitude = centre[0], math.radians(centre[1])
+    longitude = centre[0]
+    latitude = math.radians(centre[1])
     if len(centre) > 2 or abs(latitude) + angle >= math.pi / 2:
         # Use an unbounded box: heights change the radius, and all longitudes meet at a pole.
         return [-value for value in everywhere], everywhere

@@ -61,7 +61,8 @@ class Probes(NamedTuple):
                 places, positions = self.taken(slice(start, stop))._positions_in(segment)
                 if marks is not None:
                     kept = marks.at(positions)
-                    places, positions = places[kept], positions[kept]
+                    places = places[kept]
+                    positions = positions[kept]
                 yield places + start, segment.owners[positions]
 
     def _positions_in(self, run: IndexRun) -> tuple[IntArray, IntArray]:
@@ -75,7 +76,8 @@ class Probes(NamedTuple):
             places = np.flatnonzero((positions == offsets) & (positions >= 0))
             return places, positions[places]
         if self.bits is not None and _has_plain_numbers(run):
-            low, high = run.position(self.keys.item(0)), run.position(self.ends.item(-1))
+            low = run.position(self.keys.item(0))
+            high = run.position(self.ends.item(-1))
             if high - low <= _ENTRIES_A_PROBE_MAX * len(self.bits):
                 places, positions = _equal_integers(_bits_of(run, low, high), self.bits)
                 return places, positions + low
@@ -84,7 +86,8 @@ class Probes(NamedTuple):
         found = entries.take(firsts, mode="clip")
         # Check both bounds: a key truncated to this run's width may land on a smaller entry.
         places = np.flatnonzero((found < self.ends) & (found >= self.keys))
-        firsts, ends = firsts[places], self.ends[places]
+        firsts = firsts[places]
+        ends = self.ends[places]
         if not (entries.take(firsts + 1, mode="clip") < ends).any():
             return places, firsts
         counts = places_of(entries, ends) - firsts
@@ -151,7 +154,8 @@ def probes_of(keys: LookupKeys) -> Iterator[Probes]:
     if len(filled):
         for _, places, array in by_width_class(filled, ID_BYTES):
             if (order := sorted_order(array)) is not None:
-                places, array = places[order], array[order]
+                places = places[order]
+                array = array[order]
             yield Probes(places if rows is None else rows[places], array, _ends(array), None)
 
 

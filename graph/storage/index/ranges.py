@@ -157,7 +157,8 @@ class RangeShape:
 
     def _own_bounds(self, values: Iterator[Any]) -> tuple[bytes, bytes]:
         begin = equality_key(list(islice(values, self.equal)))
-        low, high = b"", END
+        low = b""
+        high = END
         if self.ranks is not None:
             low = type_range(self.ranks[0])[0]
             high = type_range(self.ranks[-1])[1]
@@ -165,7 +166,8 @@ class RangeShape:
             low, high = _side(next(values), self.low_inclusive, upper=False)
         if self.high:
             least, most = _side(next(values), self.high_inclusive, upper=True)
-            low, high = max(low, least), min(high, most)
+            low = max(low, least)
+            high = min(high, most)
         if self.prefix:
             text = next(values)
             low = string_prefix(text) if isinstance(text, str) else END

@@ -127,7 +127,8 @@ class Liveness:
             number = self.occupied.find(1, start >> _PAGE_BITS)
             if number < 0:
                 return
-            page, base = self.pages[number], number << _PAGE_BITS
+            page = self.pages[number]
+            base = number << _PAGE_BITS
             end = max(min(stop - base, len(page)), 0)
             first = page.find(1, max(start - base, 0), end)
             while first >= 0:
@@ -142,7 +143,8 @@ class Liveness:
             number = self.occupied.rfind(1, 0, ((stop - 1) >> _PAGE_BITS) + 1)
             if number < 0:
                 return
-            page, base = self.pages[number], number << _PAGE_BITS
+            page = self.pages[number]
+            base = number << _PAGE_BITS
             begin = max(start - base, 0)
             last = page.rfind(1, begin, stop - base)
             while last >= 0:
@@ -156,7 +158,8 @@ class Liveness:
 
         ``start`` must be at a page boundary.
         """
-        first, last = start >> _PAGE_BITS, (stop >> _PAGE_BITS) + 1
+        first = start >> _PAGE_BITS
+        last = (stop >> _PAGE_BITS) + 1
         return Liveness(self.pages[first:last], self.occupied[first:last], stop - start)
 
     @staticmethod
@@ -171,7 +174,8 @@ class Liveness:
     def without_one(self, position: int) -> Liveness:
         """Return a copy in which one live entry is marked as dead."""
         number, offset = divmod(position, 1 << _PAGE_BITS)
-        pages, occupied = list(self.pages), self.occupied
+        pages = list(self.pages)
+        occupied = self.occupied
         pages[number] = changed = bytearray(pages[number])
         changed[offset] = 0
         if 1 not in changed:
@@ -180,7 +184,8 @@ class Liveness:
 
     def without(self, positions: IntArray) -> Liveness:
         """Return a copy in which some distinct live entries are marked as dead."""
-        pages, occupied = list(self.pages), bytearray(self.occupied)
+        pages = list(self.pages)
+        occupied = bytearray(self.occupied)
         positions = np.sort(positions)
         cuts = np.flatnonzero(np.diff(positions >> _PAGE_BITS)) + 1
         for some in np.split(positions, cuts):
@@ -267,14 +272,16 @@ class IndexRun:
 
     def position_of(self, entry: bytes) -> int | None:
         """The position of an entry in the run, whether live or dead; None if it is absent."""
-        width, start = self.width, bisect_left(self._fences, entry) << _BLOCK_BITS
+        width = self.width
+        start = bisect_left(self._fences, entry) << _BLOCK_BITS
         block = self._bytes[start * width : (start + _BLOCK_ENTRIES) * width].tobytes()
         offset = _find_aligned(block, entry, width)
         return None if offset < 0 else start + offset // width
 
     def ids_with(self, key: bytes, live: Liveness | None) -> list[int]:
         """The ids of the entries that begin with ``key``."""
-        width, start = self.width, bisect_left(self._fences, key) << _BLOCK_BITS
+        width = self.width
+        start = bisect_left(self._fences, key) << _BLOCK_BITS
         # Read one entry beyond the block, to see whether its last key continues.
         block = self._bytes[start * width : (start + _BLOCK_ENTRIES + 1) * width].tobytes()
         offset = block.find(key)
@@ -302,7 +309,9 @@ class IndexRun:
             spans = (range(stop - 1, start - 1, -1) if descending else range(start, stop),)
         else:
             spans = live.spans_backward(start, stop) if descending else live.spans(start, stop)
-        data, ids, width = self._bytes, self._ids, self.width
+        data = self._bytes
+        ids = self._ids
+        width = self.width
         for position in chain.from_iterable(spans):
             offset = position * width
             yield data[offset : offset + width].tobytes(), ids[position]
@@ -311,7 +320,8 @@ class IndexRun:
 
     def between(self, start: int, stop: int, live: Liveness | None) -> tuple[ByteArray, IntArray]:
         """Return the live entries in ``range(start, stop)``, and their entity ids."""
-        entries, owners = self.entries[start:stop], self.owners[start:stop]
+        entries = self.entries[start:stop]
+        owners = self.owners[start:stop]
         if live is None:
             return entries, owners
         kept = live.between(start, stop)
@@ -430,7 +440,8 @@ def sorted_runs(keys: ManyKeys, owners: IntArray) -> Iterator[IndexRun]:
         ids = owners[rows]
         _append(array, (2 * ids + 1).astype(">u8").view(np.uint8).reshape(-1, ID_BYTES))
         if (order := sorted_order(array)) is not None:
-            array, ids = array[order], ids[order]
+            array = array[order]
+            ids = ids[order]
         yield IndexRun(array, ids)
 
 

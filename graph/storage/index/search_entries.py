@@ -80,7 +80,8 @@ class LiveSegment(NamedTuple):
 
     def ids(self, places: IntArray | None = None) -> IntArray:
         """Return the ids of the live documents at the positions ``places`` (None: all)."""
-        ids, live = self.segment.documents()[0], self.live
+        ids = self.segment.documents()[0]
+        live = self.live
         if places is None:
             return ids if live is None else ids[live]
         return ids[places if live is None else places[live[places]]]
@@ -102,7 +103,8 @@ class LiveSegment(NamedTuple):
 
     def without(self, ids: IntArray) -> LiveSegment:
         """Return a copy in which the documents of the ascending ``ids`` are marked as dead."""
-        segment, places = self.segment, self.places(ids)
+        segment = self.segment
+        places = self.places(ids)
         if not len(places):
             return self
         live = np.ones(segment.size, np.bool_) if self.live is None else self.live.copy()
@@ -223,7 +225,8 @@ class Filling:
     def add(self, index: SearchIndex, keys: Sequence[Key | None], ids: IntArray) -> None:
         if not all(keys):
             has_key = [key is not None for key in keys]
-            keys, ids = [*compress(keys, has_key)], ids[has_key]
+            keys = [*compress(keys, has_key)]
+            ids = ids[has_key]
         if not keys:
             return
         size = _DOCUMENT_BYTES * len(keys) + index.key_bytes(keys)
@@ -240,8 +243,11 @@ class Filling:
     def _flush(self, index: SearchIndex) -> None:
         if not self._keys:
             return
-        given, keys = np.concatenate(self._ids), self._keys
-        self._ids, self._keys, self._waiting_bytes = [], [], 0
+        given = np.concatenate(self._ids)
+        keys = self._keys
+        self._ids = []
+        self._keys = []
+        self._waiting_bytes = 0
         if (ids := distinct(given)) is not given:
             ids, rows = np.unique(given, return_index=True)
             keys = [*map(keys.__getitem__, rows.tolist())]
@@ -298,7 +304,8 @@ class SearchEntries:
         return self._pending + more >= _PENDING_MAX or self._pending_bytes >= _PENDING_BYTES_MAX
 
     def _since_refresh(self) -> tuple[Tree, list[int | IntArray]]:
-        state, changes = self._state, []
+        state = self._state
+        changes = []
         while not isinstance(state, Tree):
             changes.append(state[1])
             state = state[0]._state
@@ -332,7 +339,8 @@ class SearchEntries:
             or tree.filling
             or any(live_segment.segment.is_damaged for live_segment in tree.live_segments)
         ):
-            ids, found = joined_ids(map(np.atleast_1d, changes)), None
+            ids = joined_ids(map(np.atleast_1d, changes))
+            found = None
             while found is None:
                 with suppress(DamagedSegmentError):  # the retry rebuilds the damaged segment
                     found = _refreshed(tree, ids, root, index, before_long_step)
@@ -356,8 +364,11 @@ def _refreshed(
             live_segment if live_segment.segment.is_damaged else live_segment.without(dead)
             for live_segment in filling.live_segments
         ]
-        live_segments, filling, changed = (*filled, *live_segments), None, ()
-    sound, damaged = [], []
+        live_segments = (*filled, *live_segments)
+        filling = None
+        changed = ()
+    sound = []
+    damaged = []
     for live_segment in live_segments:
         if live_segment.segment.is_damaged:
             damaged.append(live_segment.segment)
@@ -389,7 +400,8 @@ def _balanced(
     One call does a bounded amount of work, newest segments first. Otherwise scattered deletions
     could make it rewrite all segments at once.
     """
-    found, spent = list[LiveSegment](), 0
+    found = list[LiveSegment]()
+    spent = 0
     for group in reversed(
         _groups(live_segment for live_segment in live_segments if live_segment.size)
     ):
@@ -412,15 +424,14 @@ def _balanced(
 def _groups(live_segments: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
     stack: list[tuple[int, list[LiveSegment]]] = []
     for live_segment in live_segments:
-        size, group = (
-            max(live_segment.size_bytes, live_segment.segment.size_bytes // 2),
-            [live_segment],
-        )
+        size = max(live_segment.size_bytes, live_segment.segment.size_bytes // 2)
+        group = [live_segment]
         while stack and stack[-1][0] <= min(
             max(_MERGE_RATIO * size, _SEGMENT_BYTES_MIN), _SEGMENT_BYTES_MAX - size
         ):
             earlier_size, earlier = stack.pop()
-            size, group = earlier_size + size, earlier + group
+            size = earlier_size + size
+            group = earlier + group
         stack.append((size, group))
     return [group for _, group in stack]
 

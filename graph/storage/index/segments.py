@@ -97,7 +97,8 @@ class TermPage:
         return self.text[self.begins[number] + 1 : self.begins[number + 1]].tobytes()
 
     def postings_of(self, term: bytes) -> Packed | None:
-        hashes, least = self.hashes, crc32(term) & ~_NUMBER_MASK
+        hashes = self.hashes
+        least = crc32(term) & ~_NUMBER_MASK
         place = bisect_left(hashes, least)
         while place < self.count and (number := hashes[place] - least) <= _NUMBER_MASK:
             if self.term(number) == term:
@@ -118,7 +119,8 @@ class TermPage:
 
         End ``part`` with the separator to match only suffixes.
         """
-        text, begins = self.text.tobytes(), self.begins
+        text = self.text.tobytes()
+        begins = self.begins
         place = text.find(part)
         while place >= 0:
             following = bisect_right(begins, place)
@@ -214,10 +216,13 @@ def built[T](
 
     ``fields`` yields, for each property, the list of terms of each document.
     """
-    lengths, dictionaries = [], []
+    lengths = []
+    dictionaries = []
     for documents in map(iter, fields):
         known = defaultdict[T, int](count().__next__)
-        number_of, numbers, sizes = known.__getitem__, list[int](), list[int]()
+        number_of = known.__getitem__
+        numbers = list[int]()
+        sizes = list[int]()
         while batch := list(islice(documents, _ANALYZED_ROWS)):
             numbers += map(number_of, chain.from_iterable(batch))
             sizes += map(len, batch)
@@ -250,7 +255,8 @@ def merged(sources: Sequence[tuple[Segment, BoolArray | None]]) -> Segment:
     kept = kept[np.argsort(ids[kept], kind="stable")]
     places = np.full(len(ids), -1)
     places[kept] = np.arange(len(kept))
-    segments, lengths = [segment for segment, _ in sources], np.concatenate(all_lengths, axis=1)
+    segments = [segment for segment, _ in sources]
+    lengths = np.concatenate(all_lengths, axis=1)
     dictionaries = [_merged_dictionary(segments, field, places) for field in range(len(lengths))]
     return _segment(ids[kept], lengths[:, kept], dictionaries)
 
@@ -261,7 +267,8 @@ def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) ->
     ``places`` maps the documents of all ``segments`` to their new positions, or to -1 if dead.
     """
     known = defaultdict[bytes, int](count().__next__)
-    pieces, first = [], 0
+    pieces = []
+    first = 0
     for segment in segments:
         for page, start, stop in segment.between(field):
             numbers = np.fromiter(map(known.__getitem__, page.terms(start, stop)), np.int64)
@@ -304,9 +311,11 @@ def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> Ter
     cuts = [0, len(terms)] if terms else []
     if begins.item(-1) + 4 * len(postings) + 12 * len(terms) > _PAGE_BYTES:
         cuts = _bounds((begins + 4 * starts + 12 * numbers)[:-1] // _PAGE_BYTES).tolist()
-    fences, pages = [], []
+    fences = []
+    pages = []
     for start, stop in pairwise(cuts):
-        own, rows = terms[start:stop], slice(start, stop + 1)
+        own = terms[start:stop]
+        rows = slice(start, stop + 1)
         table = np.fromiter(map(crc32, own), np.int64) & ~_NUMBER_MASK | numbers[: len(own)]
         table.sort()
         bounds = begins[rows] - begins[start], starts[rows] - starts[start]

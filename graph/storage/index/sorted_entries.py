@@ -129,24 +129,30 @@ class SortedEntries:
         )
 
     def with_one(self, key: bytes, owner: int) -> SortedEntries:
-        live_runs, recent = self.live_runs, self.recent.copy()
+        live_runs = self.live_runs
+        recent = self.recent.copy()
         insort(recent, entry_of(key, owner))
         if len(recent) > _RECENT_MAX:
-            live_runs, recent = _with_runs(live_runs, _runs_of(recent)), []
+            live_runs = _with_runs(live_runs, _runs_of(recent))
+            recent = []
         return self._successor(live_runs, recent, 1)
 
     def with_many(self, keys: ManyKeys, owners: IntArray) -> SortedEntries:
-        live_runs, recent = self.live_runs, self.recent
+        live_runs = self.live_runs
+        recent = self.recent
         if len(keys) > _RECENT_MAX or sum(map(len, keys)) > _RECENT_BYTES_MAX:
             live_runs = _with_runs(live_runs, sorted_runs(keys, owners))
         else:
             recent = sorted(recent + entries_of(list(map(bytes, keys)), owners))
             if len(recent) > _RECENT_MAX:
-                live_runs, recent = _with_runs(live_runs, _runs_of(recent)), []
+                live_runs = _with_runs(live_runs, _runs_of(recent))
+                recent = []
         return self._successor(live_runs, recent, len(keys))
 
     def without_one(self, key: bytes, owner: int) -> SortedEntries:
-        entry, live_runs, recent = entry_of(key, owner), self.live_runs, self.recent
+        entry = entry_of(key, owner)
+        live_runs = self.live_runs
+        recent = self.recent
         place = bisect_left(recent, entry)
         if place < len(recent) and recent[place] == entry:
             recent = recent.copy()
@@ -240,9 +246,11 @@ class SortedEntries:
         return self.lookup(equality_keys(columns) if keys is None else keys, unique)
 
     def _probed(self, classes: Iterable[Probes], unique: bool) -> tuple[IntArray, IntArray]:
-        rows, ids = [_NO_IDS], [_NO_IDS]
+        rows = [_NO_IDS]
+        ids = [_NO_IDS]
         for asked in classes:
-            probes, width = asked, width_class(asked.keys.itemsize)
+            probes = asked
+            width = width_class(asked.keys.itemsize)
             for run, live in (*self.live_runs, *self._recent_from(probes.keys.item(0))):
                 if run.width_class != width or not len(probes.rows):
                     continue
@@ -280,7 +288,8 @@ class SortedEntries:
         """Yield (entry, id) for a range. An entry may be padded with zeros."""
         sources: list[Iterator[tuple[bytes, int]]] = []
         for run, live in self.live_runs:
-            start, stop = run.position(low), run.position(high)
+            start = run.position(low)
+            stop = run.position(high)
             if start < stop:
                 sources.append(run.walk(start, stop, live, descending))
         recent = self._recent_between(low, high)
@@ -388,7 +397,8 @@ class _RangeCursor:
 
     def advance(self, bound: bytes | None) -> tuple[ByteArray, IntArray]:
         """Consume the entries up to ``bound``, and return them ascending with their ids."""
-        start, stop = self.start, self.stop
+        start = self.start
+        stop = self.stop
         if bound is None:
             self.start = stop
         elif self.descending:

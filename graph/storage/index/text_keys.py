@@ -45,7 +45,8 @@ def find_strings(
     is_range = comparison == "STARTS WITH" or not text
     sought = encoded(text) + (SEPARATOR if comparison == "ENDS WITH" else b"")
     prefix = encoded(text) if is_range else b""
-    found, wanted = [], next(sizes)
+    found = []
+    wanted = next(sizes)
     for live_segment in live_segments:
         for page, start, stop in live_segment.segment.between(0, prefix, prefix + SEPARATOR):
             numbers = iter(range(start, stop)) if is_range else page.containing(sought)
@@ -54,6 +55,7 @@ def find_strings(
                 wanted -= len(some)
                 if not wanted:
                     yield joined_ids(found)
-                    found, wanted = [], next(sizes)
+                    found = []
+                    wanted = next(sizes)
     if found:
         yield joined_ids(found)

@@ -146,7 +146,8 @@ class SegmentBuilder:
     ) -> None:
         self._centroid_page = centroids[0] if centroids else None
         self._centroids = centroids[1] if centroids else None
-        self._dimensions, self._centres = dimensions, centres
+        self._dimensions = dimensions
+        self._centres = centres
         self._rows_max = segment_rows_max(dimensions, is_coded=centres is not None)
         self._segments: list[VectorSegment] = []
         # For each batch, its ids and the result of ``_encode``.
@@ -159,7 +160,9 @@ class SegmentBuilder:
             rows = min(len(ids), self._rows_max - self._rows)
             self._batches.append((ids[:rows], *self._encode(vectors[:rows], stored[:rows])))
             self._rows += rows
-            ids, vectors, stored = ids[rows:], vectors[rows:], stored[rows:]
+            ids = ids[rows:]
+            vectors = vectors[rows:]
+            stored = stored[rows:]
             if self._rows == self._rows_max:
                 self._end_segment()
 
@@ -188,10 +191,12 @@ class SegmentBuilder:
 
     def _end_segment(self) -> None:
         ids, *arrays = (np.concatenate(each) for each in zip(*self._batches, strict=True))
-        self._batches, self._rows = [], 0
+        self._batches = []
+        self._rows = 0
         if self._centres is not None:
             arrays = self._coded_body(self._centres, *arrays)
-        head, body = ids.astype(np.int64).tobytes(), b"".join([each.tobytes() for each in arrays])
+        head = ids.astype(np.int64).tobytes()
+        body = b"".join([each.tobytes() for each in arrays])
         segment = VectorSegment(
             size=len(ids),
             first=ids.item(0),
@@ -220,6 +225,7 @@ class SegmentBuilder:
             all_numbers = np.arange(len(self._centroids.directions) + 1)
             offsets = list_numbers[places].searchsorted(all_numbers)
             lists = [np.concatenate([places, places.argsort(), offsets]).astype(np.uint16)]
-            records, owners = records[places], owners[places]
+            records = records[places]
+            owners = owners[places]
         count = np.array([len(centres)], np.int64)
         return [records.T, count, centres, owners if len(centres) > 1 else owners[:0], *lists]

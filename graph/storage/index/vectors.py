@@ -54,7 +54,8 @@ from rayft.graph.values.cosine import unit_vectors
 from rayft.graph.values.number_vectors import DIMENSIONS_MAX, numbers_of
 from rayft.graph.values.vector import IntArray
 
-COSINE, EUCLIDEAN = "COSINE", "EUCLIDEAN"
+COSINE = "COSINE"
+EUCLIDEAN = "EUCLIDEAN"
 
 # Vectors are read from a root in batches of this size, which bounds the memory of that work.
 BATCH_ROWS: Final = 256  # randomized: 1..16
@@ -193,7 +194,8 @@ class VectorIndex(SearchIndex):
         self, root: Contents, ids: IntArray, others: Sequence[LiveSegment]
     ) -> LiveSegments:
         """Build segments from the vectors that the ascending ``ids`` have in ``root``."""
-        centres, builders = self._centres(root, ids), dict[int, SegmentBuilder]()
+        centres = self._centres(root, ids)
+        builders = dict[int, SegmentBuilder]()
         for length in centres:
             if len(ids) > (rows := segment_rows_max(length, is_coded=True)):
                 # Give each segment its own centres. A shared centre would retain coordinates of a

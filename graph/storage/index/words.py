@@ -85,7 +85,8 @@ class Field:
     """
 
     def __init__(self, live_segments: LiveSegments, place: int) -> None:
-        self._live_segments, self._place = live_segments, place
+        self._live_segments = live_segments
+        self._place = place
         self._located: dict[str, list[tuple[LiveSegment, npt.NDArray[np.uint32]]]] = {}
         # The number of documents that have the property.
         self.documents = sum([live_segment.sums[2 * place] for live_segment in live_segments])
@@ -153,7 +154,8 @@ class Field:
         Only terms from ``low`` through the last one that starts with ``high`` are tested.
         """
         bounds = encoded(low), encoded(high) + SEPARATOR
-        accepts, found = lru_cache(_VERDICTS_MAX)(accepts), []
+        accepts = lru_cache(_VERDICTS_MAX)(accepts)
+        found = []
         for live_segment in self._live_segments:
             places = []
             for page, start, stop in live_segment.segment.between(self._place, *bounds):
@@ -251,7 +253,9 @@ class FulltextReader:
         live_segments: LiveSegments,
         keys: Callable[[IntArray], list[Any]],
     ) -> None:
-        self.index, self.live_segments, self.keys = index, live_segments, keys
+        self.index = index
+        self.live_segments = live_segments
+        self.keys = keys
         self.fields = {
             key: Field(live_segments, place) for place, key in enumerate(index.info.properties)
         }
@@ -263,7 +267,8 @@ class FulltextReader:
     def only(self, field: str, ids: IntArray) -> FulltextReader:
         """Build a temporary index on one property of ``ids``, from an index on all properties."""
         index = FulltextIndex(replace(self.index.info, properties=(field,)))
-        begin, filling = field + _BEHIND_NAME, Filling()
+        begin = field + _BEHIND_NAME
+        filling = Filling()
         keys: dict[int, Key | None] = {}
         for owner, (strings,) in zip(ids.tolist(), self.keys(ids), strict=True):
             texts = [string[len(begin) :] for string in strings if string.startswith(begin)]

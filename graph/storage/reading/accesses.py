@@ -25,7 +25,8 @@ from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.values.vector import IntArray
 
 # Labels and types have names of their own. The property keys are under NODE and RELATIONSHIP.
-LABEL, TYPE = "label", "type"
+LABEL = "label"
+TYPE = "type"
 # A label that every node has. No real label is empty.
 ALL_NODES = ""
 # The log keeps this many ids of reads without rows. Later reads count as searches, which have none.
@@ -163,7 +164,8 @@ class AccessLog:
             self.append(Access(Action.SEARCH, space, name))
         else:
             self._singles[space, name].append(id)
-            self._ids, self.is_empty = self._ids + 1, False
+            self._ids = self._ids + 1
+            self.is_empty = False
 
     def append(self, access: Access) -> None:
         """Record an access without a test."""
@@ -218,7 +220,8 @@ class AccessLog:
             return True
         if earlier.entities is not None and later.entities is not None:
             return earlier.entities.precede(later.entities)
-        label, written = earlier.label or later.label, earlier.entities or later.entities
+        label = earlier.label or later.label
+        written = earlier.entities or later.entities
         if label is None or written is None:
             return False
         return not self._root.has_label(written.ids, label).any()

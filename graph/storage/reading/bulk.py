@@ -59,7 +59,8 @@ class Reads(RootState):
 
     def types(self) -> list[str]:
         """The types that at least one relationship has."""
-        names, counts = self.type_names.names, self.topology.counts
+        names = self.type_names.names
+        counts = self.topology.counts
         return [names[number] for number, count in sorted(counts.items()) if count]
 
     def keys(self) -> list[str]:
@@ -339,7 +340,8 @@ class Reads(RootState):
         Returns None unless each direction has an up-to-date flat copy. With ``both``, a self-loop
         appears twice.
         """
-        selection, sides = self._selection(types), self.topology.sides(direction)
+        selection = self._selection(types)
+        sides = self.topology.sides(direction)
         found = [lists for side in sides if (lists := side.flat(selection)) is not None]
         return found if len(found) == len(sides) else None
 
@@ -351,7 +353,8 @@ class Reads(RootState):
         ``ids`` are the nodes that the caller needs (None: all). Returns None if the caller should
         use ``expand`` instead.
         """
-        selection, share = self._selection(types), None
+        selection = self._selection(types)
+        share = None
         if ids is not None and not self.topology.has_matrix(direction, selection):
             sample = ids[:: len(ids) // _SAMPLED_NODES + 1]
             entries = self.degree_bounds(sample, direction, types).sum() * len(ids)
@@ -374,7 +377,8 @@ class Reads(RootState):
         is at least half the number of these end nodes. The matrix caches the result until any label
         changes.
         """
-        ends, state = matrix.targets if side else matrix.sources, self.labels_members.epoch
+        ends = matrix.targets if side else matrix.sources
+        state = self.labels_members.epoch
         known = matrix.labelled.get((side, label))
         if known is None or known[0] is not state:
             # Cache nothing if this root owns the label table: labels would then change in place,
@@ -394,7 +398,8 @@ class Reads(RootState):
         self, ids: IntArray, direction: str, types: tuple[str, ...] | None = None
     ) -> IntArray:
         """A cheap upper bound on each node's degree, which may count deleted relationships."""
-        selection, bounds = self._selection(types), np.zeros(len(ids), dtype=np.int64)
+        selection = self._selection(types)
+        bounds = np.zeros(len(ids), dtype=np.int64)
         count = self.topology.count(self.table, selection)
         if len(ids) and count:
             for side in self.topology.sides(direction):

@@ -102,7 +102,8 @@ class IndexReads(Reads):
         # The answer lies between the largest segment's key count and the sum over all segments.
         # Interpolate by the share of distinct keys: keys that repeat within a segment are likely to
         # repeat across segments.
-        most, total = max(counts, default=0), sum(counts)
+        most = max(counts, default=0)
+        total = sum(counts)
         return most + (total - most) * total // max(sum([one.size for one in segments]), 1)
 
     def index_size(self, index: IndexInfo) -> int:
@@ -250,7 +251,8 @@ class IndexReads(Reads):
                 later = range(1, len(index.properties))
                 columns = [self._column_of(index, place, ids).to_list() for place in later]
                 keys = [b"".join(map(sort_key, row)) for row in zip(*columns, strict=True)]
-                ordered, ids = ordered.with_many(keys, ids), _EMPTY
+                ordered = ordered.with_many(keys, ids)
+                ids = _EMPTY
             yield ids
         if ordered.size:
             yield from ordered.pages(b"", END, shape.descending, sizes)
@@ -284,9 +286,11 @@ class IndexReads(Reads):
             comparison: ``STARTS WITH``, ``ENDS WITH`` or ``CONTAINS``.
             sizes: the number of distinct strings that each successive array covers.
         """
-        owner, yielded = self.serving_index(index), list[IntArray]()
+        owner = self.serving_index(index)
+        yielded = list[IntArray]()
         while True:
-            live_segments, earlier = self.search_segments(owner), joined_ids(yielded)
+            live_segments = self.search_segments(owner)
+            earlier = joined_ids(yielded)
             with suppress(DamagedSegmentError):
                 for ids in find_strings(live_segments, comparison, text, sizes):
                     yielded.append(ids)
@@ -350,7 +354,8 @@ class IndexReads(Reads):
 
     def members_between(self, info: IndexInfo, first: int, last: int) -> IntArray:
         """Return the sorted ids from ``first`` to ``last`` that have an indexed label or type."""
-        scan, found = self.scan_nodes if info.entity == NODE else self.scan_relationships, []
+        scan = self.scan_nodes if info.entity == NODE else self.scan_relationships
+        found = []
         for label in info.labels:
             start: int | None = first
             while start is not None and start <= last:

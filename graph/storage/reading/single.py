@@ -46,12 +46,10 @@ class _Connector:
     def __init__(
         self, topology: Topology, table: RelationshipTable, direction: str, types: Selection
     ) -> None:
-        self._topology, self._table, self._direction, self._types = (
-            topology,
-            table,
-            direction,
-            types,
-        )
+        self._topology = topology
+        self._table = table
+        self._direction = direction
+        self._types = types
         self._last: Incident = ((), ())
         # ``_last`` caches the adjacency list of either ``_source`` or ``_target``.
         self._source = self._target = -1
@@ -69,17 +67,22 @@ class _Connector:
 
     def _shorter(self, source: int, target: int) -> Incident:
         """Load the source's adjacency list, or the target's if that avoids a long list."""
-        topology, direction, types = self._topology, self._direction, self._types
-        count, back = topology.entry_count(direction, types, source), OPPOSITE[direction]
+        topology = self._topology
+        direction = self._direction
+        types = self._types
+        count = topology.entry_count(direction, types, source)
+        back = OPPOSITE[direction]
         if count > _FEW_RELATIONSHIPS and topology.entry_count(back, types, target) < count:
             if target != self._target:
                 self._last = topology.expander(self._table, back, types)(target)
-                self._source, self._target = -1, target
+                self._source = -1
+                self._target = target
         elif source != self._source:
             self._last = (
                 topology.expander(self._table, direction, types)(source) if count else ((), ())
             )
-            self._source, self._target = source, -1
+            self._source = source
+            self._target = -1
         return self._last
 
 

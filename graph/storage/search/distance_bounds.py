@@ -45,7 +45,8 @@ class QueriedSegments:
     """
 
     def __init__(self, live_segments: list[LiveSegment], query: Floats, *, is_cosine: bool) -> None:
-        self.query, self._is_cosine = query, is_cosine
+        self.query = query
+        self._is_cosine = is_cosine
         self.live_segments = sorted(
             live_segments, key=lambda live_segment: not segment_of(live_segment).is_coded
         )
@@ -59,7 +60,8 @@ class QueriedSegments:
 
     def coarse(self, number: int, rows: IntArray | None, margin: float) -> Floats:
         """Return coarse lower bounds of the distances to a segment's ``rows``; NaN if deleted."""
-        segment, chosen = self.segments[number], slice(None) if rows is None else rows
+        segment = self.segments[number]
+        chosen = slice(None) if rows is None else rows
         if not segment.is_coded:
             bounds = self._plain_bounds(segment.plain()[chosen])
         elif rows is None or 2 * len(rows) > segment.size:
@@ -79,10 +81,12 @@ class QueriedSegments:
         return (2 - 2 * _ROUNDING - 2 * cosines).astype(np.float32, copy=False)
 
     def _coded_bounds(self, number: int, rows: IntArray | None, margin: float) -> Floats:
-        body, own = self.bodies[number], slice(*self._first_centres[number : number + 2])
+        body = self.bodies[number]
+        own = slice(*self._first_centres[number : number + 2])
         records = body.records if rows is None else body.records.take(rows, axis=1, mode="clip")
         codes, radii, _, _ = record_fields(records)
-        owners, query_radii = None, self._radii[own.start]
+        owners = None
+        query_radii = self._radii[own.start]
         if len(body.owners):
             owners = (body.owners if rows is None else body.owners[rows]).astype(np.int64)
             query_radii = self._radii[own].take(owners, mode="clip")
@@ -91,7 +95,8 @@ class QueriedSegments:
 
     def _owners(self, number: int, rows: IntArray) -> IntArray:
         """The centres of a segment's ``rows``, numbered through all segments."""
-        owners, first = self.bodies[number].owners, self._first_centres[number]
+        owners = self.bodies[number].owners
+        first = self._first_centres[number]
         return owners[rows].astype(np.int64) + first if len(owners) else np.full(len(rows), first)
 
     def fine(self, selected: dict[int, IntArray], margin: float) -> tuple[IntArray, Floats]:
@@ -120,7 +125,9 @@ class DistanceBounds:
         margin: float,
         check: Callable[[], None],
     ) -> None:
-        self._queried, self._selections, self._margin = queried, selections, margin
+        self._queried = queried
+        self._selections = selections
+        self._margin = margin
         bounds: list[Floats] = []
         for number, rows in selections:
             if bounds:
@@ -139,7 +146,8 @@ class DistanceBounds:
     def fine(self, positions: IntArray) -> tuple[IntArray, IntArray, Floats]:
         """Return the ids, checksums and fine bounds for ascending positions in ``coarse``."""
         ids, checksums = np.zeros((2, len(positions)), np.int64)
-        bounds, is_coded = self.coarse[positions], np.zeros(len(positions), np.bool_)
+        bounds = self.coarse[positions]
+        is_coded = np.zeros(len(positions), np.bool_)
         coded = {}
         for span, number, rows in self._by_segment(positions, ids):
             if self._queried.segments[number].is_coded:

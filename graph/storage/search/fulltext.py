@@ -140,7 +140,8 @@ def _best_first(scores: Scores, size: int) -> Iterator[IntArray]:
         start = 0
         while start < len(rows):
             yield rows[start : start + size]
-            start, size = start + size, min(2 * size, _BATCH_ROWS_MAX)
+            start = start + size
+            size = min(2 * size, _BATCH_ROWS_MAX)
 
 
 def _border(scores: Scores, count: int) -> float:
@@ -170,8 +171,10 @@ class _FulltextSearch:
     def __init__(
         self, reader: FulltextReader, check: Check, analyzer: str | None, before_long_step: Check
     ) -> None:
-        self._reader, self._index = reader, reader.index
-        self._check, self._before_long_step = check, before_long_step
+        self._reader = reader
+        self._index = reader.index
+        self._check = check
+        self._before_long_step = before_long_step
         self._lookups = self._postings = 0
         self._analyze = reader.index.analyze if analyzer is None else find_analyzer(analyzer)
 
@@ -233,14 +236,16 @@ class _FulltextSearch:
         if not terms or (terms[2:] and terms[-1].documents < common):
             self._lookups = self._postings = 0
             return self.run(query) or _NONE, True
-        found, rest = _NONE, sum([term.worth for term in terms])
+        found = _NONE
+        rest = sum([term.worth for term in terms])
         for place, (of, term, worth, documents) in enumerate(terms):
             self._check()
             if len(found.numbers) >= wanted and documents >= common:
                 border = np.partition(found.scores, -wanted)[-wanted]
                 if border > rest * _MARGIN:
                     near = found.scores + rest >= border
-                    numbers, scores = found.numbers[near], found.scores[near]
+                    numbers = found.numbers[near]
+                    scores = found.scores[near]
                     for of, term, worth, _ in terms[place:]:
                         more = of.weighed(of.postings(term, numbers), worth)
                         scores[numbers.searchsorted(more.numbers)] += more.scores
@@ -284,7 +289,8 @@ class _FulltextSearch:
         }
         if not any(found.values()):
             return None
-        optional, needed = found[q.Occur.SHOULD], found[q.Occur.MUST]
+        optional = found[q.Occur.SHOULD]
+        needed = found[q.Occur.MUST]
         result = _sum(optional)
         if needed:
             numbers = min(needed, key=lambda part: len(part.numbers)).numbers
@@ -307,7 +313,8 @@ class _FulltextSearch:
             matches = partial(_compiled(query.expression).matches, deadline_check=self._check)
             return self._alike(field, query.prefix, query.prefix, matches)
         assert isinstance(query, q.Range), "there are no other kinds"
-        low, high = query.low, query.high
+        low = query.low
+        high = query.high
         return self._alike(
             field,
             low or "",
@@ -355,7 +362,8 @@ class _FulltextSearch:
     def _phrase(self, field: str, terms: list[str], slop: int) -> Documents | None:
         if len(terms) < 2:
             return self._term(field, terms[0]) if terms else None
-        of, place = self._reader.fields[field], self._index.info.properties.index(field)
+        of = self._reader.fields[field]
+        place = self._index.info.properties.index(field)
         rarest, *others = sorted(dict.fromkeys(terms), key=of.count)
         found = of.postings(rarest)
         for term in others:
@@ -382,12 +390,14 @@ def _sum(parts: Sequence[Documents]) -> Documents:
     numbers = np.concatenate([part.numbers for part in parts])
     scores = np.concatenate([part.scores for part in parts])
     order = numbers.argsort(kind="stable")
-    numbers, scores = numbers[order], scores[order]
+    numbers = numbers[order]
+    scores = scores[order]
     differs = numbers[1:] != numbers[:-1]
     if differs.all():
         return Documents(numbers, scores)
     is_first = np.concatenate(([True], differs))
-    again, sums = np.flatnonzero(~is_first), scores[is_first]
+    again = np.flatnonzero(~is_first)
+    sums = scores[is_first]
     np.add.at(sums, again - np.arange(1, len(again) + 1), scores[again])
     return Documents(numbers[is_first], sums)
 
@@ -399,7 +409,8 @@ def _best_sums(few: Documents, many: Documents, wanted: int) -> Documents:
     scores = many.scores.copy()
     scores[places[is_shared]] += few.scores[is_shared]
     border = _border(scores, wanted) / _MARGIN
-    rows, own = (~(scores < border)).nonzero()[0], ~(is_shared | (few.scores < border))
+    rows = (~(scores < border)).nonzero()[0]
+    own = ~(is_shared | (few.scores < border))
     others = Documents(few.numbers[own], few.scores[own])
     return _sum([others, Documents(many.numbers[rows], scores[rows])])
 

@@ -61,7 +61,8 @@ class InvertedListProbe:
         """Finish a round, given its coarse distance ``bounds``. Return whether to run another."""
         if self._stop >= len(self._ranked):
             return False
-        self._lowest, is_telling = np.concatenate([self._lowest, bounds[~np.isnan(bounds)]]), False
+        self._lowest = np.concatenate([self._lowest, bounds[~np.isnan(bounds)]])
+        is_telling = False
         if len(self._lowest) >= _LOWEST_BOUNDS:
             self._lowest = np.partition(self._lowest, _LOWEST_BOUNDS - 1)[:_LOWEST_BOUNDS]
             is_telling = int((bounds <= self._lowest[-1]).sum()) <= _LATE_SHARE_MAX * _LOWEST_BOUNDS
@@ -83,7 +84,8 @@ def plan_probes(
     by_centroids = defaultdict[SegmentPage | None, list[int]](list)
     for number, segment in enumerate(queried.segments):
         by_centroids[segment.centroid_page].append(number)
-    probes, scanned = list[InvertedListProbe](), list[SegmentRows]()
+    probes = list[InvertedListProbe]()
+    scanned = list[SegmentRows]()
     for page, group in by_centroids.items():
         if page is not None and sum([queried.segments[n].size for n in group]) >= _PROBED_ROWS_MIN:
             probes.append(InvertedListProbe(queried, group, effort))

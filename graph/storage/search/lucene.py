@@ -152,7 +152,8 @@ class _LuceneParser:
         if match is None:
             if self._text[self._end :].strip():
                 raise self.unexpected()
-            self.kind, self.value = "end", ""
+            self.kind = "end"
+            self.value = ""
             return
         kind = match.lastgroup
         assert kind is not None, "each alternative has a name"
@@ -195,7 +196,8 @@ class _LuceneParser:
 
     def _clause(self, field: str | None, depth: int, *, named: bool = False) -> LuceneQuery:
         """Parse one clause. ``named`` says that its field's name has just been read."""
-        kind, value = self.kind, self.value
+        kind = self.kind
+        value = self.value
         if kind not in ("term", "quoted", "regex", "range", "open"):
             raise self.unexpected()
         self._next()

@@ -116,8 +116,12 @@ class _TopHitsSearch:
     ) -> None:
         index = root.serving_index(info)
         assert isinstance(index, VectorIndex), "only a vector index has vectors"
-        self._root, self._index, self._vector, self._count = root, index, vector, count
-        self._keep, self._budget = keep, budget
+        self._root = root
+        self._index = index
+        self._vector = vector
+        self._count = count
+        self._keep = keep
+        self._budget = budget
         self._spare_rows = self._scored_rows = 0
         self._ids: IntArray = np.empty(0, np.int64)
         self._distances = np.empty(0, np.float64)
@@ -155,7 +159,8 @@ class _TopHitsSearch:
                 break
             self._ids, self._distances = self._ids[:0], self._distances[:0]
             self._scored_rows = 0
-        ids, distances = self._ids[:wanted], self._distances[:wanted]
+        ids = self._ids[:wanted]
+        distances = self._distances[:wanted]
         if self._index.cosine:
             return ids, (1 - distances / 4).astype(np.float32)
         return ids, (1 / (1 + distances.astype(np.float32))).astype(np.float32)
@@ -183,11 +188,13 @@ class _TopHitsSearch:
                 for live_segment in queried.live_segments
             ]
             margin = self._index.margin(sum(map(len, rows)))
-            probes, scanned = [], [*map(SegmentRows, range(len(rows)), rows)]
+            probes = []
+            scanned = [*map(SegmentRows, range(len(rows)), rows)]
         if probes:
             self._count = max(self._count, _PROBED_HITS_MIN)
         while probes or scanned:
-            probes, scanned = self._search_lists(queried, probes, scanned, margin), []
+            probes = self._search_lists(queried, probes, scanned, margin)
+            scanned = []
 
     def _search_lists(
         self,
@@ -217,7 +224,9 @@ class _TopHitsSearch:
 
     def _search_rows(self, bounds: DistanceBounds) -> list[Floats]:
         """Refine the lowest coarse bounds and score the best vectors. Returns the fine bounds."""
-        done, rank, all_fine = -inf, _FIRST_ROUND_ROWS + 4 * self._count, []
+        done = -inf
+        rank = _FIRST_ROUND_ROWS + 4 * self._count
+        all_fine = []
         if self._reach < inf:
             rank *= _ROUND_GROWTH
         while done < self._bound_max:
@@ -230,12 +239,14 @@ class _TopHitsSearch:
             ids, checksums, fine = bounds.fine(positions)
             self._score_within_reach(ids, checksums, fine)
             all_fine.append(fine)
-            done, rank = max(done, limit), rank * _ROUND_GROWTH
+            done = max(done, limit)
+            rank = rank * _ROUND_GROWTH
         return all_fine
 
     def _mask_without_copies(self, ids: IntArray, fingerprints: IntArray) -> BoolArray:
         """Keep only as many visible copies of a vector as could be hits, the lowest ids first."""
-        count, ascending = self._count, np.sort(fingerprints)
+        count = self._count
+        ascending = np.sort(fingerprints)
         frequent = ascending[count:][ascending[count:] == ascending[:-count]]
         if not len(frequent):
             return np.ones(len(ids), np.bool_)
@@ -260,19 +271,22 @@ class _TopHitsSearch:
         """Score candidates exactly, lowest distance bound first, until none can become a hit."""
         order = np.argsort(bounds)
         bounds = bounds[order]
-        start, size = 0, self._count + self._spare_rows
+        start = 0
+        size = self._count + self._spare_rows
         while start < (stop := min(start + size, int((bounds <= self._bound_max).sum()))):
             rows = order[start:stop]
             rows = rows[ids[rows].argsort()]
             self._score(ids[rows], checksums[rows])
-            start, size = stop, max(size, min(2 * size, _SCORED_ROWS_MAX))
+            start = stop
+            size = max(size, min(2 * size, _SCORED_ROWS_MAX))
 
     def _score(self, ids: IntArray, checksums: IntArray | None = None) -> None:
         """Score the visible vectors of ``ids`` exactly, and update the best hits."""
         self._check()
         kept = self._visible(ids)
         self._scored_rows += len(kept)
-        all_ids, all_distances = [self._ids], [self._distances]
+        all_ids = [self._ids]
+        all_distances = [self._distances]
         for start in range(0, len(kept), BATCH_ROWS):
             rows = kept[start : start + BATCH_ROWS]
             known = None if checksums is None else checksums[rows]
@@ -288,6 +302,7 @@ class _TopHitsSearch:
                     all_distances.append(
                         squared_distances(vectors, self._vector).astype(np.float64)
                     )
-        ids, distances = np.concatenate(all_ids), np.concatenate(all_distances)
+        ids = np.concatenate(all_ids)
+        distances = np.concatenate(all_distances)
         best = np.lexsort((ids, distances))[: self._count]
         self._ids, self._distances = ids[best], distances[best]

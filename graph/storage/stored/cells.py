@@ -99,7 +99,8 @@ def _write_sparse(sparse: SparseCells, sink: Sink, top: DirectoryWriter) -> Step
 
 
 def _write_chunk(sink: Sink, chunk: SparseChunk) -> ChunkRecord:
-    rows, block = chunk.rows, chunk.rows.block
+    rows = chunk.rows
+    block = chunk.rows.block
     patch = chunk.size.to_bytes(8, "little") + chunk.edits().encode() if chunk.edit_count else b""
     if not rows.size:
         return (), patch
@@ -164,11 +165,14 @@ def _open_heap(cells: TaggedCells, top: DirectoryReader) -> bytes | None:
 
 
 def _open_sparse(root: RootState, table: CellTable[Any], top: DirectoryReader) -> None:
-    sparse, is_labels = table.own_sparse(), table is root.labels_members
+    sparse = table.own_sparse()
+    is_labels = table is root.labels_members
     names = root.label_names if is_labels else root.key_names
-    heap, counters = _open_heap(sparse, top), top.next_directory()
+    heap = _open_heap(sparse, top)
+    counters = top.next_directory()
     while counters.has_more:
-        number, block = counters.number(), counters.next_block()
+        number = counters.number()
+        block = counters.next_block()
         page = top.shared.get_or_make(
             ("totals", block.name), partial(array, "q", block.read().tobytes())
         )
@@ -184,7 +188,8 @@ class _SparseForm(NamedTuple):
     heap: Hashable
 
     def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> SparseChunk:
-        rows, edits = NO_ROWS, CellArrays.parse(patch[8:])
+        rows = NO_ROWS
+        edits = CellArrays.parse(patch[8:])
         if edits is None:
             raise CorruptionError("the stored graph has a chunk whose list of edits is malformed")
         if blocks:

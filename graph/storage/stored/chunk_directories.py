@@ -113,7 +113,8 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
         blocks: dict[int, Blocks] = {}
         for listed in self.block_lists:
             blocks.update(listed)
-        patches, start = {}, 0
+        patches = {}
+        start = 0
         for place, length in zip(self.places, self.lengths, strict=True):
             patches[self.first + place] = self.patches[start : start + length]
             start += length
@@ -137,8 +138,10 @@ class Unopened[T](MutableMapping[int, T]):
         shared: Shared,
         packing: Packing,
     ) -> None:
-        self._piece, self._attribute = weakref.ref(piece), attribute
-        self._form, self._shared = form, shared
+        self._piece = weakref.ref(piece)
+        self._attribute = attribute
+        self._form = form
+        self._shared = shared
         self._pack_names = packing.block_names  # the packs themselves would keep old files open
         self._opened = {directory.first >> _DIRECTORY_BITS: directory for directory in opened}
         self._count = self._lookups_left = sum([len(directory.numbers()) for directory in opened])
@@ -251,7 +254,8 @@ def _kept(chunk: ChunkRecord, sink: Sink) -> ChunkRecord:
 def _write_directory(
     first: int, chunks: Iterable[tuple[int, ChunkRecord]], sink: Sink, top: DirectoryWriter
 ) -> Steps[bytes]:
-    directory, patches = DirectoryWriter(), {}
+    directory = DirectoryWriter()
+    patches = {}
     for _, some in groupby(chunks, lambda item: item[0] >> _BLOCK_LIST_BITS):
         block_list = DirectoryWriter()
         for number, (blocks, patch) in some:
@@ -295,8 +299,10 @@ def read_directories(top: DirectoryReader) -> Iterator[tuple[int, ChunkRecord]]:
 
 
 def _open_directory(directory: DirectoryReader) -> _OpenedDirectory:
-    first, places = directory.number(), directory.data()
-    lengths, patches = directory.numbers(len(places)), directory.data()
+    first = directory.number()
+    places = directory.data()
+    lengths = directory.numbers(len(places))
+    patches = directory.data()
     if (
         first >= ID_MAX >> CHUNK_BITS
         or first % (1 << _DIRECTORY_BITS)

@@ -188,7 +188,8 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
     for number, chunk in list(chunks.items()):
         if chunk.origin is not None:
             chunk.origin.base.locate(source)
-        stored, extent = chunk.stored, chunk.extent
+        stored = chunk.stored
+        extent = chunk.extent
         if stored is None and chunk.patch is not None:
             if (rebased := _rebased(chunk, source)) is not None:
                 exchanged[number] = CellChunk.unread(rebased)
@@ -250,7 +251,8 @@ def purge_chunks(piece: Chunked, store: Store) -> Steps[None]:
         assert chunk.stored is not None
         base, patch, layout, _ = chunk.stored
         if patch and base is not ZEROS:
-            arrays, under = chunk.arrays, base_chunk(base, layout).arrays
+            arrays = chunk.arrays
+            under = base_chunk(base, layout).arrays
             hidden = _differences(arrays, under)
             if any(array[hidden].any() for array in under):
                 narrows = base.is_narrow and len(layout) == len(NARROW_LAYOUT)

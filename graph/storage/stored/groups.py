@@ -106,7 +106,8 @@ def _parsed(data: memoryview, size: int) -> RunArrays:
     fields += [(_ID_TYPES[width], size) for width in widths]
     if size >= _WITH_OFFSETS_MIN:
         fields.append((offsets_type(size), CHUNK_IDS + 1))
-    arrays, position = [], _RUN_HEAD.size
+    arrays = []
+    position = _RUN_HEAD.size
     for dtype, count in fields:
         arrays.append(np.frombuffer(data, dtype, count, position))
         position += arrays[-1].nbytes + -arrays[-1].nbytes % 8

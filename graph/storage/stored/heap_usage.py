@@ -16,7 +16,8 @@ from rayft.graph.storage.stored.chunk_directories import Unopened
 # The maximum number of chunks or groups to sample from each array or adjacency.
 _SAMPLED_PARTS = 64
 # The overhead in bytes of the Python objects for one chunk or group, and for a latest entry.
-_PART_BYTES, _EDIT_BYTES = 600, 120
+_PART_BYTES = 600
+_EDIT_BYTES = 120
 
 
 def structure_bytes(root: RootState) -> int:

@@ -57,7 +57,8 @@ def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
     Other threads may add to the heap meanwhile.
     """
     known = heap.written
-    count, size_bytes = heap.filled(), heap.size_bytes
+    count = heap.filled()
+    size_bytes = heap.size_bytes
     pages = yield from _write_pages(heap, known.pages, count, sink)
     runs = yield from _write_runs(heap, known.runs, pages, count, sink)
     if (pages, runs) != known:
@@ -84,11 +85,13 @@ def _write_pages(
             break
         pages.append(page)
         yield
-    first, step = HeapBlocks(tuple(pages)).count, PAGE_VALUES_MAX
+    first = HeapBlocks(tuple(pages)).count
+    step = PAGE_VALUES_MAX
     while first < count:
         data, taken = _page_from(heap, first, min(first + step, count))
         pages.append(ValuePage(Block(put(sink, data)), first, taken, len(data)))
-        first, step = first + taken, min(2 * taken, PAGE_VALUES_MAX)
+        first = first + taken
+        step = min(2 * taken, PAGE_VALUES_MAX)
         yield
     return tuple(pages)
 
@@ -134,13 +137,15 @@ def _needs_run(pages: tuple[ValuePage, ...], start: int, count: int) -> bool:
 def _write_runs(
     heap: Heap, known: tuple[HashRun, ...], pages: tuple[ValuePage, ...], count: int, sink: Sink
 ) -> Steps[tuple[HashRun, ...]]:
-    runs, merged = list(known), list[HashRun]()
+    runs = list(known)
+    merged = list[HashRun]()
     if _needs_run(pages, HeapBlocks(runs=known).hashed, count):
         while runs and is_merged(runs[-1].stop - runs[-1].start, count - runs[-1].stop):
             merged.insert(0, runs.pop())
     for place, run in enumerate(runs):
         if not all(block.keep(sink) for block in run.blocks):
-            runs, merged = runs[:place], []
+            runs = runs[:place]
+            merged = []
             break
         yield
     start = position = HeapBlocks(runs=tuple(runs)).hashed
@@ -157,7 +162,8 @@ def _write_runs(
         yield
     entries = np.concatenate(parts)
     entries.sort()
-    blocks, lasts = [], []
+    blocks = []
+    lasts = []
     for first in range(0, len(entries), BLOCK_ENTRIES):
         some = entries[first : first + BLOCK_ENTRIES]
         blocks.append(Block(put(sink, some.tobytes(), is_run=True)))
@@ -171,7 +177,10 @@ def open_heap(directory: DirectoryReader) -> Heap:
     heap = Heap()
     heap.size_bytes, packs, retired, page_count, run_count = directory.numbers(5)
     heap.packs, heap.retired = bool(packs), bool(retired)
-    pages, runs, count, hashed = [], [], 1, 1
+    pages = []
+    runs = []
+    count = 1
+    hashed = 1
     for _ in range(page_count):
         values, size = directory.numbers(2)
         form = (directory.next_name(), count, values, size)
@@ -225,7 +234,9 @@ def purged_heap(heap: Heap, is_used: BoolArray, store: Store) -> Steps[Heap]:
     """Return a copy of an opened heap with its unused values nulled. No value is renumbered."""
     if is_used[1:].all():
         return heap
-    clean, pages, runs = Heap(), list(heap.written.pages), []
+    clean = Heap()
+    pages = list(heap.written.pages)
+    runs = []
     clean.size_bytes, clean.packs, clean.retired = heap.size_bytes, heap.packs, heap.retired
     for place, page in enumerate(pages):
         is_garbage = ~is_used[page.first : page.first + page.count]
@@ -237,7 +248,8 @@ def purged_heap(heap: Heap, is_used: BoolArray, store: Store) -> Steps[Heap]:
             pages[place] = ValuePage(put_readable(store, data), page.first, page.count, len(data))
         yield
     for run in heap.written.runs:  # purge hashes too, since they can reveal short strings
-        blocks, lasts = [], []
+        blocks = []
+        lasts = []
         for place, block in enumerate(run.blocks):
             entries = np.frombuffer(run.view(place), np.uint64)
             if len(kept := entries[is_used.take(entries.astype(np.uint32), mode="clip")]):

@@ -74,9 +74,15 @@ class StoredRun(IndexRun):
         lasts: list[bytes],
         blocks: list[Block],
     ) -> None:
-        self.size, self.width, self.width_class = size, width, width_class(width)
-        self.first, self.last, self.stored = first, lasts[-1], None
-        self.bits, self.lasts, self.blocks = bits, lasts, blocks
+        self.size = size
+        self.width = width
+        self.width_class = width_class(width)
+        self.first = first
+        self.last = lasts[-1]
+        self.stored = None
+        self.bits = bits
+        self.lasts = lasts
+        self.blocks = blocks
         self._last_array = np.array(lasts, dtype=f"S{width}")
         self._segments: list[IndexRun | None] = [None] * len(lasts)
         self._extents: list[Extent | None] = [None] * len(blocks)
@@ -151,19 +157,22 @@ class StoredRun(IndexRun):
         return len(self.lasts) == 1 or SPARE_MEMORY.has_room(_MERGE_COPIES * self.memory_bytes)
 
     def extended(self, other: IndexRun) -> IndexRun | None:
-        full, step = self.size >> self.bits, 1 << self.bits
+        full = self.size >> self.bits
+        step = 1 << self.bits
         if not full or other.first <= self.last or other.width != self.width:
             return None
         if isinstance(other, StoredRun) and not SPARE_MEMORY.has_room(2 * other.memory_bytes):
             return None  # there is no memory to load and copy ``other``
-        rest, new = self.between(full * step, self.size, None), other.between(0, other.size, None)
+        rest = self.between(full * step, self.size, None)
+        new = other.between(0, other.size, None)
         entries: ByteArray = np.concatenate((rest[0], new[0]))
         owners: IntArray = np.concatenate((rest[1], new[1]))
         added = [
             IndexRun(entries[start : start + step], owners[start : start + step])
             for start in range(0, len(entries), step)
         ]
-        lasts, blocks = [*self.lasts[:full], *[run.last for run in added]], self.blocks[:full]
+        lasts = [*self.lasts[:full], *[run.last for run in added]]
+        blocks = self.blocks[:full]
         longer = StoredRun(self.size + other.size, self.width, self.bits, self.first, lasts, blocks)
         longer._segments[len(blocks) :] = [*map(self._segment, range(len(blocks), full)), *added]
         return longer
@@ -227,7 +236,8 @@ class StoredRun(IndexRun):
         numbers = places_of(self._last_array, entries)
         found = [_NO_IDS]
         for number in np.flatnonzero(np.bincount(numbers)[: len(self.lasts)]).tolist():
-            asked, marks = entries[numbers == number], self._marks(number, live)
+            asked = entries[numbers == number]
+            marks = self._marks(number, live)
             found.append(self._segment(number).positions_of(asked, marks) + (number << self.bits))
         return np.concatenate(found)
 
@@ -242,7 +252,8 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
     """Write the entries of one index, and return the name of their directory."""
     if (names := entries.stored) and all(map(sink.keep, names)):
         return names[-1]
-    live_runs, writer = entries.live_runs, DirectoryWriter()
+    live_runs = entries.live_runs
+    writer = DirectoryWriter()
     writer.numbers(entries.changes, len(live_runs), len(entries.recent))
     for run, live in live_runs:
         stored = yield from _write_run(run, sink)
@@ -270,7 +281,8 @@ def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
     if stored is not None:
         return stored
     bits = max(_SEGMENT_BITS + _NARROW_BITS - run.width_class, _SEGMENT_BITS_MIN)
-    blocks, lasts = [], []
+    blocks = []
+    lasts = []
     for start in range(0, run.size, 1 << bits):
         entries, owners = run.between(start, start + (1 << bits), None)
         blocks.append(_write_segment(entries, owners, sink))
@@ -299,7 +311,8 @@ def _open_live_run(directory: DirectoryReader) -> LiveRun:
     if not size or not ID_BYTES < width < 2**31 or not _SEGMENT_BITS_MIN <= bits < 32:
         raise directory.malformed()
     names = tuple([directory.next_name() for _ in range(0, size, 1 << bits)])
-    first, lasts = directory.data(), tuple([directory.data() for _ in names])
+    first = directory.data()
+    lasts = tuple([directory.data() for _ in names])
     form = (size, width, bits, first, lasts, names)
     run = directory.shared.get_or_make(("entries", form), partial(_run, directory, *form))
     live = open_marks(directory, size)
@@ -365,23 +378,30 @@ def _purged(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:
 
     Segments have a fixed size, so all segments from the first removed entry on are written again.
     """
-    step, width = 1 << run.bits, run.width
+    step = 1 << run.bits
+    width = run.width
     whole = int(live.between(0, run.size).argmin()) // step
     first = run.first if whole else run.entry(next(live.spans(0, run.size)).start)
-    blocks, lasts = run.blocks[:whole], run.lasts[:whole]
-    owners, entries, count = list[memoryview](), list[memoryview](), whole * step
+    blocks = run.blocks[:whole]
+    lasts = run.lasts[:whole]
+    owners = list[memoryview]()
+    entries = list[memoryview]()
+    count = whole * step
     for span in live.spans(count, run.size):  # no span crosses the end of a segment
         number, start = divmod(span.start, step)
-        data, end = run.blocks[number].read(), start + len(span)
+        data = run.blocks[number].read()
+        end = start + len(span)
         keys = data[8 * min(run.size - number * step, step) :]
         while start < end:
             stop = min(end, start + step - count % step)
             owners.append(data[8 * start : 8 * stop])
             entries.append(keys[width * start : width * stop])
-            count, start = count + stop - start, stop
+            count = count + stop - start
+            start = stop
             if not count % step or count == live.count:
                 blocks.append(put_readable(store, b"".join(owners + entries)))
                 lasts.append(entries[-1][-width:].tobytes().rstrip(b"\0"))
-                owners, entries = [], []
+                owners = []
+                entries = []
                 yield
     return StoredRun(live.count, width, run.bits, first, lasts, blocks)

@@ -47,7 +47,8 @@ def open_packs(root: RootState, top: DirectoryReader) -> None:
 
 
 def _opened(directory: DirectoryReader) -> Packing:
-    packs, previous = [], -1
+    packs = []
+    previous = -1
     while directory.has_more:
         first, last, size = directory.numbers(3)
         if not (previous < first <= last < ID_MAX >> CHUNK_BITS and 0 < size <= CHUNK_IDS):

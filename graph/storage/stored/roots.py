@@ -97,7 +97,8 @@ def write_root(
     if defers_merges():
         for side in root.topology.sides():
             reserve_runs(side)
-    top, version = DirectoryWriter(), VERSION
+    top = DirectoryWriter()
+    version = VERSION
     if with_searches and (searches := (yield from write_searches(root, sink))):
         top.directories.append(searches)
         version = SEARCH_VERSION

@@ -74,7 +74,8 @@ def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
     """Write the indexes, and return the name of their directory; None if there are none."""
     writer = DirectoryWriter()
     for name, entries in root.searches.items():
-        index, written = root.schema.indexes[name], None
+        index = root.schema.indexes[name]
+        written = None
         assert isinstance(index, SearchIndex)
         while written is None:
             tree = entries.refreshed(root, index)
@@ -104,7 +105,8 @@ def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
 def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
     writer = DirectoryWriter()
     for page in segment.pages():
-        held, block = page.held, page.block
+        held = page.held
+        block = page.block
         try:
             is_kept = block is not None and block.keep(sink)
         except CorruptionError as error:
@@ -175,7 +177,8 @@ def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
     size, first, last, size_bytes = directory.numbers(4)
     if not size:
         raise directory.malformed()
-    head, dictionaries = _next_page(directory), []
+    head = _next_page(directory)
+    dictionaries = []
     if not fields:
         dimensions, is_coded = directory.numbers(2)
         return VectorSegment(

@@ -132,7 +132,8 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
     for label in op.labels:
         root.own_labels().add(root.label_names.ids[label], ids, parts)
     for key, vector in op.properties.items():
-        columns, key_id = root.own_node_columns(), root.key_names.ids[key]
+        columns = root.own_node_columns()
+        key_id = root.key_names.ids[key]
         counters.properties_set += _write_column(columns, key_id, ids, vector, parts)
     for index in indexes_on(root, op.labels):
         index_created(root, index, op)
@@ -141,7 +142,9 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
 def _set_property(
     root: IndexReads, op: SetNodeProperty | SetRelationshipProperty, counters: Counters
 ) -> None:
-    ids, vector, key_id = op.ids, op.values, root.key_names.ids[op.key]
+    ids = op.ids
+    vector = op.values
+    key_id = root.key_names.ids[op.key]
     of_nodes = isinstance(op, SetNodeProperty)
     deleted_count = counters.nodes_deleted if of_nodes else counters.relationships_deleted
     if deleted_count:
@@ -169,7 +172,9 @@ def _write_column(
     fresh = new is not None
     if _may_have_nulls(vector) and np.count_nonzero(null := vector.null_mask()):
         removed = 0 if fresh else columns.clear(key, ids[null])
-        ids, vector, new = ids[~null], vector.take(~null), None
+        ids = ids[~null]
+        vector = vector.take(~null)
+        new = None
     columns.write(key, ids, vector, new, fresh=fresh)
     return removed + len(ids)
 
@@ -284,7 +289,10 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
     types, sources, targets = root.table.ends(ids)
     alive = types >= 0
     if not alive.all():
-        ids, types, sources, targets = ids[alive], types[alive], sources[alive], targets[alive]
+        ids = ids[alive]
+        types = types[alive]
+        sources = sources[alive]
+        targets = targets[alive]
     if not len(ids):
         return
     parts = split_by_chunk(root.table.packing.slots(ids))

@@ -73,7 +73,9 @@ def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
 
 
 def _create_relationship(root: IndexReads, change: NewRelationship, counters: Counters) -> None:
-    relationship, source, target = change.id, change.source, change.target
+    relationship = change.id
+    source = change.source
+    target = change.target
     may_have_existed = relationship < root.next_relationship_id
     if not may_have_existed:
         root.next_relationship_id = relationship + 1
@@ -128,7 +130,8 @@ def _set_value(
     change: NodeValue | RelationshipValue,
     counters: Counters,
 ) -> None:
-    key, value = root.key_names.ids[change.key], change.value
+    key = root.key_names.ids[change.key]
+    value = change.value
     if not indexes:
         counters.properties_set += columns.put(key, change.id, value) or value is not None
         return

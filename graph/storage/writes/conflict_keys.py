@@ -200,13 +200,16 @@ def _keys_of_columns(write_set: WriteSet) -> IntArray:
 
 
 def _merged_keys(write_set: WriteSet) -> IntArray:
-    merged, links = write_set.merged, (CreateRelationships, NewRelationship)
-    sources, targets = ids_in(merged, links, "source"), ids_in(merged, links, "target")
+    merged = write_set.merged
+    links = (CreateRelationships, NewRelationship)
+    sources = ids_in(merged, links, "source")
+    targets = ids_in(merged, links, "target")
     if not len(sources):
         return sources
     created = distinct(ids_in(write_set.steps, (CreateNodes, NewNode)))
     merged_nodes = distinct(ids_in(merged, (CreateNodes, NewNode)))
-    old_sources, old_targets = ~among(sources, created), ~among(targets, created)
+    old_sources = ~among(sources, created)
+    old_targets = ~among(targets, created)
     both = old_sources & old_targets
     low = np.minimum(sources, targets)[both].astype(np.uint64)
     high = np.maximum(sources, targets)[both].astype(np.uint64)

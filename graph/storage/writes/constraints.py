@@ -68,7 +68,9 @@ def _check_unique(
     root: IndexReads, steps: Sequence[Step], rows: ConstrainedEntities, seen: set[bytes]
 ) -> None:
     """Check that the keys of ``rows`` are distinct, not in ``seen``, and not taken in the root."""
-    rule, keys, before = rows.rule, complete_keys(_keys(root, rows)), len(seen)
+    rule = rows.rule
+    keys = complete_keys(_keys(root, rows))
+    before = len(seen)
     seen.update(keys)
     if len(seen) < before + len(keys):
         raise _claimed_twice(root, steps, rule)

@@ -93,7 +93,8 @@ def _affected(
             rule = before.constraints.get(step.name)
             if rule:
                 for subject in ((rule.entity, rule.label), (NODE, rule.enforced_label)):
-                    old, new = before.declaration(*subject), after.declaration(*subject)
+                    old = before.declaration(*subject)
+                    new = after.declaration(*subject)
                     if old.keys - new.keys or old.exists > new.exists:
                         found.setdefault(subject, [])
     return found

@@ -37,7 +37,8 @@ from rayft.graph.values.vector import IntArray, Vector
 # Imports and Ray dataset writes record their progress in nodes whose only label is one of these. A
 # dump script gives each node a temporary label and key while it runs.
 _PROGRESS_LABELS: Final = frozenset({"RayftImport", "RayftWrite"})
-_SCRIPT_LABEL, _SCRIPT_KEY = "RayftExport", "rayftExportId"
+_SCRIPT_LABEL = "RayftExport"
+_SCRIPT_KEY = "rayftExportId"
 TOOL_LABELS: Final = _PROGRESS_LABELS | {_SCRIPT_LABEL, MERGED}
 
 # Up to this many entities, reading one by one is faster than using arrays.
@@ -75,7 +76,8 @@ class Violation(NamedTuple):
     key: str = ""  # the undeclared key
 
     def message(self, schema: Schema) -> str:
-        rule, subject = self.rule, f"{self.entity.capitalize()}({self.id})"
+        rule = self.rule
+        subject = f"{self.entity.capitalize()}({self.id})"
         if rule.kind in (SOURCE, TARGET):
             return (
                 f"{subject} with type `{rule.label}` requires its {rule.kind} node to have the "
@@ -85,7 +87,8 @@ class Violation(NamedTuple):
             return f"{subject} with label `{rule.label}` must have the label `{rule.type}`."
         if not self.names:
             return f"{subject} must have a label, because the schema is closed."
-        noun, names = "label" if self.entity == NODE else "type", sorted(self.names)
+        noun = "label" if self.entity == NODE else "type"
+        names = sorted(self.names)
         if self.key:
             subject += f" with {noun} `{'`, `'.join(names)}`"
             known = {key for name in names for key in schema.declaration(self.entity, name).keys}
@@ -150,7 +153,8 @@ class _FinalStates:
     """Lazily computes the labels, types, nulls and deletions of entities after ``steps``."""
 
     def __init__(self, root: IndexReads, steps: Sequence[Any]) -> None:
-        self._root, self._steps = root, steps
+        self._root = root
+        self._steps = steps
         self._written_names: dict[str, dict[int, _Names]] = {}
 
     def names(self, entity: str, ids: list[int]) -> list[_Names]:
@@ -162,7 +166,8 @@ class _FinalStates:
             return [written[i] if i in written else self._stored_names(entity, i) for i in ids]
         if entity == NODE:
             places, sets = self._root.label_sets(np.array(ids))
-            codes, known = places.tolist(), dict(enumerate(map(frozenset, sets)))
+            codes = places.tolist()
+            known = dict(enumerate(map(frozenset, sets)))
         else:
             codes = self._root.relationship_types(np.array(ids)).tolist()
             known = {code: self._type_named(code) for code in set(codes)}
@@ -227,7 +232,9 @@ class _GraphTypeCheck:
     """Collects the entities that may violate the graph type (*suspects*), and then checks them."""
 
     def __init__(self, root: IndexReads, schema: Schema, steps: Sequence[Any]) -> None:
-        self._root, self._schema, self._steps = root, schema, steps
+        self._root = root
+        self._schema = schema
+        self._steps = steps
         self._final = _FinalStates(root, steps)
         self._removed: dict[str, list[int]] = defaultdict(list)  # label -> nodes that lose it
         # The suspects. ``_names`` has them by entity kind, and ``_keys`` by entity kind and
@@ -301,7 +308,8 @@ class _GraphTypeCheck:
     def _suspect_ends(self, rule: ConstraintInfo, ids: IntArray, ends: IntArray) -> None:
         if rule.type not in self._removed:
             lacks = ~self._root.has_label(ends, rule.type)
-            ids, ends = ids[lacks], ends[lacks]
+            ids = ids[lacks]
+            ends = ends[lacks]
         relationships, nodes = self._ends.setdefault(rule.name, ([], []))
         relationships += ids.tolist()
         nodes += ends.tolist()
@@ -409,7 +417,8 @@ class _GraphTypeCheck:
     def redacted_message(self, found: Violation) -> str:
         """Return a message that reveals only names which the steps themselves have written."""
         labels, types, keys = w.names_in(list(self._steps))
-        rule, name = found.rule, found.key or min(found.names, default="")
+        rule = found.rule
+        name = found.key or min(found.names, default="")
         if rule is CLOSED_SCHEMA and name in (keys if found.key else labels + types):
             return f"The closed schema does not declare `{name}` for this {found.entity}."
         if rule.kind in (SOURCE, TARGET) and rule.label in types:

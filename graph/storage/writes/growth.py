@@ -110,7 +110,9 @@ def data_bytes(root: RootState) -> int:
 
 def catalog_bytes(root: RootState) -> int:
     """Estimate the bytes of all label, type and key names that a graph has ever had."""
-    labels, types, keys = root.label_names, root.type_names, root.key_names
+    labels = root.label_names
+    types = root.type_names
+    keys = root.key_names
     count = len(labels.names) + len(types.names) + len(keys.names)
     return _NAME_BYTES * count + labels.characters + types.characters + keys.characters
 
@@ -133,7 +135,8 @@ def graph_bytes(root: RootState) -> int:
     """
     size = counted_bytes(root)
     for column in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
-        heap, in_heap = column.heap, column.counts[STRING] + column.counts[OBJECT]
+        heap = column.heap
+        in_heap = column.counts[STRING] + column.counts[OBJECT]
         size += heap.size_bytes * min(in_heap, heap.count - 1) // max(heap.count - 1, 1)
     return size + root.search_bytes()
 

@@ -77,7 +77,8 @@ def build_index(root: IndexReads, info: IndexInfo, *, hurried: bool = False) -> 
     Args:
         hurried: also fill a large text or point index in the background, not synchronously.
     """
-    index, filling = new_index(info), Filling()
+    index = new_index(info)
+    filling = Filling()
     if not isinstance(index, SearchIndex):
         return index
     rows = root.live_max(index)
@@ -125,10 +126,8 @@ def _fill(
                 index = reference()
                 if index is None or not threading.main_thread().is_alive():
                     return
-                has_paused, index.lacks_memory = (
-                    index.lacks_memory,
-                    not SPARE_MEMORY.may_fill_index(),
-                )
+                has_paused = index.lacks_memory
+                index.lacks_memory = not SPARE_MEMORY.may_fill_index()
                 if index.lacks_memory:
                     BUILDING.progress += not has_paused
                     # This is just a sleep, since only this thread sets the event.
@@ -144,7 +143,8 @@ def _fill(
         failure = error
     index = reference()
     if index is not None:
-        index.failure, index.expected = failure or index.failure, 0
+        index.failure = failure or index.failure
+        index.expected = 0
         index.filled.set()
         BUILDING.progress += 1
 
@@ -311,7 +311,8 @@ def _update_many(root: IndexReads, index: Index, ids: IntArray, old: list[Key | 
     new = root.member_keys(index, ids)
     changed = list(map(operator.ne, old, new))
     if any(changed):
-        ids, name = ids[np.array(changed, dtype=np.bool_)], index.info.name
+        ids = ids[np.array(changed, dtype=np.bool_)]
+        name = index.info.name
         try:
             left = root.ranges[name].without_many(*without_missing([*compress(old, changed)], ids))
         except MissingEntryError:

@@ -153,7 +153,8 @@ def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
 
 def _value_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[ConstrainedEntities]:
     """Yield the final state of an entity after one step that sets one of its properties."""
-    entity, ids = _VALUES[type(step)], [step.id]
+    entity = _VALUES[type(step)]
+    ids = [step.id]
     names = zip(repeat(entity), root.names_of(entity, step.id))
     for rule in _rules_on(root.schema, names, only_unique):
         keys = rule.properties

@@ -91,8 +91,10 @@ def in_columns(
     if is_restricted and not _CREATIONS_AND_VALUES.issuperset(map(type, write_set.steps)):
         return write_set
     count = _steps_until_names_are_known(root, write_set.steps) if has_new_names else 0
-    first, rest = write_set.steps[:count], write_set.steps[count:]
-    merged, joined = set(map(id, write_set.merged)), WriteSet(allows_nested=write_set.allows_nested)
+    first = write_set.steps[:count]
+    rest = write_set.steps[count:]
+    merged = set(map(id, write_set.merged))
+    joined = WriteSet(allows_nested=write_set.allows_nested)
     joined.extend(WriteSet(first, [step for step in first if id(step) in merged]))
     kinds = _by_kind(rest)
     _drop_short_lived(kinds, merged)
@@ -159,7 +161,8 @@ def _node_creations(changes: list[NewNode], rows_min: int) -> Iterator[Step]:
 def _by_keys(creations: list[Any], rows_min: int) -> Iterable[tuple[tuple[str, ...], list[Any]]]:
     """Group creations by their keys. Records that only differ in optional keys stay together."""
     rows = [*map(_PROPERTIES, creations)]
-    keys, cells = tuple(dict.fromkeys(chain.from_iterable(rows))), sum(map(len, rows))
+    keys = tuple(dict.fromkeys(chain.from_iterable(rows)))
+    cells = sum(map(len, rows))
     if len(keys) * max(len(rows), _PADDING_MAX * rows_min) <= _PADDING_MAX * cells:
         return [(keys, creations)]
     shapes: dict[tuple[str, ...], list[Any]] = defaultdict(list)

@@ -84,7 +84,8 @@ class Repacker:
         return any(self._due(root, nodes, False).next_chunk is not None for nodes in (True, False))
 
     def _due(self, root: RootState, of_nodes: bool, thorough: bool) -> _PackingSurvey:
-        survey, entities = self._surveys[of_nodes], root.alive if of_nodes else root.table
+        survey = self._surveys[of_nodes]
+        entities = root.alive if of_nodes else root.table
         unused_ids = _next_id(root, of_nodes) - entities.count
         has_churned = abs(unused_ids - survey.unused_ids) > _CHURN_FRACTION * entities.count
         chunk_count = max(len(entities.chunks), len(entities.packing.packs))
@@ -142,10 +143,12 @@ class _ChunkRun(Struct):
 def _candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None:
     """Describe one chunk as a candidate for packing; None if it should not be packed."""
     entities = _entities(root, of_nodes)
-    pack, count = entities.packing.packs.get(number), len(_live_offsets(entities, number))
+    pack = entities.packing.packs.get(number)
+    count = len(_live_offsets(entities, number))
     if pack is None and count > _THIN_ENTITIES_MAX:
         return None
-    entries, chunks = 0, 1
+    entries = 0
+    chunks = 1
     if of_nodes:
         groups = [side.groups.get(number) for side in root.topology.sides()]
         entries = sum([group.size for group in groups if group is not None])
@@ -163,7 +166,8 @@ def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[in
 
     The list may be empty. The caller must merge its chunks before advancing the iterator.
     """
-    entities, run = _entities(root, of_nodes), _ChunkRun()
+    entities = _entities(root, of_nodes)
+    run = _ChunkRun()
     order = sorted({*entities.order(), *entities.packing.packs})
     newest = _next_id(root, of_nodes) >> CHUNK_BITS  # this chunk is still being filled
     for number in order[bisect_left(order, start) : bisect_left(order, newest)]:

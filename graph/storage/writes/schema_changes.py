@@ -104,7 +104,8 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
     new constraint), ``LimitError``, ``GraphError`` (data operations in the same write set).
     """
     draft = root.fork()  # this fork collects the entries of new search indexes
-    schema, ranges = root.schema, root.ranges
+    schema = root.schema
+    ranges = root.ranges
     names: dict[str, list[str]] = {NODE: [], RELATIONSHIP: [], "key": []}
     if dropped := _leading_dependent_drops(schema, write_set):
         schema = schema.without_dependent(dropped)
@@ -175,7 +176,8 @@ def _ranges_after(
     if isinstance(op, DropIndex | DropConstraint):
         if op.name not in known or op.name in after.indexes:
             return known
-        ranges, info = forked(known), before.indexes[op.name].info
+        ranges = forked(known)
+        info = before.indexes[op.name].info
         del ranges[op.name]
         # A range index that the dropped constraint's index was serving now needs its own entries.
         heir = after.find(info.label, info.properties, RANGE, info.entity)
@@ -185,7 +187,8 @@ def _ranges_after(
     index = after.indexes.get(op.spec.resolved_name())
     if index is None or not index.ordered or index.info.name in before.indexes:
         return known
-    entries, ranges = entries_of(root, index), forked(known)
+    entries = entries_of(root, index)
+    ranges = forked(known)
     if index.unique and not is_checked:
         _check_unique(root, index, entries)
     if (covered := index_in_the_way(before, op.spec)) is not None:
@@ -241,7 +244,8 @@ def _exists(schema: Schema, wanted: IndexSpec | ConstraintSpec, index: Index | N
         text = f"{what.capitalize()} {name!r} already exists, on {shown(info)}"
     else:
         if what == "constraint":
-            code, found = "ConstraintAlreadyExists", " constraint"
+            code = "ConstraintAlreadyExists"
+            found = " constraint"
         else:
             same = info.name == name
             code = "EquivalentSchemaRuleAlreadyExists" if same else "IndexAlreadyExists"

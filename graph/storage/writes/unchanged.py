@@ -91,7 +91,8 @@ def _remaining(steps: list[Step], thinned: list[Step]) -> list[Step]:
         # Each node keeps a value, so a step remains that can stand for the empty ones, too.
         if type(new) is SetNodeProperty and (empty or new is not old):
             whole: Any = (old, *empty)
-            new, empty = replace(new, whole=whole), []
+            new = replace(new, whole=whole)
+            empty = []
         remaining.append(new)
     return remaining
 
@@ -118,7 +119,8 @@ def _thinned(root: IndexReads, settings: list[_Setting], first_new: int) -> list
 
 def _unchanged_rows(root: IndexReads, setting: _Setting, first_new: int) -> BoolArray:
     """Return a mask of the rows whose value is certainly the stored one, and is not null."""
-    ids, same = setting.ids, np.zeros(len(setting.ids), np.bool_)
+    ids = setting.ids
+    same = np.zeros(len(setting.ids), np.bool_)
     if len(rows := (ids < first_new).nonzero()[0]) < _ROWS_MIN:
         return same
     read = root.node_property if type(setting) is SetNodeProperty else root.relationship_property

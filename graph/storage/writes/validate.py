@@ -64,7 +64,8 @@ def check_outcome(root: IndexReads, write_set: WriteSet, partial: bool) -> Claim
 
 def check_references(root: IndexReads, steps: Sequence[Any]) -> None:
     """Raise ``GraphError`` if a step needs a missing entity, or creates an existing one."""
-    nodes, relationships = _Ids("node", root.alive), _Ids("relationship", root.table)
+    nodes = _Ids("node", root.alive)
+    relationships = _Ids("relationship", root.table)
     for step in steps:
         kind = type(step)
         if kind is NewNode:
@@ -144,7 +145,8 @@ class _Ids(Struct):
 
     def _look_up_needed(self) -> None:
         ids = self.needed[0] if len(self.needed) == 1 else np.concatenate(self.needed)
-        self.needed, self._needed_count = [], 0
+        self.needed = []
+        self._needed_count = 0
         if np.count_nonzero(is_stored := self.stored.mask(ids)) < len(ids):
             self._need_created(ids[~is_stored])
 
@@ -163,7 +165,8 @@ class _Ids(Struct):
 
     def _need_created(self, ids: IntArray) -> None:
         for array in self.arrays[-4:]:  # fast path: the ids usually lie in a range just created
-            low, high = array.item(0), array.item(-1)
+            low = array.item(0)
+            high = array.item(-1)
             if len(ids) and high - low == len(array) - 1:
                 ids = ids[(ids < low) | (ids > high)]
         if len(ids):
@@ -193,7 +196,8 @@ class _Ids(Struct):
 def _connected(root: IndexReads, write_set: WriteSet) -> list[int]:
     """Return the nodes that a write set deletes although they would still have a relationship."""
     if (changes := write_set.entity_changes) is None:
-        steps, links = write_set.steps, (CreateRelationships, NewRelationship)
+        steps = write_set.steps
+        links = (CreateRelationships, NewRelationship)
         nodes = distinct(ids_in(steps, (DeleteNodes, NodeDeleted)))
         gone = distinct(ids_in(steps, (DeleteRelationships, RelationshipDeleted)))
         rows, relationships, _ = root.expand(nodes, "both", None)

@@ -26,7 +26,8 @@ class NestedVector(Vector):
     __slots__ = ("_objects", "present")
 
     def __init__(self, present: BoolArray | None) -> None:
-        self.kind, self.valid = Kind.OBJECT, None
+        self.kind = Kind.OBJECT
+        self.valid = None
         self.present = present
         self._objects: ObjectArray | None = None
 

@@ -85,7 +85,8 @@ def float_lists(values: Sequence[Any]) -> FloatLists | None:
     lists = [value for value in values if value is not None]
     if len(set(map(id, lists))) < len(lists):
         return None
-    pack, data = Struct(f"{len(first)}d").pack, bytearray()
+    pack = Struct(f"{len(first)}d").pack
+    data = bytearray()
     for value in lists:
         if type(value) is not list or len(value) != len(first) or set(map(type, value)) != {float}:
             return None

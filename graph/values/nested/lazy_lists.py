@@ -35,7 +35,10 @@ class LazyLists(ListVector):
         self, entity: Kind, makers: ObjectArray, places: IntArray, sizes: IntArray
     ) -> None:
         NestedVector.__init__(self, None)
-        self._entity, self._makers, self._places, self.sizes = entity, makers, places, sizes
+        self._entity = entity
+        self._makers = makers
+        self._places = places
+        self.sizes = sizes
         self._opened: ListVector | None = None
 
     @staticmethod
@@ -67,8 +70,11 @@ class LazyLists(ListVector):
         """Build all lists, with one batched call of each distinct function in ``_makers``."""
         if self._opened is None:
             makers, owners = distinct_objects(self._makers)
-            order, ends = owners.argsort(kind="stable"), np.bincount(owners).cumsum().tolist()
-            numbers, ids, count = np.empty(len(self), np.int64), [order[:0]], 0
+            order = owners.argsort(kind="stable")
+            ends = np.bincount(owners).cumsum().tolist()
+            numbers = np.empty(len(self), np.int64)
+            ids = [order[:0]]
+            count = 0
             for maker, (start, stop) in zip(makers.tolist(), pairwise([0, *ends]), strict=True):
                 rows = order[start:stop]
                 places = self._places.take(rows)

@@ -30,7 +30,8 @@ def typed_lists(vector: Vector) -> ListVector | None:
     """Return a ``ListVector`` or ``TupleVector`` as a ``ListVector``; None for any other vector."""
     if not isinstance(vector, TupleVector):
         return vector if isinstance(vector, ListVector) else None
-    length, width = len(vector), len(vector.fields)
+    length = len(vector)
+    width = len(vector.fields)
     order = np.arange(length * width).reshape(width, length).T.ravel()
     elements = concat_values(vector.fields).take(order)
     return ListVector.of_elements(np.full(length, width), elements, vector.present)

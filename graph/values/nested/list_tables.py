@@ -62,7 +62,8 @@ class FlatLists(ListTable):
 
         ``check`` is the bound method of a statement's budget that checks the deadline.
         """
-        self.sizes, self.starts = sizes, sizes.cumsum() - sizes
+        self.sizes = sizes
+        self.starts = sizes.cumsum() - sizes
         (self.elements,), self.vector_count = shallow([elements])
         self._made: tuple[ObjectArray, BoolArray] | None = None
         # A weak reference, because the budget may hold this table. A reference cycle would keep
@@ -183,7 +184,8 @@ def segments(sizes: IntArray, lengths: Iterator[int]) -> Iterator[tuple[slice, I
     overlaps, its start offset in each of them, and its number of elements from each.
     """
     ends = sizes.cumsum()
-    start, total = 0, ends.item(-1) if len(ends) else 0
+    start = 0
+    total = ends.item(-1) if len(ends) else 0
     while start < total:
         stop = min(start + next(lengths), total)
         if stop - start == total:

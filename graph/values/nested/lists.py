@@ -40,7 +40,8 @@ class ListVector(NestedVector):
         self, numbers: IntArray, table: ListTable, present: BoolArray | None = None
     ) -> None:
         super().__init__(present)
-        self.numbers, self.table = numbers, table
+        self.numbers = numbers
+        self.table = table
         self.sizes: IntArray = table.sizes.take(numbers)
         if present is not None:
             self.sizes *= present

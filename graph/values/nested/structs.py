@@ -74,7 +74,8 @@ class StructVector(NestedVector):
         rows: list[Any] = [nulls if v is None else self._split(v) for v in other.data.tolist()]
         if not rows or None in rows:
             return None
-        fields, missing = list(map(tighten, zip(*rows, strict=True))), other.null_mask()
+        fields = list(map(tighten, zip(*rows, strict=True)))
+        missing = other.null_mask()
         return type(self)(fields, self.keys, ~missing if missing.any() else None)
 
     def _split(self, value: Any) -> Iterable[Any] | None:

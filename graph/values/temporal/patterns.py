@@ -52,7 +52,8 @@ MONTHS: Final = [
 DAYS: Final = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"]
 _HALVES: Final = ("AM", "PM")
 
-_CLOCK, _OFFSET = "HH:mm[:ss[I]]", "XXXXX"
+_CLOCK = "HH:mm[:ss[I]]"
+_OFFSET = "XXXXX"
 # The predefined patterns of Java and Elasticsearch, keyed by name.
 NAMED_PATTERNS: Final[Mapping[str, str]] = {
     "basic_iso_date": "uuuuMMdd[XXXX]",
@@ -182,7 +183,8 @@ def _parts(text: str, strict: bool) -> tuple[_PatternElement, ...]:
     known = "aBEGS" + _ZONE_LETTERS + "".join(_NUMBERS) + "cFgNW"
     width = 0
     for token in TOKEN.finditer(text):
-        letters, other = token["letters"], token["other"]
+        letters = token["letters"]
+        other = token["other"]
         if letters and letters[0] == "p" and _LETTER.match(text, token.end()):
             width = len(letters)
         elif letters:

@@ -67,12 +67,14 @@ class TemporalVector(Vector):
         objects: npt.NDArray[Any] | None = None,
         source: tuple[npt.NDArray[Any], IntArray] | None = None,
     ) -> None:
-        self.kind, self.valid = Kind.OBJECT, None
+        self.kind = Kind.OBJECT
+        self.valid = None
         self.type = type
         self.cells = cells
         self.present = present
         self.zones = zones
-        self._objects, self._source = objects, source
+        self._objects = objects
+        self._source = source
 
     def _existing(self) -> npt.NDArray[Any] | None:
         """Return the values as Python objects if those exist already, and otherwise None."""
@@ -88,7 +90,8 @@ class TemporalVector(Vector):
             for start in range(0, len(rows), _MADE_AT_ONCE):
                 some = rows[start : start + _MADE_AT_ONCE]
                 some = some.take(stable_order([column[some] for column in self.cells.T]))
-                cells, is_new = self.take(some).cells, np.ones(len(some), np.bool_)
+                cells = self.take(some).cells
+                is_new = np.ones(len(some), np.bool_)
                 # Build equal values only once, since expanding a pattern repeats rows.
                 is_new[1:] = (cells[1:] != cells[:-1]).any(axis=1)
                 made = np.fromiter(self._made(*cells[is_new].T.tolist()), object)

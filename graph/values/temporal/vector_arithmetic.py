@@ -112,7 +112,8 @@ def moved(values: TemporalVector, by: TemporalVector, sign: int, single: Single)
     """Add durations to dates or date-times, or subtract them if ``sign`` is -1."""
     if values.type not in DATED or by.type is not _T.DURATION:
         return None
-    cells, clocks = values.cells, _Clocks(values)
+    cells = values.cells
+    clocks = _Clocks(values)
     is_constant = not by.cells.strides[0]
     months, days, seconds, fraction = sign * (by.cells[:1] if is_constant else by.cells).T
     nanos = seconds * NANOS_PER_SECOND + fraction
@@ -134,7 +135,8 @@ def truncated(
     """Convert dates or date-times to ``type``, truncated to ``unit`` if one is given."""
     if values.type not in DATED or (type is _T.ZONED_DATETIME and values.type is not type):
         return None
-    cells, clocks = values.cells, _Clocks(values)
+    cells = values.cells
+    clocks = _Clocks(values)
     columns: tuple[Any, ...]
     if unit in UNIT_STARTS or (unit is None and type is _T.DATE):
         columns = UNIT_STARTS[unit or "day"](cells[:, DAY]), 0
@@ -162,7 +164,8 @@ def distance(a: TemporalVector, b: TemporalVector, unit: str, single: Single) ->
         - (0 if v.type is _T.ZONED_DATETIME else clocks.offsets(v.cells[:, DAY]))
         for v in (a, b)
     )
-    day, ticks = a.cells[:, DAY], a.cells[:, TICKS]
+    day = a.cells[:, DAY]
+    ticks = a.cells[:, TICKS]
     fraction = remainder(b.cells[:, TICKS], NANOS_PER_SECOND)
     months = days = np.zeros(len(a), dtype=np.int64)
     if unit != "seconds":

@@ -35,7 +35,8 @@ _T = TemporalType
 DATED = (_T.DATE, _T.LOCAL_DATETIME, _T.ZONED_DATETIME)
 _CLOCKED = (_T.LOCAL_TIME, _T.ZONED_TIME, _T.LOCAL_DATETIME, _T.ZONED_DATETIME)
 # The first day of the year 1 and the last day of 9999, counted from 1970-01-01.
-_DAY_MIN, _DAY_MAX = -719_162, 2_932_896
+_DAY_MIN = -719_162
+_DAY_MAX = 2_932_896
 # The limit on each part of a duration. This many seconds (272 years) still fit in 64 bits as
 # nanoseconds.
 _PART_MAX = 1 << 33

@@ -76,7 +76,8 @@ def wall_clock(fields: Mapping[str, IntArray]) -> tuple[IntArray, Any] | None:
 
 def moments_of(maps: Vector, type: TemporalType) -> TemporalVector | None:
     """Evaluate ``date``, ``localdatetime`` or ``datetime`` on maps; None if unsupported."""
-    fields, is_zoned = _integers(maps), type is TemporalType.ZONED_DATETIME
+    fields = _integers(maps)
+    is_zoned = type is TemporalType.ZONED_DATETIME
     names = list(_RANGES)[: 3 if type is TemporalType.DATE else None]
     if is_zoned and len(fields) == 1 and fields.keys() <= _PER_SECOND.keys():
         ((unit, counts),) = fields.items()

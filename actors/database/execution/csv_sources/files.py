@@ -57,7 +57,8 @@ class CsvFiles:
                 file.seek(0)
             else:
                 path = self._path(name)
-                file, ending = stack.enter_context(self._open(name, path)), path
+                file = stack.enter_context(self._open(name, path))
+                ending = path
             if ending.endswith(".zip"):
                 file = _only_member(name, file)
             elif ending.endswith(".gz"):
@@ -116,11 +117,16 @@ def _split(
                 _fail(name, f"line {line} is too long: it has {LINE_CHARS_MAX} characters or more")
             yield _with_doubled_quotes(piece + rest, form)
 
-    numbers, rows, chars = list[int](), list[list[str]](), 0
+    numbers = list[int]()
+    rows = list[list[str]]()
+    chars = 0
     try:
         for records in read_records(pieces(), form.delimiter, form.quote):
-            lines, found, start = records.last_lines.tolist(), records.rows(), 0
-            done, chars = max(lines, default=done), chars + records.chars
+            lines = records.last_lines.tolist()
+            found = records.rows()
+            start = 0
+            done = max(lines, default=done)
+            chars = chars + records.chars
             for end, fault in (*records.faults.items(), (len(lines), None)):
                 numbers += lines[start:end]
                 rows += found[start:end]

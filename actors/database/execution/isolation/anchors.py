@@ -66,7 +66,9 @@ def _anchors_of(
 
     Raises ``_NotAnalyzable`` at a pattern that has no anchor.
     """
-    finder, hops, anchors = AnchorFinder(parameters, _VALUES_MAX), 0, []
+    finder = AnchorFinder(parameters, _VALUES_MAX)
+    hops = 0
+    anchors = []
     for path in finder.matched_paths(statement.parts[0].clauses):
         for step in path.relationships:
             if not isinstance(step, s.RelationshipPattern) or step.hops is not None:
@@ -111,7 +113,8 @@ class Reach:
         self.count += 1
         if prepared.shape not in self._reads:
             self._reads[prepared.shape] = _reads_of(prepared)
-        reads, statement = self._reads[prepared.shape], prepared.shape.statement
+        reads = self._reads[prepared.shape]
+        statement = prepared.shape.statement
         try:
             if reads is None or not isinstance(statement, s.Query):
                 raise _NotAnalyzable
@@ -151,7 +154,8 @@ class ChangedEntities(NamedTuple):
             found = diff(old, new, check)
         except _NotAnalyzable:
             return None
-        parts, relationships = [found.nodes.ids()], found.relationships.ids()
+        parts = [found.nodes.ids()]
+        relationships = found.relationships.ids()
         for root in (old, new):
             parts += root.relationship_ends(relationships[root.relationships_alive(relationships)])
         nodes = distinct(np.concatenate(parts))

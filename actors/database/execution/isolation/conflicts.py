@@ -28,7 +28,8 @@ from rayft.graph.storage.writes.conflict_keys import (
 from rayft.graph.values.vector import IntArray
 
 # A folded key's slot is its id. Larger ids and hashes share the slots after ``_OWN_PLACES``.
-_OWN_PLACES, _SHARED_PLACES = 2**27, 2**24
+_OWN_PLACES = 2**27
+_SHARED_PLACES = 2**24
 _GENERATIONS_MAX = 255
 
 
@@ -82,7 +83,8 @@ class ConflictLog:
         if not len(keys):
             return
         self._recorded.append((version, keys))
-        self._size, self._newest = self._size + len(keys), version
+        self._size = self._size + len(keys)
+        self._newest = version
         if isinstance(keys, set):
             self._latest.update(dict.fromkeys(keys, version))
         else:
@@ -92,10 +94,12 @@ class ConflictLog:
 
     def _fold(self) -> None:
         """Move the oldest keys into the compact ``_Folded`` table, freeing half of the capacity."""
-        size, last = self._size, 0
+        size = self._size
+        last = 0
         for version, keys in self._recorded:
             if size > limits.TOUCHED_IDS_MAX // 2:
-                size, last = size - len(keys), version
+                size = size - len(keys)
+                last = version
         parts = [keys for version, keys in self._recorded if version <= last]
         small = np.fromiter(chain(*(keys for keys in parts if isinstance(keys, set))), np.int64)
         folded = self._folded or _Folded()
@@ -155,7 +159,8 @@ class ConflictLog:
             later = takewhile(lambda pair: pair[0] > since, reversed(self._recorded.copy()))
             theirs = [as_array(found) for _, found in later]
             return bool(theirs) and _meet(np.concatenate(theirs), keys)
-        latest, arrays = self._latest, self._arrays
+        latest = self._latest
+        arrays = self._arrays
         for key in opposites(keys):
             if latest.get(key, 0) > since:
                 return True
@@ -183,7 +188,8 @@ def graph_replaced() -> ConflictError:
 
 def _places(keys: IntArray) -> Iterator[tuple[int, IntArray]]:
     """Group keys by kind, and yield each kind with its keys' slots in a ``_Folded`` table."""
-    kinds, ids = keys >> ID_BITS, keys & (1 << ID_BITS) - 1
+    kinds = keys >> ID_BITS
+    ids = keys & (1 << ID_BITS) - 1
     places = np.where(ids < _OWN_PLACES, ids, _OWN_PLACES + ids % _SHARED_PLACES)
     for kind in np.flatnonzero(np.bincount(kinds)).tolist():
         yield kind, places[kinds == kind]

@@ -163,7 +163,8 @@ class WriteLocks:
                     entry.kept = entry.kept or KeySet()
                     entry.kept.update(entry.wanted)
             if len(self._entries) == 1:
-                entry.wanted, self._seen = keys, None
+                entry.wanted = keys
+                self._seen = None
                 return True
             entry.opposed = keys.opposites()
             may_meet = self._may_meet(entry.opposed)
@@ -299,7 +300,9 @@ class WriteLocks:
         stands = min(len(queue), self._swept_length) >= _SURGE_WAITERS_MIN
         is_calm = not self._abandoned and is_steady(len(queue) - self._swept_length, self._granted)
         self._is_surging = stands and self._granted > 0 and not is_calm
-        self._swept_length, self._granted, self._abandoned = len(queue), 0, 0
+        self._swept_length = len(queue)
+        self._granted = 0
+        self._abandoned = 0
         if not self._is_surging:
             return []
         queue.remove(oldest := min(queue, key=lambda waiter: abs(waiter.ticket)))
@@ -333,11 +336,13 @@ class WriteLocks:
 
     def _refuse_deadlock(self, entry: _TransactionLocks) -> None:
         """Raise ``GraphError`` if a wait of ``entry`` would close a cycle of waits."""
-        paths, seen = [[entry]] if self._is_awaited(entry) else [], {entry}
+        paths = [[entry]] if self._is_awaited(entry) else []
+        seen = {entry}
         for path in paths:
             for other in self._holders(path[-1]):
                 if other is entry and entry.kept.meets(path[-1].opposed):
-                    entry.wanted, entry.behind = _NO_KEYS, None
+                    entry.wanted = _NO_KEYS
+                    entry.behind = None
                     raise _deadlock([each.owner.name for each in path])
                 if other.resume and other not in seen:
                     seen.add(other)
@@ -355,7 +360,9 @@ class WriteLocks:
         return resumed
 
     def _leave_queue(self, entry: _TransactionLocks) -> Resume:
-        resume, entry.resume, entry.behind = entry.resume, None, None
+        resume = entry.resume
+        entry.resume = None
+        entry.behind = None
         assert resume is not None, "it waits"
         self._queue.remove(entry)
         return resume

@@ -170,7 +170,9 @@ class _Inputs(Struct):
     taken: list[tuple[bool, int, int]] = []
 
     def begin(self, work: Transaction, statement: _RecordedStatement) -> None:
-        self._statement, self._reused, self.taken = statement, 0, []
+        self._statement = statement
+        self._reused = 0
+        self.taken = []
         work.choices = statement.choices
         # Each statement has its own generator: its rows may be read while a later one runs.
         work.random = _LazyRandom(statement, self._runtime.rng)  # type: ignore[assignment]
@@ -191,9 +193,11 @@ class _Inputs(Struct):
         return self._take(False, count, self._source.relationships)
 
     def _take(self, of_nodes: bool, count: int, new: Callable[[int], int]) -> int:
-        earlier, place = cast(_Ranges, self._statement.ids), self._reused
+        earlier = cast(_Ranges, self._statement.ids)
+        place = self._reused
         if place < len(earlier) and earlier[place][::2] == (of_nodes, count):
-            first, self._reused = earlier[place][1], place + 1
+            first = earlier[place][1]
+            self._reused = place + 1
         else:
             first = new(count)
         self.taken.append((of_nodes, first, count))
@@ -263,7 +267,8 @@ class WrittenKeys(Struct):
                 nodes.add({step.id})
             elif isinstance(step, CreateNodes):
                 nodes.add(distinct(step.ids))
-        keys, self._merged_steps = KeySet(entities), start
+        keys = KeySet(entities)
+        self._merged_steps = start
         if nodes:
             for step in merged[start:]:
                 if isinstance(step, NewRelationship):
@@ -340,7 +345,8 @@ class Recording:
 
         Raises ``GraphError``.
         """
-        work, inputs = self.work, self._inputs
+        work = self.work
+        inputs = self._inputs
         statement = self._last = _RecordedStatement(prepared, sent)
         self.first = self.first or sent
         statement.start = len(work.write_set.steps)
@@ -356,7 +362,8 @@ class Recording:
             inputs.begin(work, statement)
             work.code_generation = NEVER
             result = work.run(prepared, parameters)
-        statement.ids, statement.counters = inputs.taken, result.counters
+        statement.ids = inputs.taken
+        statement.counters = result.counters
         return result
 
     def keep(self, whole: Reply | None = None) -> SentRows | None:
@@ -365,7 +372,8 @@ class Recording:
         ``whole`` is the reply, if one reply holds the entire result. Without it, the caller must
         add the rows that it sends to the returned ``SentRows``.
         """
-        statement, sent = self._last, self._last.request
+        statement = self._last
+        sent = self._last.request
         statement.told = whole
         statement.ends = self._answered_ends = self.written.ends
         self.first = self.first or sent
@@ -381,7 +389,8 @@ class Recording:
                 )
             self._obstacle = f"its queries and parameters take more than {most}"
         if self._obstacle:
-            self._statements, self._cursors = [], []
+            self._statements = []
+            self._cursors = []
             return None
         self._statements.append(statement)
         if whole is None:
@@ -678,14 +687,21 @@ class Recording:
             self._is_replaying = False
         if not all(map(_are_equal_sets, written.joined(), self.written.joined())):
             return False
-        self.work, self.written, self._reach, self._saved = work, written, None, None
+        self.work = work
+        self.written = written
+        self._reach = None
+        self._saved = None
         self._rebase = self.due = None
         self.is_deferred = False
         return True
 
     def _move(self, root: Root, only_if_small: bool, *, runs_all: bool = False) -> bool:
-        work, statements = self._begin(root, self.work.began), self._statements
-        written, runs, changes, merged = WrittenKeys(root, work), [], None, None
+        work = self._begin(root, self.work.began)
+        statements = self._statements
+        written = WrittenKeys(root, work)
+        runs = []
+        changes = None
+        merged = None
         is_long = len(statements) > SHORT_STATEMENTS_MAX
         runs_all = runs_all or self.is_deferred
         if is_long and self._context.limits.restrictions is None and not runs_all:
@@ -702,14 +718,19 @@ class Recording:
             runs.append((statement, successor, self._inputs.taken, written.ends))
         self.check_movable()  # check again: a procedure may have swallowed the ConflictError
         for statement, successor, ids, ends in runs:
-            statement.rows().successor, statement.ids, statement.ends = successor, ids, ends
+            statement.rows().successor = successor
+            statement.ids = ids
+            statement.ends = ends
         if merged is None:
             self._reach = self._saved = self._rebase = None
         else:
-            work, ends = self._begin(merged, work.began), statements[-1].ends
+            work = self._begin(merged, work.began)
+            ends = statements[-1].ends
             work.take_writes(self.work, *ends)
-            written, self._saved = self.written.go_on(root, work, ends), (merged, ends[0])
-        self.work, self.written = work, written
+            written = self.written.go_on(root, work, ends)
+            self._saved = (merged, ends[0])
+        self.work = work
+        self.written = written
         self._answered_ends = written.ends
         self._replays += len(runs)
         self.is_deferred = False
@@ -718,7 +739,8 @@ class Recording:
 
     def _last_affected(self, changes: ChangedEntities) -> int:
         """The number of the last statement that must run again; 0 if none must."""
-        reach, statements = self._reach or Reach(), self._statements
+        reach = self._reach or Reach()
+        statements = self._statements
         self._reach = reach
         steps = self.work.write_set.steps
         reach.add_steps(steps[self._steps_of(reach.count) : self._steps_of(len(statements))])
@@ -801,7 +823,8 @@ def nanoseconds(moment: Moment) -> int:
 
 
 def _joined(keys: list[tuple[ConflictKeys, ConflictKeys]]) -> tuple[ConflictKeys, ConflictKeys]:
-    entities, unique = KeySet(*[each for each, _ in keys]), KeySet(*[each for _, each in keys])
+    entities = KeySet(*[each for each, _ in keys])
+    unique = KeySet(*[each for _, each in keys])
     return entities.joined(), unique.joined()
 
 

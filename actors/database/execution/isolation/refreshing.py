@@ -126,7 +126,9 @@ class Refresher:
 
         Raises ``GraphError``.
         """
-        transaction, write, database = context.transaction, context.unanswered, context.database
+        transaction = context.transaction
+        write = context.unanswered
+        database = context.database
         assert transaction is not None and transaction.view is not None and write is not None
         if short and not (type(write.entities) is set and type(write.unique) is set):
             return Next.LONG_LANE
@@ -136,7 +138,8 @@ class Refresher:
                 context.moves = 0
                 context.is_behind = True
                 return Next.WAIT
-        view, newest = transaction.view, database.leader_view
+        view = transaction.view
+        newest = database.leader_view
         if newest is None or newest.term != view.term:
             raise transaction_gone()
         if not (write.must_move or _is_overtaken(transaction, write, view)):
@@ -284,7 +287,8 @@ class Refresher:
 
         If it is not, ``resume`` is called later. Raises ``GraphError`` if it never will be.
         """
-        view, newest = transaction.view, transaction.database.leader_view
+        view = transaction.view
+        newest = transaction.database.leader_view
         assert view is not None, "it has run a statement"
         if newest is None or newest.term != view.term:
             raise transaction_gone()
@@ -294,7 +298,8 @@ class Refresher:
             transaction.on(Event.WAIT)
             self._after_pending(resume)
             return False
-        transaction.view, transaction.ahead_on = replace(view, index=newest.index), None
+        transaction.view = replace(view, index=newest.index)
+        transaction.ahead_on = None
         return True
 
 
@@ -410,7 +415,8 @@ def _continue_on(context: RequestContext, recording: Recording, newest: View) ->
 
 def _move_ahead(context: RequestContext, recording: Recording) -> bool:
     """Move a transaction to the proposed graph, unless its client could tell the difference."""
-    transaction, write = context.transaction, context.unanswered
+    transaction = context.transaction
+    write = context.unanswered
     proposed = context.database.proposed
     assert transaction is not None and transaction.view is not None and write is not None
     if (
@@ -425,7 +431,8 @@ def _move_ahead(context: RequestContext, recording: Recording) -> bool:
     ):
         return False
     transaction.view = replace(transaction.view, root=proposed.root, version=proposed.version)
-    transaction.work, transaction.ahead_on = recording.work, proposed
+    transaction.work = recording.work
+    transaction.ahead_on = proposed
     return True
 
 
@@ -447,7 +454,8 @@ def _is_overtaken(
     transaction: OpenTransaction, write: Unanswered, view: View | ProposedGraph
 ) -> bool:
     """Whether a write that is newer than ``view`` conflicts with the statement's keys."""
-    database, since = transaction.database, view.version
+    database = transaction.database
+    since = view.version
     if len(write.entities) and database.conflicts.conflict(since, write.entities):
         return True
     return bool(len(write.unique)) and database.unique_keys.has_later(since, write.unique)

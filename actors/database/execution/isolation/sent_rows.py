@@ -64,7 +64,8 @@ class SentRows(Struct):
 
     def are_first_of(self, result: Result) -> bool:
         """Whether ``result`` begins with the rows that were sent. Consumes those rows."""
-        other, batches = SentRows(self.dialect), result.chunks()
+        other = SentRows(self.dialect)
+        batches = result.chunks()
         rest: list[Batch] = []
         while not rest and (other.count < self.count or self.has_more is not None):
             if (batch := next(batches, None)) is None:
@@ -72,7 +73,8 @@ class SentRows(Struct):
             count, columns = batch
             if count > (left := self.count - other.count):
                 rest.append((count - left, [column[left:] for column in columns]))
-                count, columns = left, [column[:left] for column in columns]
+                count = left
+                columns = [column[:left] for column in columns]
             if count:
                 other.add(count, encode_records(columns, count, self.dialect))
         result.pass_through(lambda later: chain(rest, later))

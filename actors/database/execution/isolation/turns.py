@@ -37,12 +37,15 @@ STATEMENTS_MAX = 64
 PAUSE_SECONDS_MAX = 0.1
 # In a queue of at least CROWD_MIN, the holders may pause this many times in a row before all others
 # go on. So many batches at once would all conflict.
-CROWD_MIN, PAUSES_MAX = 32, 3
+CROWD_MIN = 32
+PAUSES_MAX = 3
 # The number of turns in such a queue. A surge makes round trips slow, so with only one turn the
 # server would mostly wait for a COMMIT.
 CROWD_HOLDERS = 3
 # If nearly all of TRIAL_RUNS such runs conflict all the same, the next SINGLE_RUNS go one by one.
-TRIAL_RUNS, TRIAL_REPEATS_MAX, SINGLE_RUNS = 16, 12, 256
+TRIAL_RUNS = 16
+TRIAL_REPEATS_MAX = 12
+SINGLE_RUNS = 256
 # The interval at which the queues are checked, if no commit prompts that.
 POLL_SECONDS = 0.02
 # A queue is searched for abandoned transactions less often, by one interval for this many waiters.
@@ -82,9 +85,11 @@ class _Queue(Struct):
         if len(holders) < len(self.holders):
             self.pauses = 0
         elif holders and is_crowded and self.pauses < PAUSES_MAX and self.is_stuck(now):
-            self.pauses, holders = self.pauses + 1, []
+            self.pauses = self.pauses + 1
+            holders = []
         if self.grants >= self.trial_from + TRIAL_RUNS:
-            is_vain, self.repeats = self.repeats > TRIAL_REPEATS_MAX, 0
+            is_vain = self.repeats > TRIAL_REPEATS_MAX
+            self.repeats = 0
             self.trial_from = self.grants + SINGLE_RUNS * is_vain
         is_shared = is_crowded and self.grants >= self.trial_from
         while self.waiters and len(holders) < (CROWD_HOLDERS if is_shared else 1):
@@ -92,7 +97,9 @@ class _Queue(Struct):
             if not leaving[-1].is_abandoned(now):
                 holders.append(leaving[-1].work[0])
                 holders[-1].has_turn = True
-                self.grants, self.granted_at, self.working_at = self.grants + 1, now, now
+                self.grants = self.grants + 1
+                self.granted_at = now
+                self.working_at = now
         self.holders = holders
         return [job.work[1] for job in leaving]
 
@@ -141,7 +148,8 @@ class Turns:
         transaction = context.transaction
         assert transaction is not None, "it is set up"
         job = job_of(Job, (transaction, resume), context)
-        job.queued_at, context.has_queued = context.received, True
+        job.queued_at = context.received
+        context.has_queued = True
         transaction.on(Event.WAIT)
         context.database.locks.release(transaction)  # those of a run that was in vain
         self._submit(partial(self._enqueue, _statement(context), job))
@@ -169,7 +177,8 @@ class Turns:
     def advance(self, now: float) -> float:
         """Resume those whose turn has come. Returns the seconds until the next call, or 0."""
         for statement, queue in list(self.queues.items()):
-            grants, repeated = queue.grants, self._repeated.get(statement)
+            grants = queue.grants
+            repeated = self._repeated.get(statement)
             resumed = queue.advance(now)
             if repeated is not None:
                 repeated.runs_left -= queue.grants - grants

@@ -52,7 +52,8 @@ def is_repeated(
 def settle(context: RequestContext, replica: Replica, pipeline: CommitPipeline) -> None:
     """Answer whether an idempotency key was committed. An unused key is ruled out permanently."""
     request = context.request_as(Settle)
-    key, table = context.database.scoped(request.idempotency_key), replica.outcomes.names
+    key = context.database.scoped(request.idempotency_key)
+    table = replica.outcomes.names
     if (found := table.find(key)) is not None:
         status = Status.DONE if found[1] else Status.ABSENT
         pipeline.entry.at_once.append((context, context.reply(status, found[0])))

@@ -179,7 +179,8 @@ class Intake:
 
     def _chain(self, contexts: list[RequestContext]) -> int:
         """Run a prefix of the statements as one write, and return the length of that prefix."""
-        base, clock = self.pipeline.base, self.executor.runtime.clock
+        base = self.pipeline.base
+        clock = self.executor.runtime.clock
         if base.changes.mode != OFF or base.triggers.active:
             return 0
         started = clock()
@@ -222,7 +223,8 @@ class Intake:
 
         Raises ``InlineTimeout`` if it takes too long.
         """
-        start, transaction = self.pipeline.newest(), context.transaction
+        start = self.pipeline.newest()
+        transaction = context.transaction
         assert transaction is not None, "all writes of clients belong to one"
         transaction.on(Event.RUN)
         with InlineTrial(self.executor.runtime, transaction) as trial:

@@ -132,7 +132,9 @@ class WriteAttempt(Struct, eq=False):
             return
         part = self.part
         if (remaining := without_deleted_nodes(part.write_set, head)) is not part.write_set:
-            part.write_set, part.encoded, self.fork = remaining, b"", None
+            part.write_set = remaining
+            part.encoded = b""
+            self.fork = None
             self.write.parts = () if remaining.empty else (part,)
         self.are_nodes_checked = True
 
@@ -144,8 +146,10 @@ class WriteAttempt(Struct, eq=False):
         """Discard before-images that are out of date, and leave the capture to the pipeline."""
         part = self.part
         part.write_set = replace(part.write_set, capture=b"")
-        part.encoded, part.is_captured = b"", False
-        self.extent, self.is_guarded = None, False
+        part.encoded = b""
+        part.is_captured = False
+        self.extent = None
+        self.is_guarded = False
 
     def in_place_of(self, head: Root) -> Root | None:
         """Return ``head`` with this write applied, made from the attempt's fork.
@@ -217,7 +221,8 @@ class LongWrites:
         prepared = context.prepared
         assert prepared is not None, "the dispatcher has prepared it"
         if prepared.kind == "schema":
-            command, schema = prepared.schema_command, context.database.head.schema
+            command = prepared.schema_command
+            schema = context.database.head.schema
             reads_data = command.action == "create" or command.body is not None or schema.is_closed
             return reads_data and _is_large(context.database)
         if prepared.shape.analysed.uses_gds or _is_large_batch(context):
@@ -241,7 +246,8 @@ class LongWrites:
 
     def is_long_commit(self, transaction: OpenTransaction) -> bool:
         """Whether applying an explicit transaction's writes would hold up other writes."""
-        work, recording = transaction.work, transaction.recording
+        work = transaction.work
+        recording = transaction.recording
         if work is None or recording is None:
             return False
         if recording.serializable:
@@ -391,12 +397,14 @@ class LongWrites:
     def _run(self, write: LongWrite, attempt: WriteAttempt, context: RequestContext) -> None:
         """Run one attempt of a long write on its fork, in a query thread."""
         runtime = self._runtime
-        started, cpu = runtime.clock(), runtime.thread_time()
+        started = runtime.clock()
+        cpu = runtime.thread_time()
         try:
             self._execute(write, attempt)
             for part in attempt.write.parts:
                 give_way()
-                root, attempt.write.applied = applied(attempt.write, attempt.start), None
+                root = applied(attempt.write, attempt.start)
+                attempt.write.applied = None
                 if attempt.start.changes.mode == OFF:
                     part.encoded = encode(part.write_set, matrices=True)
                 else:
@@ -423,7 +431,8 @@ class LongWrites:
 
         Later writes and the server's sweeps continue the work.
         """
-        packer, clock = write.context.database.packer, self._runtime.clock
+        packer = write.context.database.packer
+        clock = self._runtime.clock
         deadline = clock() + seconds
 
         def goes_on() -> bool:
@@ -434,7 +443,9 @@ class LongWrites:
                 packer.pack(root, goes_on=goes_on)
 
     def _execute(self, write: LongWrite, attempt: WriteAttempt) -> None:
-        context, transaction, start = write.context, write.transaction, attempt.start
+        context = write.context
+        transaction = write.transaction
+        start = attempt.start
         # The database was dropped or stopped while the write was queued.
         if not context.database.is_available:
             raise context.database.unavailable()
@@ -442,7 +453,8 @@ class LongWrites:
         if context.prepared is not None:
             attempt.write = self.runner.run(context, start, supervision)
             return
-        recording, view = transaction.recording, transaction.view
+        recording = transaction.recording
+        view = transaction.view
         transaction.check_not_aborted()
         assert recording is not None, "a transaction is aborted before it is closed"
         with transaction.mutex:  # an attempt that was given up may not have ended yet
@@ -456,7 +468,8 @@ class LongWrites:
                 attempt.write = Write(context, [WritePart(write_set, *recording.written.joined())])
         if attempt.own is not None:
             attempt.own.check(write_set)
-            attempt.write.applied, attempt.own = attempt.own, None
+            attempt.write.applied = attempt.own
+            attempt.own = None
         if start.triggers.active:
             self.runner.fire(attempt.write, start, supervision)
 
@@ -480,7 +493,8 @@ class LongWrites:
         if head.changes.mode == OFF:
             attempt.drop_capture()
             return
-        attempt.finished, attempt.is_guarded = False, True
+        attempt.finished = False
+        attempt.is_guarded = True
         run = partial(self._run_capture, attempt, head.fork(), replace(attempt.part.write_set))
         self._scheduler.long(run, write.context, is_urgent=True)
 
@@ -503,7 +517,9 @@ class LongWrites:
         attempt.finished = True
         if attempt.is_guarded and attempt.error is None:
             part = attempt.part
-            part.write_set, part.encoded, part.is_captured = write_set, encoded, True
+            part.write_set = write_set
+            part.encoded = encoded
+            part.is_captured = True
 
     # ----------------------------------------------------------------- ending
 

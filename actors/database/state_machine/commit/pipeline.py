@@ -141,7 +141,8 @@ class CommitPipeline:
 
         Nothing has read their changes yet, and they do not depend on one another.
         """
-        entered, last = self.entered, self.entered[-len(authors) :]
+        entered = self.entered
+        last = self.entered[-len(authors) :]
         del entered[-len(authors) :]
         # The long writes have already recorded write sets that may now be withdrawn.
         self.long_writes.restart(self.database)
@@ -207,7 +208,8 @@ class CommitPipeline:
         """
         if not write.parts:
             return
-        database, long_writes = self.database, self.long_writes
+        database = self.database
+        long_writes = self.long_writes
         if write.snapshot is not None:
             self.check_conflicts(write)
         if long_writes.writes and write.waits_for_long_writes:
@@ -303,7 +305,8 @@ class CommitPipeline:
         # cannot use the write's own fork, which already has all of them.
         given = None if author and len(write.parts) > 1 else write.applied
         may_defer = not needs_root and write.is_transaction
-        fork, size = None, 0
+        fork = None
+        size = 0
         for part in write.parts:
             write_set = part.write_set
             if write_set.sources:
@@ -393,8 +396,10 @@ class CommitPipeline:
 
         A bulk write starts a new record.
         """
-        database, part = self.database, write.parts[0]
-        missed, version = database.missed, database.version + 1
+        database = self.database
+        part = write.parts[0]
+        missed = database.missed
+        version = database.version + 1
         if not write.is_transaction:
             database.missed = None
         elif missed is None or not missed.add(version, part.write_set, len(part.encoded)):
@@ -402,7 +407,8 @@ class CommitPipeline:
             database.missed = MissedWrites(version) if is_batch else None
 
     def _publish_keys(self, write: Write) -> None:
-        database, locks = self.database, self.database.locks
+        database = self.database
+        locks = self.database.locks
         unique = [part.unique_keys(self.base) for part in write.parts]
         with locks.mutex:
             if write.waits_for_locks and locks.are_used:

@@ -73,7 +73,8 @@ class WriteRunner:
         results = []
         authors = []
         for context in contexts:
-            transaction, prepared = context.transaction, context.prepared
+            transaction = context.transaction
+            prepared = context.prepared
             assert transaction is not None and prepared is not None, "it is prepared"
             own = self._context_of(transaction)
             if work is not None and (
@@ -106,7 +107,9 @@ class WriteRunner:
         """Fire the triggers of ``start``, and add their changes to a transaction's write."""
         for part in write.parts:
             assert write.author is not None, "it is a transaction"
-            own, root, unique = part.write_set, applied(write, start), part.unique_keys(start)
+            own = part.write_set
+            root = applied(write, start)
+            unique = part.unique_keys(start)
             part.write_set = whole = self.trigger_runner.fire(
                 write.author, start, root, own, supervision
             )
@@ -131,14 +134,18 @@ def own_fork(transaction: OpenTransaction, newest: Callable[[], Root]) -> Root |
 
     Returns None if the write set must be applied instead. The caller runs ``Root.check``.
     """
-    database, recording, view = transaction.database, transaction.recording, transaction.view
+    database = transaction.database
+    recording = transaction.recording
+    view = transaction.view
     if database.missed is None or recording is None or view is None or recording.serializable:
         return None
-    write_set, conflicts = recording.work.write_set, database.conflicts
+    write_set = recording.work.write_set
+    conflicts = database.conflicts
     changes_catalogs = write_set.triggers or write_set.sources
     if write_set.entity_changes is not None or changes_catalogs or is_blind(write_set):
         return None
-    head, keys = newest(), recording.written.joined()[0]
+    head = newest()
+    keys = recording.written.joined()[0]
     if head.triggers.by_name or not conflicts.reaches(view.version):
         return None
     with suppress(GraphError):  # applying the write set reports the error

@@ -57,7 +57,8 @@ class StagedBytes:
         return b"".join(parts)
 
     def clear(self) -> None:
-        self.size, self._parts = 0, []
+        self.size = 0
+        self._parts = []
 
     def _expect(self, size: int) -> None:
         if size != self.size:
@@ -99,7 +100,9 @@ class Staging:
         self.attempt, self._encoded, self._offset = attempt, attempt.part.encoded, 0
 
     def end(self) -> None:
-        self.attempt, self._encoded, self._offset = None, b"", 0
+        self.attempt = None
+        self._encoded = b""
+        self._offset = 0
 
     def lacks_parts_of(self, attempt: WriteAttempt) -> bool:
         """Whether the attempt's write set is being staged, and a part is still to be proposed."""
@@ -110,7 +113,8 @@ class Staging:
 
         Parts for distant servers begin small, since TCP takes seven round trips for its first MiB.
         """
-        start, size = self._offset, limits.STAGED_PART_BYTES
+        start = self._offset
+        size = limits.STAGED_PART_BYTES
         if is_distant:
             size = min(max(self.window.size_bytes // 2, self._part_bytes_min), size)
         self._offset = min(start + size, len(self._encoded))

@@ -78,7 +78,8 @@ class TriggerUsers:
         return None
 
     def _awaited_invoker(self, trigger: Trigger) -> GraphError | None:
-        users, firing = self._guard.users, trigger.backlog.first
+        users = self._guard.users
+        firing = trigger.backlog.first
         if firing.token_roles is not None:
             if not firing.token_roles or self.known_roles(firing.token_roles):
                 return None

@@ -178,7 +178,8 @@ class TriggerRunner:
                     found = self._events(context, present, before, root, touched, supervision)
                 if found is not None:
                     fired.append(found)
-        whole, written = write_set.copy() if fired else write_set, []
+        whole = write_set.copy() if fired else write_set
+        written = []
         for each in fired:
             if each.trigger.definition.after_commit:
                 added = WriteSet(triggers=(self._enqueue(context, each, root),))
@@ -228,7 +229,8 @@ class TriggerRunner:
 
         Returns None if the write does not fire the trigger.
         """
-        definition, request = trigger.definition, _transaction(context).request
+        definition = trigger.definition
+        request = _transaction(context).request
         # If the owner is dropped or suspended, the firing is queued with unfiltered events.
         may_wait = definition.after_commit
         user, absence = (
@@ -271,8 +273,10 @@ class TriggerRunner:
         If the backlog is full and waits for a user or a function that does not exist, the run is
         discarded as failed.
         """
-        trigger, database = fired.trigger, context.database
-        firing, backlog = self._firing(context, fired), trigger.backlog
+        trigger = fired.trigger
+        database = context.database
+        firing = self._firing(context, fired)
+        backlog = trigger.backlog
         is_full = (
             len(backlog) >= limits.TRIGGER_BACKLOG_MAX
             or backlog.size_bytes >= limits.TRIGGER_BACKLOG_BYTES_MAX
@@ -338,7 +342,8 @@ class TriggerRunner:
         trigger = root.triggers.by_name.get(context.trigger)
         if trigger is None or not trigger.backlog:
             return WriteSet()
-        definition, firing = trigger.definition, trigger.backlog.first
+        definition = trigger.definition
+        firing = trigger.backlog.first
         dequeue = WriteSet(triggers=(Dequeue(trigger.name, trigger.dequeued),))
         if (obstacle := self._obstacle(context.database, trigger)) is not None:
             raise self._failure(context, trigger, obstacle, may_pass=True)
@@ -398,7 +403,8 @@ class TriggerRunner:
         The run has its own time limit, and its memory is charged to the transaction.
         """
         transaction = _transaction(context)
-        guard, record = self._guard, context.database.record
+        guard = self._guard
+        record = context.database.record
         seconds = min(supervision.seconds, self._settings.seconds_max / 2)
 
         def caller(_: object) -> StatementCaller:
@@ -524,8 +530,10 @@ class TriggerRunner:
         The entities in the triggers' events need not be added, because the statement has read them.
         The exception is the nodes at the other end of relationships that DETACH DELETE removes.
         """
-        database, found = context.database, own
-        triggers, engine = database.head.triggers, self._binder.engine(database.record)
+        database = context.database
+        found = own
+        triggers = database.head.triggers
+        engine = self._binder.engine(database.record)
         running = [each for each in triggers.active if not each.definition.after_commit]
         if context.trigger:
             running = [each for each in triggers.by_name.values() if each.name == context.trigger]

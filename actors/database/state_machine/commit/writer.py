@@ -141,7 +141,8 @@ class Writer:
 
         Those whose parameters would take too much memory are refused, unless ``admitted``.
         """
-        refused, now = [], self._clock()
+        refused = []
+        now = self._clock()
         with self._mutex:
             for context in contexts:
                 job = job_of(Job, context, context)
@@ -458,7 +459,8 @@ class Writer:
         ``before`` has their earlier ``run_seconds``. A COMMIT counts by the size of its write set.
         """
         weights = [_weight(job.work, earlier) for job, earlier in zip(jobs, before, strict=True)]
-        unit, usage = seconds / (sum(weights) or 1.0), self._usage
+        unit = seconds / (sum(weights) or 1.0)
+        usage = self._usage
         with self._mutex:
             for job, weight in zip(jobs, weights, strict=True):
                 self._queue.settle(job, unit * weight)
@@ -472,7 +474,8 @@ class Writer:
         Requests that cannot be resolved, or that were sent for another term, are refused.
         """
         groups: dict[ServerDatabase, list[RequestContext]] = {}
-        replica, rebind = self._replica, self._executor.rebind
+        replica = self._replica
+        rebind = self._executor.rebind
         for context in contexts:
             if context.request.term != replica.leading_term:
                 term = replica.soft_state.term
@@ -537,7 +540,8 @@ class Writer:
 
     def is_late(self) -> bool:
         """Whether the oldest uncommitted proposal has exceeded the replication timeout."""
-        pending, timeout = self._replica.pending, self._host.replication_timeout_s
+        pending = self._replica.pending
+        timeout = self._host.replication_timeout_s
         return bool(pending) and self._clock() - pending[0].proposed_at > timeout
 
     @property
@@ -575,7 +579,8 @@ class Writer:
 
         ``answers`` are sent once it commits. The pasts of the databases record its ``authors``.
         """
-        replica, now = self._replica, self._clock()
+        replica = self._replica
+        now = self._clock()
         assert self.is_format_raised or log_commands.sets_format(payload)
         ids, keys = (batch.ids, batch.keys) if batch is not None else ([], {})
         version = replica.speculate(payload, now, answers, ids, keys, written)
@@ -611,7 +616,8 @@ class Writer:
         seconds = self._committed_at - speculation.proposed_at
         self._commit_seconds += (seconds - self._commit_seconds) / 8
         if self._staging.window.inflight:
-            now_ms, trip = self._committed_at * 1000, self._host.round_trip()
+            now_ms = self._committed_at * 1000
+            trip = self._host.round_trip()
             has_others = self._has_others()
             self._staging.committed(speculation.version, now_ms, trip, has_others=has_others)
         return [(context, reply(index)) for context, reply in speculation.answers]

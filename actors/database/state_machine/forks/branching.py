@@ -304,7 +304,8 @@ class Branching:
         # A background merge starts from the committed graphs, because the uncommitted writes in the
         # heads may be undone before it ends.
         ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
-        base, ids = branch.base, branch.ids
+        base = branch.base
+        ids = branch.ids
         assert base is not None and ids is not None, "this server leads the branch"
         keep = "" if isinstance(change, BranchConflicts) else change.keep
         hiding = self._guard.past_restrictions(context.request, parent.record)
@@ -312,7 +313,8 @@ class Branching:
         window = self._states.window_of(parent)
 
         def work() -> PreparedMerge | None:
-            check, start = self._background_work.limits_check(context), base.recent_root()
+            check = self._background_work.limits_check(context)
+            start = base.recent_root()
             reviewer = self._reviewer(context.request, parent.record, check)
             if state is not None:
                 if reviewer.state(diff.diff(start, theirs, check)) != state:
@@ -381,7 +383,8 @@ class Branching:
     ) -> PreparedMerge | None:
         """Prepare a merge, or answer with its conflicts, in any thread."""
         assert branch.parent is not None, "it is a branch"
-        request, parent = context.request, branch.parent.record
+        request = context.request
+        parent = branch.parent.record
         written = _written(change, branch)
         if change.keeps_writes and not (planned.conflict_count or planned.twins):
             # Most merges violate no constraint, so try that before searching for violations.

@@ -107,7 +107,9 @@ class PastCommands:
         if runtime.clock() >= self._drop_at:
             self._drop_at = runtime.clock() + _BUILT_STATE_SECONDS
             self._pasts.drop_unused()
-        forgotten, aged, now = [], [], runtime.clock()
+        forgotten = []
+        aged = []
+        now = runtime.clock()
         pasts = self._pasts.in_turn(_PASTS_PER_SWEEP)
         for past in pasts:
             database = self._databases.get(past.number)
@@ -132,7 +134,8 @@ class PastCommands:
 
     def _measure(self, pasts: list[Past]) -> None:
         """Measure in a query thread the size of the histories that a checkpoint has changed."""
-        runtime, stored = self._runtime, self._databases.stored
+        runtime = self._runtime
+        stored = self._databases.stored
         if runtime.clock() < self._measure_at:
             return
         due = [
@@ -145,7 +148,8 @@ class PastCommands:
             started = runtime.thread_time()
             for past, name, present, roots in due:
                 with suppress(GraphError):  # a block is damaged, or the threads are too busy
-                    past.sizes, past.measured = measure(present, roots, checkpoint), name
+                    past.sizes = measure(present, roots, checkpoint)
+                    past.measured = name
             seconds = runtime.thread_time() - started
             self._measure_at = runtime.clock() + _MEASURING_PAUSE * seconds
 

@@ -110,7 +110,8 @@ class PastStates:
     def _serve(self, wanted: _PastStateRequest) -> None:
         context, database, position, then = wanted
         try:
-            window, index = self.window(database), self._progress.applied_index
+            window = self.window(database)
+            index = self._progress.applied_index
             if not position.is_index and not window.is_in_time_order:
                 key = database.record.number, position.value
                 position, until = self._resolved.get(key, (position, -inf))
@@ -143,7 +144,8 @@ class PastStates:
 
     def _resolve(self, wanted: _PastStateRequest, window: RetentionWindow) -> None:
         """Replace a request's moment by a bookmark, in a query thread."""
-        resolved, latest = None, window.past.bookmark(window.past.latest.log_index, window.group)
+        resolved = None
+        latest = window.past.bookmark(window.past.latest.log_index, window.group)
         try:
             resolved = window.resolved(wanted.position)
         except Exception as error:
@@ -178,6 +180,8 @@ class PastStates:
 
     def _go_on(self, first: _PastStateRequest | None) -> None:
         """Serve ``first``, whose task has succeeded, and then the requests that wait."""
-        waiting, self._waiting, self._is_building = self._waiting, deque(), False
+        waiting = self._waiting
+        self._waiting = deque()
+        self._is_building = False
         for each in waiting if first is None else (first, *waiting):
             self._serve(each)

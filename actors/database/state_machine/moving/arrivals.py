@@ -42,7 +42,8 @@ class Arrivals:
     def clear(self) -> None:
         self.received_bytes = 0
         if self.blocks.names:
-            self.blocks, self._uncaptured_bytes = UploadedBlocks(), CHECKPOINT_BYTES
+            self.blocks = UploadedBlocks()
+            self._uncaptured_bytes = CHECKPOINT_BYTES
 
     def check(self, top: bytes) -> None:
         """Raise ``CorruptionError`` unless all blocks under ``top`` have arrived. Thread-safe."""
@@ -61,13 +62,15 @@ class Arrivals:
 
     def added_to(self, roots: ChangedRoots) -> ChangedRoots:
         """Return a new checkpoint's ``roots``, extended by the blocks received so far."""
-        blocks, self._uncaptured_bytes = self.blocks.fork() if self.blocks.names else None, 0
+        blocks = self.blocks.fork() if self.blocks.names else None
+        self._uncaptured_bytes = 0
         if blocks is None and ARRIVAL not in roots.stored:
             return roots
         return ChangedRoots(roots.stored, {**roots.changes, ARRIVAL: blocks})
 
     def restore(self, roots: Roots) -> None:
         """Resume from the received blocks that a snapshot has stored among its ``roots``."""
-        self.blocks, self.received_bytes = UploadedBlocks(), 0
+        self.blocks = UploadedBlocks()
+        self.received_bytes = 0
         if isinstance(stored := roots.get(ARRIVAL), StoredGraph):
             self.blocks = UploadedBlocks.stored(stored.top, stored.checkpoint)

@@ -40,7 +40,8 @@ def estimated_bytes(replica: Replica, database: ServerDatabase) -> int:
 
     A branch shares its parent's blocks, so it adds only the bytes by which it exceeds the parent.
     """
-    databases, total = replica.databases, 0
+    databases = replica.databases
+    total = 0
     branches = databases.directory.branches_of(database.record)
     with suppress(DamageError):
         total = own = data_bytes(database.recent_root())
@@ -77,7 +78,8 @@ class Export:
             self.round_bytes = data_bytes(database.recent_root())
             manifest = _manifest(replica, family) if stage is MoveStage.FROZEN else None
             self._round = self._write(roots, manifest)
-        self.piece, self.answer = self.piece + 1, None
+        self.piece = self.piece + 1
+        self.answer = None
 
     @any_thread
     def next_piece(self, stage: MoveStage) -> MoveAnswer:
@@ -85,7 +87,9 @@ class Export:
         for _ in islice(self._round or (), _PIECE_STEPS):
             if self._size >= PIECE_BYTES:
                 break
-        data, self._records, self._size = b"".join(self._records), [], 0
+        data = b"".join(self._records)
+        self._records = []
+        self._size = 0
         self.answer = MoveAnswer(stage, data=data, ends_round=self._round is None, top=self._top)
         return self.answer
 

@@ -118,7 +118,8 @@ class Mover:
 
     def sweep(self, *, may_propose: bool) -> None:
         """Abort a move that has blocked writes for too long, without asking any other group."""
-        transit, now = self._databases.transit, self._clock()
+        transit = self._databases.transit
+        now = self._clock()
         if now - self._fetched_at > _IDLE_SECONDS_MAX or not self._replica.leading_term:
             self._export = None
         if transit != self._seen[0]:
@@ -133,7 +134,8 @@ class Mover:
     def _advance(
         self, context: RequestContext, stage: MoveStage, after: Transit, *, is_checked: bool
     ) -> None:
-        arrivals, manifest = self._arrivals, None
+        arrivals = self._arrivals
+        manifest = None
         if after.stage is MoveStage.FROZEN:
             if obstacle := self._drain(self._held(after.move)):
                 self._answer(context, MoveAnswer(stage, obstacle))
@@ -163,7 +165,8 @@ class Mover:
 
     def _drain(self, database: ServerDatabase) -> str:
         """Drain a database's transactions; return why it cannot be frozen yet, or "" if it can."""
-        family, now = self._databases.with_branches(database), self._clock()
+        family = self._databases.with_branches(database)
+        now = self._clock()
         running = [one for one in self._transactions.all() if one.database in family]
         if any(one.is_batched and one.running for one in running):
             return "A statement with CALL IN TRANSACTIONS is still running"

@@ -42,7 +42,8 @@ def decide_branches(
     """The change that gives ``parent`` a backup's branches. Raises ``GraphError``."""
     names = [f"{parent.name}{SEPARATOR}{_short_name(one)}" for one in saved]
     dropped = _replaced(parent, directory, discardable)
-    directory, stored = directory.changed(DirectoryChange(dropped=dropped)), []
+    directory = directory.changed(DirectoryChange(dropped=dropped))
+    stored = []
     for name, branch in zip(names, saved, strict=True):
         given = Circumstances("", branch.created_ms, databases_max)
         created = decide_branch(CreateBranch(name), parent, name, directory, given)

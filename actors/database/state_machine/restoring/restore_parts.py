@@ -87,11 +87,16 @@ class RestoreParts:
 
     def clear(self) -> None:
         """Discard the parts, because the restore has ended or was dropped."""
-        self.name, self.size, self.parts, self._blocks = "", 0, [], None
+        self.name = ""
+        self.size = 0
+        self.parts = []
+        self._blocks = None
 
     def graph(self) -> Root:
         """The graph of a complete upload. Raises ``CorruptionError``."""
-        parts, blocks, uuid = self.parts, self._blocks, self._uuid
+        parts = self.parts
+        blocks = self._blocks
+        uuid = self._uuid
         if blocks is None:
             return backup_file.load_backup(parts)
         root = blocks.open()
@@ -109,7 +114,8 @@ class RestoreParts:
     def added_to(self, roots: ChangedRoots) -> ChangedRoots:
         """Return a new checkpoint's ``roots``, extended by the blocks uploaded so far."""
         blocks = self._blocks
-        self._uncaptured_bytes, self._is_captured = 0, blocks is not None
+        self._uncaptured_bytes = 0
+        self._is_captured = blocks is not None
         if blocks is not None:
             blocks.description = f"{self.name} {self.size} {self._uuid}".encode()
         elif UPLOAD not in roots.stored:
@@ -127,4 +133,5 @@ class RestoreParts:
         if isinstance(stored := roots.get(UPLOAD), StoredGraph):
             self._blocks = UploadedBlocks.stored(stored.top, stored.checkpoint)
             self.name, size, self._uuid = self._blocks.description.decode().split(" ")
-            self.size, self._is_captured = int(size), True
+            self.size = int(size)
+            self._is_captured = True

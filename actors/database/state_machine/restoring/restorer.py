@@ -360,7 +360,8 @@ class Restorer:
         if not _is_lost(database) and database.head.changes.following:
             raise _refused("A standby cannot have branches", codes.REQUEST_INVALID)
         parent = structs.replace(database.record, uuid=uuid or database.record.uuid)
-        directory, most = self._databases.directory, self._settings.databases_max
+        directory = self._databases.directory
+        most = self._settings.databases_max
         unwritten = {
             one.record.number
             for one, index in upload.discardable.items()

@@ -106,7 +106,9 @@ class SnapshotFetch:
 
     def _ask(self, leader: int, now: float) -> None:
         if leader != self._sender:
-            self._sender, self._mark, self.offset = leader, (0, 0), 0
+            self._sender = leader
+            self._mark = (0, 0)
+            self.offset = 0
         self._pace = Pace(CHUNKS_ASKED_MAX)
         self._ask_for(leader, range(self.offset, self.offset + 1), now)
 
@@ -149,7 +151,8 @@ class SnapshotFetch:
             self.name = self._snapshots.finish_incoming(incoming, self._directory)
         except DirectoryRefused as error:
             log.warning("a snapshot from the leader is damaged", error=str(error))
-            self._mark, self.offset = (0, 0), 0
+            self._mark = (0, 0)
+            self.offset = 0
             return
         log.info("fetched a snapshot", name=self.name, bytes=self.offset)
 

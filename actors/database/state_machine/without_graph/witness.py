@@ -55,7 +55,8 @@ class WitnessReplica(LogOnlyReplica):
     def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Take a snapshot's metadata, and none of its graphs."""
         self.applied_index, self.applied_term = meta.index, meta.term
-        self.cluster_id, self.format = meta.cluster_id, meta.log_format
+        self.cluster_id = meta.cluster_id
+        self.format = meta.log_format
         self.membership = bytes.fromhex(meta.membership)
         self._amid_command = False
 

@@ -100,7 +100,8 @@ class _PairLookup:
         entries = self._keys.searchsorted(keys)
         if not self._is_exact:
             is_there = self._keys.take(entries, mode="clip") == keys
-            found, entries = found[is_there], entries[is_there]
+            found = found[is_there]
+            entries = entries[is_there]
         return found, None if self._values is None else self._values.take(entries)
 
 
@@ -108,12 +109,15 @@ class _Join:
     __slots__ = ("_lookups", "_network", "_room", "_wanted")
 
     def __init__(self, network: FactorNetwork, wanted: tuple[int, ...], room: CountMemory) -> None:
-        self._network, self._wanted, self._room = network, wanted, room
+        self._network = network
+        self._wanted = wanted
+        self._room = room
         self._lookups: dict[tuple[int, int], _PairLookup] = {}
 
     def _extended(self, rows: Matches) -> Iterator[Matches]:
         """Extend partial matches by the unbound variable that produces the fewest rows."""
-        links, places = self._network.links, rows.places
+        links = self._network.links
+        places = rows.places
         # ``ways[variable][source]`` has, for each row, the number of candidates for the unbound
         # ``variable`` that are adjacent to the row's node ``source``.
         ways: dict[int, dict[int, IntArray]] = {}
@@ -140,7 +144,8 @@ class _Join:
     def walk(self, rows: Matches, source: int, variable: int) -> Iterator[Matches]:
         """Yield all completions of ``rows``, expanding first from ``source`` to ``variable``."""
         network = self._network
-        pairs, weights = network.links[source][variable], network.weights[variable].values
+        pairs = network.links[source][variable]
+        weights = network.weights[variable].values
         others = [end for end in network.links[variable] if end in rows.places and end != source]
         is_last = len(rows.places) + 1 == len(network.weights)
         kept = {v: column for v, column in rows.places.items() if not is_last or v in self._wanted}
@@ -154,14 +159,17 @@ class _Join:
             parents = np.arange(piece.start, piece.stop).repeat(counts)
             values: Floats | None = None
             for number, other in enumerate(others):
-                lookup, column = self._lookup(other, variable), rows.places[other]
+                lookup = self._lookup(other, variable)
+                column = rows.places[other]
                 if number:
                     keys = column.take(parents) * lookup.width
                 else:
                     keys = (column[piece] * lookup.width).repeat(counts)
                 keys += nodes
                 found, numbers = lookup.find(keys)
-                parents, nodes, entries = parents.take(found), nodes.take(found), entries[found]
+                parents = parents.take(found)
+                nodes = nodes.take(found)
+                entries = entries[found]
                 values = _product(numbers, values, found)
             if not len(nodes):
                 continue

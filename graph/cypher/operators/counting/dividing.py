@@ -57,7 +57,8 @@ def counted_in_pieces(
         NoRoomError: the smallest piece does not fit, or the counts do not.
     """
     nodes, sizes = _beginnings(pattern, given, execution, room)
-    total, found = int(sizes.sum()), list[Counts]()
+    total = int(sizes.sum())
+    found = list[Counts]()
     size_max = total // _SHRINKING
     while len(nodes):
         piece = nodes[: next(pieces(sizes, size_max)).stop]
@@ -72,7 +73,8 @@ def counted_in_pieces(
             continue
         room.hold(sum([counts.size_bytes for counts in more]))
         found += more
-        nodes, sizes = nodes[len(piece) :], sizes[len(piece) :]
+        nodes = nodes[len(piece) :]
+        sizes = sizes[len(piece) :]
     if not found:
         return None
     return Counts(
@@ -83,7 +85,8 @@ def counted_in_pieces(
 
 
 def _fitting(counts: Iterator[Counts], room: CountMemory) -> list[Counts]:
-    found, size_bytes = [], 0
+    found = []
+    size_bytes = 0
     for some in counts:
         found.append(some)
         size_bytes += some.size_bytes
@@ -96,9 +99,11 @@ def _beginnings(
     pattern: CountedPattern, given: Weights | None, execution: Execution, room: CountMemory
 ) -> tuple[IntArray, IntArray]:
     """The candidate start nodes of the first link, and an upper bound on the degree of each."""
-    root, link = execution.context.root, pattern.links[0]
+    root = execution.context.root
+    link = pattern.links[0]
     label = next((label for node, label in pattern.labels if node == link.source), None)
-    nodes, sizes = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
+    nodes = [np.empty(0, dtype=np.int64)]
+    sizes = [np.empty(0, dtype=np.int64)]
     start: int | None = 0
     while start is not None:
         if given is None:

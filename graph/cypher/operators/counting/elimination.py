@@ -78,7 +78,8 @@ def counted(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
                 _close(network, middle, room)
                 continue
             sizes = {end: len(network.weights[end].nodes) for end in network.links[middle]}
-            divided, cells = max(sizes, key=sizes.__getitem__), prod(sizes.values())
+            divided = max(sizes, key=sizes.__getitem__)
+            cells = prod(sizes.values())
             is_small = cells <= 2 * room.entries_max  # two cells fit the memory of one entry
             work_max = room.entries_max * (_PATHS_PER_ENTRY if is_small else 1)
             if work > work_max and sizes[divided] > 1:
@@ -204,5 +205,6 @@ def _listed(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
             else:
                 held.append(rows)
                 if sum([rows.length for rows in held]) >= room.entries_max:
-                    total, held = total + matrix(), []
+                    total = total + matrix()
+                    held = []
         return total + matrix() if held else total

@@ -49,7 +49,9 @@ def places_in(nodes: IntArray, ids: IntArray) -> IntArray:
         first, stop = nodes.searchsorted((ids.item(0), ids.item(-1) + 1)).tolist()
     if first == stop:
         return np.full(len(ids), -1, dtype=np.int64)
-    low, high, found = nodes.item(first), nodes.item(stop - 1), np.empty(len(ids), dtype=np.int64)
+    low = nodes.item(first)
+    high = nodes.item(stop - 1)
+    found = np.empty(len(ids), dtype=np.int64)
     within = slice(*ids.searchsorted((low, high + 1)).tolist())
     found[: within.start] = found[within.stop :] = -1
     ids = ids[within]
@@ -77,7 +79,8 @@ class Weights:
         """Build a sparse vector from a dense one, dropping nodes whose value is 0 or False."""
         if np.count_nonzero(values) < len(values):
             kept = values.astype(np.bool_, copy=False).nonzero()[0]
-            nodes, values = nodes.take(kept), values.take(kept)
+            nodes = nodes.take(kept)
+            values = values.take(kept)
         return Weights(nodes, None if values.dtype == np.bool_ else values)
 
     def at(self, ids: IntArray) -> Floats | None:
@@ -117,7 +120,9 @@ class Pairs:
     def __init__(
         self, sources: IntArray, targets: IntArray, rows: Sparse, is_simple: bool = False
     ) -> None:
-        self.sources, self.targets, self.is_simple = sources, targets, is_simple
+        self.sources = sources
+        self.targets = targets
+        self.is_simple = is_simple
         self._layouts: list[Sparse] = [rows, None]
         self._degrees: list[IntArray | None] = [None, None]
         self._side = 0
@@ -130,7 +135,9 @@ class Pairs:
     @property
     def flipped(self) -> Pairs:
         twin = Pairs(self.targets, self.sources, None, self.is_simple)
-        twin._layouts, twin._degrees, twin._side = self._layouts, self._degrees, 1 - self._side
+        twin._layouts = self._layouts
+        twin._degrees = self._degrees
+        twin._side = 1 - self._side
         return twin
 
     @property
@@ -176,7 +183,8 @@ class Pairs:
 
     def greatest(self, keys: Floats) -> Floats:
         """For each target, return the maximum of its sources' ``keys``, or -inf if it has none."""
-        stored, found = self._layouts[0], np.full(len(self.targets), -np.inf)
+        stored = self._layouts[0]
+        found = np.full(len(self.targets), -np.inf)
         if not self._side:
             np.maximum.at(found, stored.indices, keys.repeat(self.degrees))
         elif len(some := self.flipped.degrees.nonzero()[0]):
@@ -237,7 +245,8 @@ class Pairs:
     def widened(self, sources: IntArray, targets: IntArray) -> Sparse:
         """The matrix, padded with empty rows and columns to cover ``sources`` and ``targets``."""
         rows = self.rows
-        starts, columns = rows.indptr, rows.indices
+        starts = rows.indptr
+        columns = rows.indices
         if len(sources) > len(self.sources):
             starts = np.zeros(len(sources) + 1, dtype=starts.dtype)
             starts[places_in(sources, self.sources) + 1] = self.degrees

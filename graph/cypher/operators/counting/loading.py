@@ -99,7 +99,9 @@ class Factors:
 
         With ``is_piece``, the count is one of many batches, and avoids scanning whole matrices.
         """
-        self._compiled, self._room, self._is_piece = compiled, room, is_piece
+        self._compiled = compiled
+        self._room = room
+        self._is_piece = is_piece
         terms = compiled.terms_in(execution.context.root)
         if terms is None:
             raise CannotCountError
@@ -111,7 +113,8 @@ class Factors:
         self._execution = replace(execution.alone(), chunk_rows=size)
         # The store's matrices, keyed by link number.
         self._matrices: dict[int, AdjacencyMatrix] = {}
-        links, names = compiled.pattern.links, compiled.pattern.nodes
+        links = compiled.pattern.links
+        names = compiled.pattern.nodes
         self._ends = [(names.index(link.source), names.index(link.target)) for link in links]
         self._pairs: dict[Members, Pairs] = {}
         self._loops: dict[Members, Weights] = {}
@@ -163,7 +166,8 @@ class Factors:
         del parts
         if not len(edges[0]):
             return None
-        rows, ones = np.arange(len(edges[0]) + 1), np.ones(len(edges[0]))
+        rows = np.arange(len(edges[0]) + 1)
+        ones = np.ones(len(edges[0]))
         network.add(variable, Weights(rows[:-1]))
         for end, ids in {source: edges[0], target: edges[2]}.items():
             nodes, columns = numbered(ids)
@@ -210,8 +214,10 @@ class Factors:
         ``found_by`` says where the candidates come from: the number of a link, and 0 for its source
         or 1 for its target.
         """
-        name, root = self._compiled.pattern.nodes[variable], self._execution.context.root
-        matrix, side = self._matrices.get(found_by[0]), found_by[1]
+        name = self._compiled.pattern.nodes[variable]
+        root = self._execution.context.root
+        matrix = self._matrices.get(found_by[0])
+        side = found_by[1]
         # Reserve memory for the weight of each node, which ``sum_leaves`` computes later.
         self._room.hold(8 * len(weights.nodes))
         for node, label in self._compiled.pattern.labels:
@@ -247,7 +253,8 @@ class Factors:
         """
         if self._compiled.pattern.links[number].role == "none":
             return
-        ends, pairs = self._ends[number], self._pairs[((number, False),)]
+        ends = self._ends[number]
+        pairs = self._pairs[((number, False),)]
         for (near, far), way in ((ends, pairs), (ends[::-1], pairs.flipped)):
             if 2 * len(self.weights[far].nodes) < len(way.targets):
                 reached = way.summed(self.weights[far]).nodes
@@ -287,7 +294,8 @@ class Factors:
         if members in self._pairs:
             return self._pairs[members]
         links, ways, direction = self._ways(members)
-        types, has_tests = common_types(links), any(link.tests for link in links)
+        types = common_types(links)
+        has_tests = any(link.tests for link in links)
         for link, way, (number, is_turned) in zip(links, ways, members, strict=True):
             is_narrowest = way is direction and common_types([link]) == types
             if len(links) > 1 and is_narrowest and not has_tests:
@@ -330,7 +338,8 @@ class Factors:
         return pairs.from_some(places)
 
     def _read(self, members: Members, nodes: IntArray | None) -> Pairs:
-        sources, targets = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
+        sources = [np.empty(0, dtype=np.int64)]
+        targets = [np.empty(0, dtype=np.int64)]
         with self._room.scope():
             for edges in self._fitting(members, nodes):
                 self._room.hold(BUILDING_BYTES * len(edges[0]))
@@ -352,7 +361,8 @@ class Factors:
         self, nodes: IntArray | None, direction: Direction, types: tuple[str, ...] | None
     ) -> Iterator[Edges]:
         """Yield (sources, ids, targets) for the relationships of ``nodes``, or all if None."""
-        root, size = self._execution.context.root, self._execution.chunk_rows
+        root = self._execution.context.root
+        size = self._execution.chunk_rows
         if nodes is None:
             for name in types or (None,):
                 start: int | None = 0
@@ -381,13 +391,15 @@ class Factors:
         return Chunk(dict(zip(names, map(Vector, kinds, edges), strict=True)), len(edges[0]))
 
     def _evaluated(self, value: Compiled, rows: Chunk) -> Iterator[Vector]:
-        execution, budget = self._execution, self._execution.budget
+        execution = self._execution
+        budget = self._execution.budget
         chunks = slices(rows, execution.chunk_rows)
         for chunk in by_bytes(chunks, self._compiled.keys_read, execution):
             budget.check()
             lent = budget.lent_bytes
             found = value.evaluate(chunk, execution.context)
-            lent, holdings = budget.lent_bytes - lent, budget.holdings
+            lent = budget.lent_bytes - lent
+            holdings = budget.holdings
             yield found
             budget.returned(lent, holdings)
 

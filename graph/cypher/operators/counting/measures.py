@@ -53,8 +53,12 @@ class Measurer:
         counts: Weights,
         room: CountMemory,
     ) -> None:
-        self._factors, self._networks, self._axis, self._room = factors, networks, axis, room
-        self._nodes, self._counts = counts.nodes, counts.dense(counts.nodes)
+        self._factors = factors
+        self._networks = networks
+        self._axis = axis
+        self._room = room
+        self._nodes = counts.nodes
+        self._counts = counts.dense(counts.nodes)
 
     def columns(
         self, measures: Sequence[Measure], compiled: CompiledPattern, budget: Budget
@@ -81,12 +85,14 @@ class Measurer:
         return columns
 
     def _parts(self, subject: str, compiled: CompiledPattern) -> list[_MeasuredTerm]:
-        names, parts = compiled.pattern.nodes, []
+        names = compiled.pattern.nodes
+        parts = []
         links = [link.relationship for link in compiled.pattern.links]
         for term, shared in self._networks.items():
             axis = term.nodes[self._axis]
             if subject in names:
-                network, variable = shared, term.nodes[names.index(subject)]
+                network = shared
+                variable = term.nodes[names.index(subject)]
                 nodes = network.weights[variable].nodes
                 rows = Chunk({subject: Vector(Kind.NODE, nodes)}, len(nodes))
             elif opened := self._factors.opened(term, links.index(subject), variable := len(names)):
@@ -142,8 +148,10 @@ class Measurer:
     def _extreme(
         self, part: _MeasuredTerm, values: Vector, budget: Budget, *, greatest: bool
     ) -> Vector:
-        is_null, sign = values.null_mask(), 1.0 if greatest else -1.0
-        order, keys = None, np.zeros(len(values))
+        is_null = values.null_mask()
+        sign = 1.0 if greatest else -1.0
+        order = None
+        keys = np.zeros(len(values))
         if values.kind is Kind.INT:
             keys = np.where(is_null, 0.0, values.data)
         if values.kind is not Kind.INT or np.abs(keys).max() >= EXACT_MAX:
@@ -168,7 +176,8 @@ class Measurer:
         return total
 
     def _greatest(self, part: _MeasuredTerm, keys: Floats) -> Floats:
-        network, variable = part.network.copy(), part.variable
+        network = part.network.copy()
+        variable = part.variable
         nodes = network.weights[variable].nodes
         network.sum_leaves((part.axis, variable))
         while variable != part.axis:
@@ -177,7 +186,8 @@ class Measurer:
             allowed = network.weights[variable].nodes
             keys = pairs.greatest(_at(allowed, _at(nodes, keys, allowed), pairs.sources))
             network.remove(variable)
-            variable, nodes = onward, pairs.targets
+            variable = onward
+            nodes = pairs.targets
         return _at(nodes, keys, self._nodes)
 
 

@@ -34,8 +34,10 @@ class CountMemory:
     __slots__ = ("_budget", "_held_bytes", "check", "have_left")
 
     def __init__(self, budget: Budget) -> None:
-        self._budget, self._held_bytes = budget, 0
-        self.check, self.have_left = budget.check, False
+        self._budget = budget
+        self._held_bytes = 0
+        self.check = budget.check
+        self.have_left = False
 
     @property
     def entries_max(self) -> int:
@@ -59,9 +61,11 @@ class CountMemory:
 
         ``of_all`` releases all of the block's charges, including those of operators that failed.
         """
-        before, used_bytes = self._held_bytes, self._budget.used_bytes
+        before = self._held_bytes
+        used_bytes = self._budget.used_bytes
         try:
             yield
         finally:
-            held_bytes, self._held_bytes = self._held_bytes - before, before
+            held_bytes = self._held_bytes - before
+            self._held_bytes = before
             self._budget.release(self._budget.used_bytes - used_bytes if of_all else held_bytes)

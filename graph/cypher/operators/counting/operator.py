@@ -72,7 +72,8 @@ class CountMatchesOperator(UnaryOperator):
                 if size_bytes > min(budget.left_bytes // _BATCH_SHARE, _BATCH_BYTES_MAX):
                     yield from self._batch(execution, concat_chunks(held))
                     budget.release(size_bytes)
-                    held, size_bytes = [], 0
+                    held = []
+                    size_bytes = 0
             if held:
                 yield from self._batch(execution, concat_chunks(held))
         finally:
@@ -87,7 +88,8 @@ class CountMatchesOperator(UnaryOperator):
             yield Chunk({name: chunk.columns[name] for name in names}, chunk.length)
 
     def _batch(self, execution: Execution, rows: Chunk) -> Iterator[Chunk]:
-        plan, budget = self.plan, execution.budget
+        plan = self.plan
+        budget = execution.budget
         is_apart = plan.apart or (bool(execution.carried) and execution.argument.length > 1)
         axes = tuple(dict.fromkeys((*plan.pattern.nodes[: int(is_apart)], *plan.outputs)))
         axes = axes or plan.pattern.nodes[: int(bool(plan.measures))]
@@ -97,7 +99,8 @@ class CountMatchesOperator(UnaryOperator):
         if not is_possible or rows.length < plan.rows_min:
             yield from self._listed(execution, rows)
             return
-        room, used_bytes = CountMemory(budget), budget.used_bytes
+        room = CountMemory(budget)
+        used_bytes = budget.used_bytes
         execution.ascending.add(self)
         try:
             with room.scope():
@@ -118,13 +121,15 @@ class CountMatchesOperator(UnaryOperator):
         is_apart: bool,
         room: CountMemory,
     ) -> Iterator[Chunk]:
-        plan, names = self.plan, self.plan.pattern.nodes
+        plan = self.plan
+        names = self.plan.pattern.nodes
         given = None
         room.hold(32 * rows.length)
         if plan.anchored:
             ids, valid = entity_ids(rows.columns[names[0]], Kind.NODE)
             if valid is not None:
-                rows, ids = rows.take(valid, int(valid.sum())), ids[valid]
+                rows = rows.take(valid, int(valid.sum()))
+                ids = ids[valid]
             nodes, places = numbered(ids)
             given = Weights(nodes)
             if not is_apart and (plan.weighted or len(nodes) < len(ids)):
@@ -165,7 +170,8 @@ class CountMatchesOperator(UnaryOperator):
         found = places_in(counts.nodes[0].take(heads), firsts[0]).take(firsts[1])
         some = np.flatnonzero(found >= 0)
         found = found.take(some)
-        starts, lengths = heads.take(found), np.diff(heads, append=len(counts.values)).take(found)
+        starts = heads.take(found)
+        lengths = np.diff(heads, append=len(counts.values)).take(found)
         weights = self._weights(rows)
         for piece in pieces(lengths, execution.chunk_rows):
             execution.budget.check()
@@ -207,7 +213,8 @@ class CountMatchesOperator(UnaryOperator):
         self, factors: Factors, axis: int, budget: Budget, room: CountMemory
     ) -> Iterator[Counts]:
         """Yield the match counts and the aggregates, grouped by the variable ``axis``."""
-        names, nodes = self.plan.pattern.nodes, factors.weights[axis].nodes
+        names = self.plan.pattern.nodes
+        nodes = factors.weights[axis].nodes
         subjects = [names.index(m.subject) for m in self.plan.measures if m.subject in names]
         networks = {term: net for term in factors.terms if (net := factors.network(term))}
         for term, network in networks.items():
@@ -242,12 +249,15 @@ class CountMatchesOperator(UnaryOperator):
         if not held or held[0][1].is_empty:  # the other terms match subsets of the first term
             return
         whole = held[0][1]
-        left, bounds = whole.weights[variables[0]].nodes, pair_bounds(whole, *variables)
+        left = whole.weights[variables[0]].nodes
+        bounds = pair_bounds(whole, *variables)
         while len(left):
             # The limit is read anew each time, because rows that were output may have used up
             # memory.
             count = next(pieces(bounds, room.entries_max)).stop
-            some, left, bounds = left[:count], left[count:], bounds[count:]
+            some = left[:count]
+            left = left[count:]
+            bounds = bounds[count:]
             parts = [(term, network.copy()) for term, network in held]
             for term, network in parts:
                 network.weigh(term.nodes[variables[0]], Weights(some))
@@ -266,10 +276,12 @@ class CountMatchesOperator(UnaryOperator):
         nodes: list[IntArray],
         room: CountMemory,
     ) -> Any:
-        total, largest = None, 0.0
+        total = None
+        largest = 0.0
         for term, network in networks:
             axes = [(term.nodes[v], axis) for v, axis in zip(variables, nodes, strict=True)]
-            count, coefficient = counted(network, axes, room), terms[term]
+            count = counted(network, axes, room)
+            coefficient = terms[term]
             largest += abs(coefficient) * (count.data if len(axes) > 1 else count).max(initial=0.0)
             count = count if coefficient == 1 else count * coefficient
             total = count if total is None else total + count

@@ -41,7 +41,8 @@ class Automaton:
             groups.setdefault(sources.item(row) if shared else row, []).append(row)
         found = {}
         for group in groups.values():
-            source, goals = sources[group[:1]], targets[group]
+            source = sources[group[:1]]
+            goals = targets[group]
             search = _AutomatonSearch(self, execution, chunk, group[0], source, backwards=False)
             back = _AutomatonSearch(
                 self, execution, chunk, group[0], distinct(goals), backwards=True
@@ -80,7 +81,8 @@ class Automaton:
 
 def _meet(search: _AutomatonSearch, back: _AutomatonSearch) -> bool:
     """Expand two searches until they share a (node, state) pair; return whether they met."""
-    near, other = search, back
+    near = search
+    other = back
     while not near.touches(other):
         if not (search.width and back.width):
             return False

@@ -75,7 +75,8 @@ _BATCH_TRAILS_MAX = 8_192  # randomized: 2..16
 _TRAIL_WORK = 1_000
 # A trail in plain Python costs as much as ``_PLAIN_TRAIL_COST`` short trails in a block. A trail in
 # a block costs one more for every ``_STEPS_PER_COST`` relationships, up to the same amount.
-_PLAIN_TRAIL_COST, _STEPS_PER_COST = 4, 12
+_PLAIN_TRAIL_COST = 4
+_STEPS_PER_COST = 12
 
 
 @dataclass(slots=True)
@@ -210,7 +211,8 @@ class TrailsOperator(UnaryOperator):
 
     def in_stages(self, execution: Execution, chunk: Chunk) -> Progress:
         """Like ``rows_for``, but yield after each block, with its work and any rows."""
-        advice, whole = execution.budget.advice, execution.limited(0)
+        advice = execution.budget.advice
+        whole = execution.limited(0)
         try:
             for block in self._trails(execution, chunk, inf, _MANY_TRAILS):
                 if isinstance(block, _TrailBatch):
@@ -230,7 +232,9 @@ class TrailsOperator(UnaryOperator):
         rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
         rows = rows[execution.context.root.nodes_alive(ids[rows])]
         allowed = self.repetitions_max(execution)
-        budget, maximum, whole = execution.budget, execution.shorter(allowed), execution.limited(0)
+        budget = execution.budget
+        maximum = execution.shorter(allowed)
+        whole = execution.limited(0)
         nothing = Histories.empty(len(rows))
         first = TrailBlock(rows, ids[rows], nothing, (nothing,) * len(self.lists))
         stack: list[TrailBlock | Iterator[TrailBlock]] = [iter((first,))]
@@ -249,7 +253,8 @@ class TrailsOperator(UnaryOperator):
             if trails >= many > 0 and block and self.postpones_pruning(execution, block, trails):
                 many = 2 * trails
             elif trails >= many and block:
-                many, budget.advice = inf, LISTING_ADVICE
+                many = inf
+                budget.advice = LISTING_ADVICE
                 may_prune = work_max == inf or self.source == self.target
                 is_useful = self.pruning(execution, chunk) if may_prune else None
             if block is not None and is_useful is not None:
@@ -257,14 +262,17 @@ class TrailsOperator(UnaryOperator):
             if block is None or not len((block := self._within(execution, chunk, block)).rows):
                 continue
             yield block
-            before, depth = depth, block.trail.length // self.width
+            before = depth
+            depth = block.trail.length // self.width
             narrow = narrow + 1 if depth > before and len(block.rows) <= _NARROW_TRAILS_MAX else 0
             work += _BLOCK_WORK + len(block.rows)
             trails += len(block.rows)
             is_narrow = narrow >= _NARROW_BLOCKS + depth // _STEPS_PER_NARROW_BLOCK
             if is_narrow and is_useful is None and depth != maximum:
                 block, count = yield from self._narrowly(execution, chunk, block, work_max - work)
-                work, depth, narrow = work + count, block.trail.length // self.width, 0
+                work = work + count
+                depth = block.trail.length // self.width
+                narrow = 0
             if work > work_max:
                 raise TooManyPathsError
             if not len(block.rows):
@@ -341,7 +349,8 @@ class TrailsOperator(UnaryOperator):
             if isinstance(block, _TrailBatch):
                 yield from self._output(chunk, waiting, sizes) if waiting else ()
                 yield from self._output_trail_batch(execution, chunk, block)
-                waiting, weight = [], 0
+                waiting = []
+                weight = 0
                 continue
             work += _BLOCK_WORK + len(block.rows)
             if block.trail.length >= self.minimum * self.width:
@@ -350,7 +359,9 @@ class TrailsOperator(UnaryOperator):
                 weight += len(block.rows) * (1 + block.trail.length // _STEPS_PER_ROW)
             if waiting and (work >= due or 2 * weight >= execution.chunk_rows):
                 yield from self._output(chunk, waiting, sizes)
-                waiting, weight, due = [], 0, work + min(work, _WAITED_WORK_MAX)
+                waiting = []
+                weight = 0
+                due = work + min(work, _WAITED_WORK_MAX)
         if waiting:
             yield from self._output(chunk, waiting, sizes)
 
@@ -373,10 +384,12 @@ class TrailsOperator(UnaryOperator):
             execution, trail_batch.lengths[kept] * (self.relationships is not None)
         ):
             execution.budget.check()
-            some, added = kept[page], dict[str, Vector]()
+            some = kept[page]
+            added = dict[str, Vector]()
             lengths = trail_batch.lengths[some]
             if self.relationships is not None:
-                makers, places = np.full(len(some), listed, dtype=object), trail_batch.places[some]
+                makers = np.full(len(some), listed, dtype=object)
+                places = trail_batch.places[some]
                 added[self.relationships] = LazyLists(Kind.RELATIONSHIP, makers, places, lengths)
             if self.length is not None:
                 added[self.length] = Vector(Kind.INT, lengths)
@@ -387,7 +400,8 @@ class TrailsOperator(UnaryOperator):
     def _output(
         self, chunk: Chunk, blocks: list[TrailBlock], sizes: Iterator[int]
     ) -> Iterator[Chunk]:
-        counts, trails = [len(block.rows) for block in blocks], [block.trail for block in blocks]
+        counts = [len(block.rows) for block in blocks]
+        trails = [block.trail for block in blocks]
         added: dict[str, Vector] = {}
         if self.relationships is not None:
             added[self.relationships] = self._lists(trails, counts, Kind.RELATIONSHIP, self.width)

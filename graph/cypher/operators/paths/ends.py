@@ -194,7 +194,8 @@ class _EndNodeSearch:
                 goals[-1] = without(goals[-1], found)
                 yield found
                 continue
-            hop, goal = self.hops[len(ways)], goals[len(ways)]
+            hop = self.hops[len(ways)]
+            goal = goals[len(ways)]
             for places, relationships, reached in self._expand(pairs, hop):
                 fresh = _fresh(ways, hop, places, relationships)
                 kept = np.flatnonzero(fresh & among(reached, goal))

@@ -46,12 +46,15 @@ class Histories:
 
     def longer(self, trails: IntArray, steps: Matrix) -> Histories:
         """Select ``trails`` and append ``steps``, which has one row for each new step."""
-        some, length = self.take(trails), self.length + len(steps)
+        some = self.take(trails)
+        length = self.length + len(steps)
         if len(some.recent) < _RECENT_STEPS_MAX:
             return Histories(np.concatenate((some.recent, steps)), length, some.older, some.links)
-        low, high = some.recent.min(axis=0), some.recent.max(axis=0)
+        low = some.recent.min(axis=0)
+        high = some.recent.max(axis=0)
         if some.links is not None:
-            low, high = np.minimum(low, some.links[1]), np.maximum(high, some.links[2])
+            low = np.minimum(low, some.links[1])
+            high = np.maximum(high, some.links[2])
         while some.older and some.links is not None and len(some.older.recent) <= len(some.recent):
             older = some.older.take(some.links[0])
             merged = np.concatenate((older.recent, some.recent))

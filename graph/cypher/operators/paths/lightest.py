@@ -51,7 +51,10 @@ class LightestSearch:
     def __init__(
         self, execution: Execution, steps: Steps, chunk: Chunk, row: int, network: StoredNetwork
     ) -> None:
-        self._execution, self._steps, self._chunk, self._row = execution, steps, chunk, row
+        self._execution = execution
+        self._steps = steps
+        self._chunk = chunk
+        self._row = row
         self._network = network
         self._needs_rounds = steps.maximum is not None or steps.greedy
         self._cost_max = sys.float_info.max  # a step of infinite weight is not taken
@@ -144,7 +147,8 @@ class LightestSearch:
         self, origin: int, targets: IntArray | None, ties: bool
     ) -> tuple[SearchTree, IntArray]:
         """Search one hop per round, as needed for a hop limit or a test that reads the path."""
-        network, maximum = self._network, self._steps.maximum
+        network = self._network
+        maximum = self._steps.maximum
         test = self._passes_after if self._steps.greedy else None
         search = Relaxation(
             network, origin, targets, self._cost_max, by_length=True, ties=ties, test=test
@@ -160,7 +164,8 @@ class LightestSearch:
                 and maximum
                 and network.work > _DIJKSTRA_WORK * compact.subgraph.size
             ):
-                tree, may_ignore_limit = self._cheapest.tree(origin, targets), False
+                tree = self._cheapest.tree(origin, targets)
+                may_ignore_limit = False
                 ends = np.arange(len(tree.nodes)) if targets is None else tree.place(targets.item())
                 if tree.depths[ends].max(initial=0) <= maximum:
                     return tree, ends
@@ -175,7 +180,8 @@ class LightestSearch:
 
         The skipped places also count in deciding whether the totals are integers or floats.
         """
-        paths, first = FoundPaths.of_tree(origin, tree, places[skip:]), np.zeros(1, dtype=np.int64)
+        paths = FoundPaths.of_tree(origin, tree, places[skip:])
+        first = np.zeros(1, dtype=np.int64)
         if len(places) == 1:
             nodes = paths.nodes(first)[0]
             steps = nodes[:-1], paths.relationships(first)[0], nodes[1:]
@@ -198,8 +204,10 @@ class LightestSearch:
 
     def _integer_totals(self, paths: FoundPaths) -> list[int] | None:
         """Add up the weights of each path exactly. Returns None unless all are integers."""
-        indexes, backwards = np.arange(len(paths.lengths)), self._network.backwards
-        nodes, ends = paths.nodes(indexes).ravel(), paths.lengths.cumsum()
+        indexes = np.arange(len(paths.lengths))
+        backwards = self._network.backwards
+        nodes = paths.nodes(indexes).ravel()
+        ends = paths.lengths.cumsum()
         here = np.delete(nodes, ends + indexes)
         there = np.delete(nodes, ends + indexes - paths.lengths)
         ids = paths.relationships(indexes).ravel()
@@ -215,7 +223,8 @@ class LightestSearch:
     ) -> Iterator[tuple[FoundPaths, list[int]]]:
         """Yield paths to ``ends`` that are the lightest as floats, with their exact totals."""
         tree, places = self.tree(origin, target, ties=True)
-        places, count = places[np.isin(tree.nodes.take(places), ends)], 0
+        places = places[np.isin(tree.nodes.take(places), ends)]
+        count = 0
         for walks, _ in all_cheapest(self._network, origin, tree, places, self._steps.maximum):
             if (totals := self._integer_totals(paths := FoundPaths.of_walks(walks))) is not None:
                 yield paths, totals
@@ -251,8 +260,10 @@ class LightestSearch:
 
     def _passes(self, walks: Walks, costs: FloatArray) -> BoolArray:
         """Whether the last step of each walk passes the test. ``costs`` are without that step."""
-        steps, ids = self._steps, walks.relationships[:, -1]
-        here, there = walks.nodes[:, -2], walks.nodes[:, -1]
+        steps = self._steps
+        ids = walks.relationships[:, -1]
+        here = walks.nodes[:, -2]
+        there = walks.nodes[:, -1]
         more = {WALKED: path_vector(walks.nodes, walks.relationships)}
         if steps.test is not None and WEIGHT in steps.test.uses:
             totals = costs + self._network.weights(here, ids, there)
@@ -266,7 +277,8 @@ class LightestSearch:
 
         Every path without a repeated node is tried, unless it is heavier than one that was found.
         """
-        network, held = self._network, HeldMemory(self._network.budget)
+        network = self._network
+        held = HeldMemory(self._network.budget)
         best: dict[int, float] = {}
         kept: dict[int, list[tuple[Walks, FloatArray]]] = {}
         stack = [(Walks.of_length_zero(np.array([origin], dtype=np.int64)), np.zeros(1))]
@@ -286,7 +298,8 @@ class LightestSearch:
                 sums = totals[rows[fresh]] + weights
                 if target in best:
                     light = sums <= best[target] * (1 + _MARGIN)
-                    longer, sums = longer.take(light), sums[light]
+                    longer = longer.take(light)
+                    sums = sums[light]
                 _keep(longer, sums, target, best, kept)
                 held.add(longer.nbytes)
                 for start in range(0, len(sums), _BLOCK_ROWS):

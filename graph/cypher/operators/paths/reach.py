@@ -133,7 +133,8 @@ class ReachOperator(UnaryOperator):
                 rows = rows[lengths >= 0]
                 yield rows, targets[rows], lengths[lengths >= 0]
                 return
-        steps, lazy = self.steps.bounded(execution), execution.soon > 0
+        steps = self.steps.bounded(execution)
+        lazy = execution.soon > 0
         is_plain = self.walks and steps.minimum <= 1 and not self.into and self.length is None
         if self.any_order and is_plain and len(rows) == 1 and not lazy:
             network = steps.network(execution, chunk, rows.item(), self.reverse)
@@ -164,7 +165,8 @@ class ReachOperator(UnaryOperator):
         Returns each pair's distance, with -1 for unreachable, or None if this shortcut does not
         apply.
         """
-        steps, backwards = self.steps.bounded(execution), bool((sources != sources[0]).any())
+        steps = self.steps.bounded(execution)
+        backwards = bool((sources != sources[0]).any())
         near, far = (targets, sources) if backwards else (sources, targets)
         if not self.walks or steps.minimum > 1 or (near != near[0]).any():
             return None
@@ -198,7 +200,8 @@ class ReachOperator(UnaryOperator):
         sources: IntArray,
         targets: IntArray,
     ) -> Iterator[Reached]:
-        sizes, lazy = execution.context.cache, execution.soon > 0
+        sizes = execution.context.cache
+        lazy = execution.soon > 0
         size = _FIRST_BATCH_ROWS
         if self.into and len(rows) > size and stepper.alike:
             # Rows that have an end in common share a search, if they are in one batch.
@@ -236,7 +239,9 @@ class ReachOperator(UnaryOperator):
                 pairs = searches * stepper.width + nodes
                 again = among(pairs, near)
                 undecided.append(pairs[again])
-                searches, nodes, depths = searches[~again], nodes[~again], depths[~again]
+                searches = searches[~again]
+                nodes = nodes[~again]
+                depths = depths[~again]
             yield origins.rows[searches], nodes, depths + stepper.minimum
         if any(map(len, undecided)):
             searches, nodes = np.divmod(np.concatenate(undecided), stepper.width)
@@ -285,7 +290,8 @@ def _for_each_row(found: Iterator[Reached], rows: IntArray, numbers: IntArray) -
 
     ``numbers[i]`` is the search for ``rows[i]``.
     """
-    rows, sizes = rows[numbers.argsort(kind="stable")], np.bincount(numbers)
+    rows = rows[numbers.argsort(kind="stable")]
+    sizes = np.bincount(numbers)
     firsts = sizes.cumsum() - sizes
     for searches, nodes, lengths in found:
         for piece in pieces(sizes[searches], _REPEATED_ROWS_MAX):
@@ -342,7 +348,8 @@ class _Detours:
         This extends ``trails`` by one hop, and searches again from there.
         """
         order = np.lexsort((self._nodes[goals], owners))
-        owners, goals = owners[order], goals[order]
+        owners = owners[order]
+        goals = goals[order]
         needed = distinct(owners)
         parts = self._stepper.follow(trails, needed, trails.nodes[needed])
         parents, relationships, nodes = map(np.concatenate, zip(*parts, strict=True))
@@ -352,7 +359,8 @@ class _Detours:
         )
         for batch in _batches(self._stepper, len(turns), len(needed)):
             undecided = self._limits[goals] >= self._minimum
-            owners, goals = owners[undecided], goals[undecided]
+            owners = owners[undecided]
+            goals = goals[undecided]
             if not len(goals):
                 return
             steps = turns[batch]
@@ -378,7 +386,9 @@ class _Detours:
             found = distances_between(
                 self._stepper, trails.take(searches), self._nodes[goals], limits
             )
-            searches, goals, distances = searches[found >= 0], goals[found >= 0], found[found >= 0]
+            searches = searches[found >= 0]
+            goals = goals[found >= 0]
+            distances = found[found >= 0]
         else:
             searches, goals, distances = self._distances(trails, parents, counts, owners, goals)
         lengths = distances + trails.length
@@ -400,7 +410,8 @@ class _Detours:
 
         ``missing`` has the number of goals of each search, which stops once it has found them all.
         """
-        width, limit = self._stepper.width, int(self._limits[goals].max()) - trails.length
+        width = self._stepper.width
+        limit = int(self._limits[goals].max()) - trails.length
         wanted = owners * width + self._nodes[goals]
         frontiers = Frontiers(self._stepper, trails)
         found: list[tuple[IntArray, IntArray, IntArray]] = []
@@ -417,9 +428,11 @@ class _Detours:
     def _decided(self, goals: IntArray, lengths: IntArray) -> Reached:
         """Record found trails, and return the shortest for each goal if it is an improvement."""
         order = np.lexsort((lengths, goals))
-        goals, lengths = goals[order], lengths[order]
+        goals = goals[order]
+        lengths = lengths[order]
         new = (np.diff(goals, prepend=-1) != 0) & (lengths <= self._limits[goals])
-        goals, lengths = goals[new], lengths[new]
+        goals = goals[new]
+        lengths = lengths[new]
         self._limits[goals] = lengths - 1 if self._least else -1
         return self._rows[goals], self._nodes[goals], lengths
 
@@ -429,9 +442,11 @@ def _batches(stepper: Stepper, count: int, size: int) -> Iterator[slice]:
 
     Later batches are sized so that each visits up to about ``_PAIRS_MAX`` (search, node) pairs.
     """
-    start, size = 0, max(size, 1)
+    start = 0
+    size = max(size, 1)
     while start < count:
-        visited, size = stepper.visited, min(size, searches_max(stepper.root))
+        visited = stepper.visited
+        size = min(size, searches_max(stepper.root))
         yield slice(start, start + size)
         start += size
         size = max(min(4 * size, size * _PAIRS_MAX // (stepper.visited - visited + 1)), 1)

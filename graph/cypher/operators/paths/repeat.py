@@ -84,14 +84,16 @@ class RepeatOperator(TrailsOperator, kw_only=True):
             positions = found.columns[plan.row].data
             steps = [found.columns[name].data for name in plan.steps]
             fresh = np.ones(len(positions), dtype=np.bool_)
-            root, rows = execution.context.root, block.rows[positions]
+            root = execution.context.root
+            rows = block.rows[positions]
             ends = block.nodes[positions], found.columns[plan.end].data
             for step in steps:
                 fresh &= self.fresh(root, block.trail, positions, step, ends)
                 others = differs(chunk, plan.distinct_from, rows, step)
                 if others is not None:
                     fresh &= others
-            kept, walked = np.flatnonzero(fresh), np.stack(steps)
+            kept = np.flatnonzero(fresh)
+            walked = np.stack(steps)
             for start in range(0, len(kept), _BLOCK_ROWS):
                 some = kept[start : start + _BLOCK_ROWS]
                 lists = tuple(

@@ -79,7 +79,8 @@ class SelectPathsOperator(UnaryOperator):
             counts = np.array(
                 [path_count(self.count, chunk, row, execution) for row in range(chunk.length)]
             )
-            waiting, limit = np.arange(chunk.length), 1
+            waiting = np.arange(chunk.length)
+            limit = 1
             if self.quick is not None:
                 found = self._found(execution, self.quick, chunk)
                 if found is not None:
@@ -105,7 +106,8 @@ class SelectPathsOperator(UnaryOperator):
                     yield from self._joined(execution, chunk, waiting[rows[chosen]], found, chosen)
                 many = trails > min(_ROW_TRAILS_MAX, _TRAILS_MAX // len(waiting))
                 alone = waiting[over & (trails > _ALONE_FACTOR * _ROW_TRAILS_MAX)]
-                rows, waiting = waiting[over & many & ~asked[waiting]], waiting[over]
+                rows = waiting[over & many & ~asked[waiting]]
+                waiting = waiting[over]
                 settled: list[int] = []
                 if len(rows):
                     asked[rows] = True
@@ -154,7 +156,8 @@ class SelectPathsOperator(UnaryOperator):
         walks = {r: w for r, w in walks.items() if counts[r] == 1 and len(set(w)) == len(w)}
         if self.groups or not walks:
             return settled
-        tried, lengths = np.array(list(walks)), np.array(list(map(len, walks.values())))
+        tried = np.array(list(walks))
+        lengths = np.array(list(map(len, walks.values())))
         steps = [id * len(tried) + at for at, walk in enumerate(walks.values()) for id in walk]
         within = np.sort(np.array(steps, dtype=np.int64))
         some = chunk.take(tried, len(tried))
@@ -212,9 +215,11 @@ class SelectPathsOperator(UnaryOperator):
         Returns:
             Each path's input row, the indexes of the selected paths, and a mask of finished rows.
         """
-        rows, lengths = found.columns[self.row].data, self._lengths(found)
+        rows = found.columns[self.row].data
+        lengths = self._lengths(found)
         order = np.lexsort((lengths, rows))
-        ordered, long = rows[order], lengths[order]
+        ordered = rows[order]
+        long = lengths[order]
         first = np.ones(len(order), dtype=np.bool_)
         first[1:] = ordered[1:] != ordered[:-1]
         counted = first.copy()

@@ -52,7 +52,8 @@ class SharedEnd:
     def __init__(
         self, network: Network, tree: SearchTree, minimum: int, *, with_lengths: bool
     ) -> None:
-        self._numbers, self._held = NodeNumbers(network), HeldMemory(network.budget)
+        self._numbers = NodeNumbers(network)
+        self._held = HeldMemory(network.budget)
         self._numbers.add_new(tree.nodes)
         self._lengths = None
         if with_lengths:

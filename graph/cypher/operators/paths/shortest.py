@@ -52,7 +52,8 @@ _TOGETHER = (1 << 16, 256)
 _TOGETHER_MIN = 8  # randomized: 2..16
 # A batch's paths are buffered to sort them by row. The batch is abandoned if they exceed this size.
 _HELD_BYTES_MAX = 64 << 20  # randomized: 1e5..100
-_PATH_BYTES, _NODE_BYTES = 200, 80
+_PATH_BYTES = 200
+_NODE_BYTES = 80
 
 
 class ShortestPathOperator(UnaryOperator):
@@ -74,7 +75,8 @@ class ShortestPathOperator(UnaryOperator):
         for chunk in growing(self.input.stream(execution), execution):
             for found in self._found(execution, chunk):
                 added = dict(found.columns)
-                rows, lengths = added.pop(_ROW).data, added.pop(_LENGTH).data
+                rows = added.pop(_ROW).data
+                lengths = added.pop(_LENGTH).data
                 if self.length is not None:
                     added[self.length] = Vector(Kind.INT, lengths)
                 for page in path_pages(execution, lengths * any(self.names[:2])):
@@ -86,7 +88,8 @@ class ShortestPathOperator(UnaryOperator):
 
         The lists of nodes and relationships are built lazily, only if they are read.
         """
-        rows, found = np.concatenate([part[0] for part in parts]), [part[1] for part in parts]
+        rows = np.concatenate([part[0] for part in parts])
+        found = [part[1] for part in parts]
         lengths = np.concatenate([paths.lengths for paths in found])
         columns = {_ROW: Vector(Kind.INT, rows), _LENGTH: Vector(Kind.INT, lengths)}
         if not self.bound[0]:
@@ -117,7 +120,8 @@ class ShortestPathOperator(UnaryOperator):
 
         def alone(rows: list[int]) -> Iterator[Chunk]:
             parts: list[_Piece] = []
-            count, search = 0, None
+            count = 0
+            search = None
             rows_max = 1 if execution.soon and len(rows) == 1 else execution.chunk_rows
             for row in rows:
                 execution.budget.check()
@@ -136,7 +140,8 @@ class ShortestPathOperator(UnaryOperator):
                     parts.append((np.full(len(paths.lengths), row), paths))
                     if (count := count + len(paths.lengths)) >= rows_max:
                         yield self._columns(parts)
-                        parts, count = [], 0
+                        parts = []
+                        count = 0
             if count:
                 yield self._columns(parts)
 
@@ -193,7 +198,8 @@ class ShortestPathOperator(UnaryOperator):
         Returns the paths sorted by row, their size in bytes, and the rows whose search was
         abandoned.
         """
-        budget, rows = execution.budget, np.array(group, dtype=np.int64)
+        budget = execution.budget
+        rows = np.array(group, dtype=np.int64)
         room = min(_HELD_BYTES_MAX, budget.left_bytes // 4)
         stepper = self.steps.bounded(execution).stepper(execution, chunk)
         searches = ManySearches(stepper, rows, every=self.every)
@@ -240,7 +246,9 @@ class _RowSearch:
             steps = steps.bounded(execution)
         network = steps.network(execution, chunk, row)
         self._network = network = network if operator.bound[0] else network.reversed()
-        self._steps, self._every, self._is_lazy = steps, operator.every, execution.soon > 0
+        self._steps = steps
+        self._every = operator.every
+        self._is_lazy = execution.soon > 0
         self._lightest = LightestSearch(execution, steps, chunk, row, network)
         self._pairs = PairSearch(network, network.reversed(), steps.maximum)
         # A trail search uses cached distances to one end. Choose the end that changes less often.
@@ -267,7 +275,8 @@ class _RowSearch:
             yield paths.turned() if source is None else paths
 
     def _shortest(self, origin: int, target: int | None) -> Iterator[FoundPaths]:
-        steps, network = self._steps, self._network
+        steps = self._steps
+        network = self._network
         if steps.minimum == 0 and target in (None, origin) and network.root.has_node(origin):
             yield FoundPaths.of_walks(Walks.of_length_zero(np.array([origin])))
         if target == origin:
@@ -301,7 +310,9 @@ class _RowSearch:
 
         ``cycle`` is a path back to the origin, which is yielded along with them.
         """
-        steps, network, start = self._steps, self._network, np.array([origin])
+        steps = self._steps
+        network = self._network
+        start = np.array([origin])
         trees = growing_trees(network, start, steps.maximum, with_paths=True, lazy=self._is_lazy)
         for tree, first in trees:
             first = max(first, int(tree.depths.searchsorted(steps.minimum)), 1)
@@ -313,7 +324,8 @@ class _RowSearch:
                     if first < middle:
                         yield FoundPaths.of_tree(origin, tree, np.arange(first, middle))
                     yield cycle
-                    first, cycle = middle, None
+                    first = middle
+                    cycle = None
                 yield FoundPaths.of_tree(origin, tree, np.arange(first, len(tree.nodes)))
                 continue
             shortest = ShortestSteps(network, tree)
@@ -340,7 +352,9 @@ class _RowSearch:
 
     def _trails(self, origin: int, target: int, count: int) -> Iterator[FoundPaths]:
         """The ``count`` shortest trails, or those of the ``count`` smallest lengths."""
-        steps, network, minimum = self._steps, self._network, self._steps.minimum
+        steps = self._steps
+        network = self._network
+        minimum = self._steps.minimum
         if origin == target and minimum > 0 and network.is_undirected:
             # A test of nodes may allow a step and forbid the step back.
             is_symmetric = steps.test is None or not steps.test.uses & {FROM, STEP}
@@ -370,9 +384,11 @@ def _by_rows(found: Chunk) -> Chunk:
 
 def _merged(one: Iterator[Chunk], other: Iterator[Chunk]) -> Iterator[Chunk]:
     """Merge two streams of paths that are each sorted by input row."""
-    first, second = next(one, None), next(other, None)
+    first = next(one, None)
+    second = next(other, None)
     while first is not None and second is not None:
-        rows, other_rows = first.columns[_ROW].data, second.columns[_ROW].data
+        rows = first.columns[_ROW].data
+        other_rows = second.columns[_ROW].data
         last = min(rows[-1], other_rows[-1])
         cut, other_cut = (int(each.searchsorted(last, "right")) for each in (rows, other_rows))
         yield _by_rows(concat_chunks([first.slice(0, cut), second.slice(0, other_cut)]))

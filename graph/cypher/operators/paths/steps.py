@@ -119,7 +119,8 @@ class Steps:
                 reads_nodes=any(value.uses & {FROM, STEP} for value in values),
                 allowed_ahead=None if steps.recovery is None else partial(allowed, recovers=False),
             )
-        root, ways = execution.context.root, (Way(DIRECTIONS[self.direction], self.types),)
+        root = execution.context.root
+        ways = (Way(DIRECTIONS[self.direction], self.types),)
         return StoredNetwork(root, execution.budget, ways, rules, backwards=reverse)
 
     def stepper(self, execution: Execution, chunk: Chunk, reverse: bool = False) -> Stepper:

@@ -58,7 +58,8 @@ class VariableExpandOperator(TrailsOperator, kw_only=True):
     def plain_network(
         self, execution: Execution, chunk: Chunk, block: TrailBlock
     ) -> Network | None:
-        steps, row = self.steps, block.rows.item(0)
+        steps = self.steps
+        row = block.rows.item(0)
         reads_path = steps.greedy or steps.pair_test is not None or self.mode is PathMode.ACYCLIC
         if reads_path or execution.within is not None:
             return None
@@ -73,10 +74,12 @@ class VariableExpandOperator(TrailsOperator, kw_only=True):
     def following(
         self, execution: Execution, chunk: Chunk, block: TrailBlock
     ) -> Iterator[TrailBlock]:
-        steps, root = self.steps, execution.context.root
+        steps = self.steps
+        root = execution.context.root
         size = max(_BLOCK_ROWS, execution.chunk_rows)
         for positions, relationships, neighbours in self._steps(execution, block.nodes):
-            here, rows = block.nodes[positions], block.rows[positions]
+            here = block.nodes[positions]
+            rows = block.rows[positions]
             fresh = self.fresh(root, block.trail, positions, relationships, (here, neighbours))
             # A test sees the step's two nodes in pattern order, whichever way the search goes.
             ends = (neighbours, here) if self.reverse else (here, neighbours)
@@ -103,12 +106,14 @@ class VariableExpandOperator(TrailsOperator, kw_only=True):
 
     def _steps(self, execution: Execution, nodes: IntArray) -> Iterator[Found]:
         """Expand some nodes. Under a LIMIT, their relationships come in growing batches."""
-        root, types = execution.context.root, self.steps.types
+        root = execution.context.root
+        types = self.steps.types
         direction = DIRECTIONS[self.steps.direction]
         if not execution.soon or len(nodes) == 1:
             yield from expand_pieces(root, nodes, direction, types)
             return
-        start, sizes = 0, page_sizes(execution, FEW_ROWS)
+        start = 0
+        sizes = page_sizes(execution, FEW_ROWS)
         while start < len(nodes):
             size = next(sizes)
             ends = root.degree_bounds(nodes[start : start + size], direction, types).cumsum()

@@ -41,7 +41,8 @@ class FoundPaths(NamedTuple):
 
     @staticmethod
     def of_walks(walks: Walks) -> FoundPaths:
-        nodes, ids = walks.nodes, walks.relationships
+        nodes = walks.nodes
+        ids = walks.relationships
         lengths = np.full(*ids.shape)
         return FoundPaths(nodes[:, 0], nodes[:, -1], lengths, nodes.__getitem__, ids.__getitem__)
 

@@ -41,10 +41,12 @@ class Accumulator:
         if budget.may_spill:
             if isinstance(aggregate, DistinctAggregate):
                 keys = (_GROUP, "0") if has_keys else ("0",)
-                aggregate, self._distinct = aggregate.inner, DistinctRows(keys, budget)
+                aggregate = aggregate.inner
+                self._distinct = DistinctRows(keys, budget)
             if has_keys and isinstance(aggregate, CollectAggregate | PercentileAggregate):
                 self._waiting = Sorter(budget, ((_GROUP, False),), VALUE_BYTES)
-        self._aggregate, self._execution = aggregate, execution
+        self._aggregate = aggregate
+        self._execution = execution
         self._state: AggregateState = aggregate.create_in(execution)
 
     def update(self, groups: IntArray, count: int, arguments: Sequence[Vector]) -> None:
@@ -77,7 +79,8 @@ class Accumulator:
 
     def finish(self, name: str, count: int) -> Iterator[Chunk]:
         """Yield the result of each group, in group order, as chunks with the column ``name``."""
-        budget, waiting = self._execution.budget, self._waiting
+        budget = self._execution.budget
+        waiting = self._waiting
         if self._distinct is not None:
             for chunk in lent(self._distinct.finish(), budget):
                 self._pass_on(chunk, count)
@@ -85,7 +88,8 @@ class Accumulator:
             yield Chunk({name: self._aggregate.finish(self._state, count)}, count)
             return
         first = 0  # the number of the first group in the current state
-        codec, pieces = ColumnCodec(budget), _pieces(waiting, budget)
+        codec = ColumnCodec(budget)
+        pieces = _pieces(waiting, budget)
         for begins, chunk in pieces:
             groups = chunk.columns[_GROUP].data
             if begins and (done := groups.item(0) - first):
@@ -97,7 +101,8 @@ class Accumulator:
         yield Chunk({name: self._aggregate.finish(self._state, count - first)}, count - first)
 
     def _lists(self, name: str, count: int) -> Iterator[Chunk]:
-        state, self._state = self._state, self._aggregate.create_in(self._execution)
+        state = self._state
+        self._state = self._aggregate.create_in(self._execution)
         yield Chunk({name: self._aggregate.finish(state, count)}, count)
         self._execution.budget.release(state.charged_bytes())
 
@@ -123,7 +128,8 @@ def _arguments(chunk: Chunk) -> list[Vector]:
 
 def side_by_side(streams: Sequence[Iterator[Chunk]], count: int, rows_max: int) -> Iterator[Chunk]:
     """Zip streams of ``count`` rows each into chunks with all their columns, exhausting each."""
-    heads, starts = list(map(next, streams)), [0] * len(streams)
+    heads = list(map(next, streams))
+    starts = [0] * len(streams)
     while count:
         rows = min(count, rows_max, *[h.length - at for h, at in zip(heads, starts, strict=True)])
         columns: dict[str, Vector] = {}

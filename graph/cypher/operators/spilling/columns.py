@@ -36,7 +36,9 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # Estimated sizes: the overhead of a vector, the overhead of a string, and one list element. An
 # element becomes a Python object when lists from different tables are combined.
-_VECTOR_BYTES, _STRING_BYTES, _ELEMENT_BYTES = 200, 64, 32
+_VECTOR_BYTES = 200
+_STRING_BYTES = 64
+_ELEMENT_BYTES = 32
 # Sizes of objects are estimated from a sample. These limit its rows, the elements of each list, the
 # values of each map, and the nesting depth.
 _SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
@@ -47,7 +49,8 @@ _SHARING_ROWS = 8
 # Pinned shared values may use 1 / ``_PINNED_DIVISOR`` of the remaining memory.
 _PINNED_DIVISOR = 4
 # Extension types of MessagePack, beside those of ``morsel_codec.py``.
-_PINNED, _TEXT = 64, 65
+_PINNED = 64
+_TEXT = 65
 _NUMBERS = frozenset((type(None), bool, int, float))
 
 
@@ -74,7 +77,9 @@ class ColumnCodec:
 
     def close(self) -> None:
         self._budget.release(self.pinned_bytes)
-        self._pinned, self._numbers, self.pinned_bytes = [], {}, 0
+        self._pinned = []
+        self._numbers = {}
+        self.pinned_bytes = 0
 
     def _pin(self, key: object, value: Any, size_bytes: int = 0) -> int:
         if key not in self._numbers:
@@ -143,7 +148,8 @@ class ColumnCodec:
         firsts = _sample(table.elements if isinstance(table, FlatLists) else _sample(vector).at(0))
         each = self.vector_bytes(firsts) // max(len(firsts), 1)
         each = max(each, _ELEMENT_BYTES) if isinstance(table, FlatLists) else each
-        lists, many = vector.distinct()[0], _SHARING_ROWS * len(table.sizes)
+        lists = vector.distinct()[0]
+        many = _SHARING_ROWS * len(table.sizes)
         weighed = self._weighed = self._weighed or WeakKeyDictionary()
         weighed[table] = weighed.get(table, 0) + len(lists)
         if weighed[table] >= many or (len(vector) >= many and table.sizes.max() > LARGE_VALUE):
@@ -201,7 +207,8 @@ class ColumnCodec:
             form = self._pin(key, (vector.type, vector.zones))
             return ["dates", form, _bytes(vector.cells), _bytes(vector.present)]
         if isinstance(vector, StructVector):
-            shape, fields = (type(vector), vector.keys), list(map(self._packed, vector.fields))
+            shape = (type(vector), vector.keys)
+            fields = list(map(self._packed, vector.fields))
             return ["structs", self._pin(shape, shape), fields, _bytes(vector.present)]
         if isinstance(vector, ListVector) and len(vector):
             if (table := self._numbers.get(id(vector.table))) is not None:

@@ -42,13 +42,16 @@ class KeyTable:
     __slots__ = ("_budget", "_charged_bytes", "_codec", "_group_bytes", "_values_bytes", "grouper")
 
     def __init__(self, grouper: Grouper, budget: Budget, group_bytes: int = 0) -> None:
-        self.grouper, self._budget, self._group_bytes = grouper, budget, group_bytes
+        self.grouper = grouper
+        self._budget = budget
+        self._group_bytes = group_bytes
         self._codec = ColumnCodec(budget)
         self._charged_bytes = self._values_bytes = 0
 
     def admits(self, new_keys: Sequence[Vector], *, may_stop: bool = False) -> bool:
         """Charge the memory of the newly added groups. Return False if the table must spill."""
-        budget, grouper = self._budget, self.grouper
+        budget = self._budget
+        grouper = self.grouper
         if budget.may_spill:
             loose = [key for key in new_keys if not key.typed and not is_stored_text(key)]
             self._values_bytes += sum(map(self._codec.vector_bytes, loose))
@@ -66,14 +69,16 @@ class KeyTable:
     def close(self) -> None:
         self._codec.close()
         self._budget.release(self._charged_bytes)
-        self.grouper, self._charged_bytes = Grouper(0), 0
+        self.grouper = Grouper(0)
+        self._charged_bytes = 0
 
 
 class DeferredRows:
     """Buffers rows in an external sort, and later groups them by the columns ``keys``."""
 
     def __init__(self, keys: Sequence[str], budget: Budget) -> None:
-        self._keys, self._budget = keys, budget
+        self._keys = keys
+        self._budget = budget
         self._sorter = Sorter(budget, BY_HASH)
         self._known = 0
         # The key columns whose strings have all come from one dictionary. Their codes are hashed
@@ -87,7 +92,8 @@ class DeferredRows:
 
     def add_known(self, keys: Chunk, model: Chunk) -> None:
         """Add a placeholder row for each already known group. ``model`` has the other columns."""
-        rows, columns = np.zeros(keys.length, np.int64), dict(keys.columns)
+        rows = np.zeros(keys.length, np.int64)
+        columns = dict(keys.columns)
         for name in model.columns.keys() - columns.keys():
             filler = model.columns[name].take(rows)
             columns[name] = filler if filler.typed else filler.with_nulls(rows != 0)
@@ -123,7 +129,8 @@ class DeferredRows:
 
     def first_rows_so_far(self, sizes: Iterator[int]) -> Iterator[Chunk]:
         """Yield the first row of each new group. Those groups are known from then on."""
-        given, self._known = self._known, 0
+        given = self._known
+        self._known = 0
         for chunk in self.by_group(only_first=True).drain(sizes):
             cut = int(chunk.columns.pop(ROW).data.searchsorted(given))
             self.add_known(chunk, chunk)
@@ -138,8 +145,10 @@ class DeferredRows:
         found = Sorter(self._budget, BY_ROW)
         for begins, chunk in batches(self._sorter.drain(), HASH):
             if begins:
-                grouper, firsts = Grouper(len(self._keys), keeps_keys=False), np.zeros(0, np.int64)
-            numbers, hashed = chunk.columns[ROW].data, chunk.columns.pop(HASH).data
+                grouper = Grouper(len(self._keys), keeps_keys=False)
+                firsts = np.zeros(0, np.int64)
+            numbers = chunk.columns[ROW].data
+            hashed = chunk.columns.pop(HASH).data
             # A row with a unique hash is a group of its own. The last row is not known to be
             # unique, because the next chunk may continue with its hash.
             repeats = np.append(hashed[1:] == hashed[:-1], True)
@@ -165,7 +174,8 @@ class DistinctRows:
     __slots__ = ("_budget", "_deferred", "_due_rows", "_keys", "_seen", "_table")
 
     def __init__(self, keys: Sequence[str], budget: Budget, wanted: int = 0) -> None:
-        self._keys, self._budget = keys, budget
+        self._keys = keys
+        self._budget = budget
         self._due_rows = wanted
         self._table = KeyTable(Grouper(len(keys), keeps_keys=False), budget, 8 * len(keys))
         self._seen: list[Chunk] = []
@@ -204,7 +214,8 @@ class DistinctRows:
         self._due_rows = max(self._due_rows, 2 * self._deferred.count)
 
     def _new_rows(self, chunk: Chunk) -> Chunk | None:
-        grouper, keys = self._table.grouper, [chunk.columns[name] for name in self._keys]
+        grouper = self._table.grouper
+        keys = [chunk.columns[name] for name in self._keys]
         if len(chunk.columns) == 1 and (first := grouper.first_values(keys)) is not None:
             return Chunk({self._keys[0]: first}, len(first))
         rows = grouper.new_rows(keys, chunk.length)

@@ -16,10 +16,13 @@ from rayft.graph.values.semantics import group_key
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # Hidden columns: the hash of a row's keys, and its place in the input.
-HASH, ROW = "\0hash", "\0row"
-BY_HASH, BY_ROW = ((HASH, False),), ((ROW, False),)
+HASH = "\0hash"
+ROW = "\0row"
+BY_HASH = ((HASH, False),)
+BY_ROW = ((ROW, False),)
 # 2 ** 64 divided by the golden ratio (Knuth, TAOCP 3, section 6.4).
-_FACTOR, _HALF = np.uint64(0x9E3779B97F4A7C15), np.uint64(32)
+_FACTOR = np.uint64(0x9E3779B97F4A7C15)
+_HALF = np.uint64(32)
 
 
 def row_numbers(first: int, count: int) -> Vector:

@@ -45,13 +45,16 @@ def by_hash(chunks: Iterable[Chunk], keys: Sequence[Compiled], execution: Execut
 def joined(left: Sorter, right: Sorter, key_count: int, execution: Execution) -> Iterator[Chunk]:
     """Join two hash-sorted sides, giving the row order of an in-memory join. Closes ``left``."""
     budget = execution.budget
-    found, asking = Sorter(budget, BY_ROW), _Ascending(left.drain())
+    found = Sorter(budget, BY_ROW)
+    asking = _Ascending(left.drain())
     again = Sorter(budget)  # left rows to probe again, as the next right chunk may share their hash
     for held in right.rows():
         last = held.columns[HASH].data.item(-1)
         held, keys = _without_keys(held, key_count)
         del held.columns[ROW]
-        table, earlier, again = JoinTable(keys), again, Sorter(budget)
+        table = JoinTable(keys)
+        earlier = again
+        again = Sorter(budget)
         for chunk in chain(earlier.drain(), asking.up_to(last)):
             tail = (chunk.columns[HASH].data == last).nonzero()[0]
             again.add(chunk.take(tail, len(tail)))
@@ -75,7 +78,8 @@ class _Ascending:
     """A cursor over rows that are sorted by hash, which reads them up to a given hash."""
 
     def __init__(self, chunks: Iterator[Chunk]) -> None:
-        self._rest, self._next = chunks, next(chunks, None)
+        self._rest = chunks
+        self._next = next(chunks, None)
 
     def up_to(self, last: int) -> Iterator[Chunk]:
         while (chunk := self._next) is not None:

@@ -51,7 +51,9 @@ class Sorter:
     """
 
     def __init__(self, budget: Budget, items: SortItems = (), row_bytes: int = 0) -> None:
-        self._budget, self._items, self._row_bytes = budget, items, row_bytes
+        self._budget = budget
+        self._items = items
+        self._row_bytes = row_bytes
         self._codec = ColumnCodec(budget)
         self.held: list[Chunk] = []  # the rows that have not been spilled
         self.count = 0  # the number of rows, including spilled ones
@@ -181,7 +183,8 @@ class Sorter:
     def _shorten(self) -> None:
         """Merge runs into longer ones, until one merge can read them all."""
         while len(runs := self._runs) > _RUNS_MAX:
-            file, starts = self._budget.files.create(), range(0, len(runs), _RUNS_MAX)
+            file = self._budget.files.create()
+            starts = range(0, len(runs), _RUNS_MAX)
             self._runs = [
                 self._written(self._merged(runs[a : a + _RUNS_MAX]), file) for a in starts
             ]
@@ -195,7 +198,8 @@ class Sorter:
                     each.extend(self._read(each.blocks.popleft()))
             counts, bounding = self._candidates(cursors)
             some = [c.rows.slice(0, n) for c, n in zip(cursors, counts, strict=True) if n]
-            found, ends = concat_chunks(some), np.cumsum(counts)
+            found = concat_chunks(some)
+            ends = np.cumsum(counts)
             if len(some) > 1:
                 order = permutation(found, self._items, None, self._budget)
                 if bounding is not None:
@@ -242,7 +246,9 @@ class Sorter:
         """Release the memory and the file. The sorter is then empty, and can be used again."""
         self._drop_held()
         self._codec.close()
-        self._file, self._runs, self.count = None, [], 0
+        self._file = None
+        self._runs = []
+        self.count = 0
 
 
 class _MergeCursor:
@@ -250,7 +256,8 @@ class _MergeCursor:
 
     def __init__(self, run: list[_SortedBlock]) -> None:
         self.blocks = deque(run)
-        self.rows, self.block_rows = Chunk({}, 0), 0
+        self.rows = Chunk({}, 0)
+        self.block_rows = 0
 
     def extend(self, block: Chunk) -> None:
         self.rows = concat_chunks([self.rows, block]) if self.rows.length else block
@@ -279,7 +286,8 @@ def lent(chunks: Iterable[Chunk], budget: Budget) -> Iterator[Chunk]:
 
     Unless the statement has spilled, the charge is capped at the bytes that expressions allocated.
     """
-    codec, counted = ColumnCodec(budget), 0
+    codec = ColumnCodec(budget)
+    counted = 0
     for chunk in chunks:
         holdings = budget.holdings
         yield chunk

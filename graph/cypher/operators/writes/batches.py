@@ -45,7 +45,8 @@ class BatchHistory:
     __slots__ = ("_backoff", "_untried_rows")
 
     def __init__(self) -> None:
-        self._backoff, self._untried_rows = 1, 0
+        self._backoff = 1
+        self._untried_rows = 0
 
     def is_worth_trying(self, rows: int) -> bool:
         """Count a batch of ``rows``, and return whether to try it."""
@@ -64,9 +65,11 @@ def try_batch(
     writer = writer_of(execution)
     if not writer.choose(history.is_worth_trying(rows.length)):
         return None
-    go_back, found = savepoint(execution), None
+    go_back = savepoint(execution)
+    found = None
     with recorded(execution) as log:
-        writer.batch, writer.row_columns = log, []
+        writer.batch = log
+        writer.row_columns = []
         try:
             found = in_batch(write, execution, rows)
         except CorruptionError:
@@ -103,8 +106,10 @@ def in_row_order(execution: Execution, chunks: list[Chunk]) -> list[Chunk]:
 @contextmanager
 def recorded(execution: Execution, log: AccessLog | None = None) -> Iterator[AccessLog]:
     """Record what the block reads of the graph, and refuse its calls with outside effects."""
-    context, writer = execution.context, writer_of(execution)
-    outer, log = writer.calls.batch, log or AccessLog(stored_root(writer.root))
+    context = execution.context
+    writer = writer_of(execution)
+    outer = writer.calls.batch
+    log = log or AccessLog(stored_root(writer.root))
     log.is_closed = False
     writer.calls.batch = log
     context.root = RecordedReads(writer.root, log)
@@ -112,7 +117,9 @@ def recorded(execution: Execution, log: AccessLog | None = None) -> Iterator[Acc
     try:
         yield log
     finally:
-        context.root, writer.calls.batch, log.is_closed = writer.root, outer, True
+        context.root = writer.root
+        writer.calls.batch = outer
+        log.is_closed = True
 
 
 @contextmanager
@@ -121,18 +128,22 @@ def in_turn(execution: Execution) -> Iterator[None]:
 
     Its reads are unknown, so it must be the batch's only write, and the last access.
     """
-    context, writer = execution.context, writer_of(execution)
+    context = execution.context
+    writer = writer_of(execution)
     if (log := writer.batch) is None:
         yield
         return
     if log.has_writes:
         raise log.refuse()
-    view, context.root, writer.batch = context.root, writer.root, None
+    view = context.root
+    context.root = writer.root
+    writer.batch = None
     try:
         with writer.watching(log):
             yield
     finally:
-        context.root, writer.batch = view, log
+        context.root = view
+        writer.batch = log
     log.append(Access(Action.OTHER, "", None))
 
 
@@ -174,8 +185,10 @@ class BatchRows:
         log: AccessLog | None = None,
         columns: Sequence[str] = (),
     ) -> None:
-        writer, self._rows = writer_of(execution), rows
-        self._log, self._columns = log or writer.batch, columns or writer.row_columns
+        writer = writer_of(execution)
+        self._rows = rows
+        self._log = log or writer.batch
+        self._columns = columns or writer.row_columns
         self._entities: dict[str, Entities] = {}
         self._unrecorded = execution.context
         if self._log is not None:
@@ -199,7 +212,8 @@ class BatchRows:
 
     def _own_read(self, variable: str, part: str | EntityPart) -> Context | None:
         """Record a key or part as read by every row, whichever rows the expression selects."""
-        vector, rows = self._rows.columns[variable], self._rows
+        vector = self._rows.columns[variable]
+        rows = self._rows
         if self._log is None or vector.kind not in SPACES:
             return None
         if part is EntityPart.FIXED:

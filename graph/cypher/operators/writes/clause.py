@@ -40,7 +40,8 @@ class WriteOperator(UnaryOperator):
         return None
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        writer, chunks = writer_of(execution), consume(self.input, execution)
+        writer = writer_of(execution)
+        chunks = consume(self.input, execution)
         size = self.rows_max(execution) if writer.batch is None else None
         found: list[Chunk] = []
         with writer.keeping_results() if execution.partition is None else nullcontext():

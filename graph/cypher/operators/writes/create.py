@@ -62,7 +62,8 @@ class RelationshipTemplate(Struct, frozen=True):
         """Add the relationships ``ids`` to ``step``. ``columns`` must include their end nodes."""
         chunk = Chunk(columns, len(ids))
         properties = self.properties.columns(chunk, execution)
-        sources, targets = _end(columns, self, self.source), _end(columns, self, self.target)
+        sources = _end(columns, self, self.source)
+        targets = _end(columns, self, self.target)
         if self.name is None:
             step.create_relationships(ids, self.type, sources, targets, properties)
             return
@@ -146,8 +147,10 @@ class CreateOperator(WriteOperator, kw_only=True):
     blueprint: CreationTemplate
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
-        writer, own = writer_of(execution), BatchRows(execution, rows).reading(execution)
-        step, created = writer.new_step(), []
+        writer = writer_of(execution)
+        own = BatchRows(execution, rows).reading(execution)
+        step = writer.new_step()
+        created = []
         for chunk in slices(rows, execution.chunk_rows):
             execution.budget.check()
             created.append(self.blueprint.build(chunk, own, step))

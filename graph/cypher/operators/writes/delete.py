@@ -27,7 +27,8 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 # for one such operation at a time.
 _STEP_ROWS = 65_536  # randomized: 1..16
 # The memory per id for deduplication, and per entity for deletion.
-_JOINED_BYTES, _DELETED_BYTES = 24, 100
+_JOINED_BYTES = 24
+_DELETED_BYTES = 100
 
 
 class DeleteOperator(WriteOperator, kw_only=True):
@@ -75,7 +76,8 @@ def delete(execution: Execution, nodes: IntArray, relationships: IntArray, detac
 
 
 def _remove(execution: Execution, nodes: IntArray, relationships: IntArray) -> None:
-    context, writer = execution.context, writer_of(execution)
+    context = execution.context
+    writer = writer_of(execution)
     if len(relationships):
         if context.deleted_relationships is None:
             context.deleted_relationships = DeletedRelationships(writer.root)

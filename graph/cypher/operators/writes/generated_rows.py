@@ -42,16 +42,21 @@ class GeneratedRows(Struct, frozen=True):
         ``row_by_row`` runs rows on the operators, where generated code is not used.
         """
         generated = writer_of(execution).run_piece if chunk.length >= _ROWS_MIN else None
-        start, size, skipped = 0, _ROWS_MAX, _ROWS_MIN
+        start = 0
+        size = _ROWS_MAX
+        skipped = _ROWS_MIN
         while start < chunk.length:
             piece = chunk.slice(start, start + size)
             found = None if generated is None else generated(self, execution, piece)
             if found is not None:
-                start, size, skipped = start + size, min(2 * size, _ROWS_MAX), _ROWS_MIN
+                start = start + size
+                size = min(2 * size, _ROWS_MAX)
+                skipped = _ROWS_MIN
                 if found.length:
                     yield found
                 continue
             if size == _ROWS_MIN:  # the operators take twice as many rows after each failure
                 yield from row_by_row(execution, chunk.slice(start, start + skipped))
-                start, skipped = start + skipped, 2 * skipped
+                start = start + skipped
+                skipped = 2 * skipped
             size = _ROWS_MIN

@@ -89,7 +89,8 @@ class KeptResults:
         self, key: Hashable, execution: Execution, step: Operator, row: Chunk, names: Sequence[str]
     ) -> None:
         """Keep the columns ``names`` of ``step`` for ``row``. An error is left to the plain run."""
-        writer, budget = writer_of(execution), execution.budget
+        writer = writer_of(execution)
+        budget = execution.budget
         alone = Execution(execution.context, budget, row, execution.chunk_rows, writer)
         release = budget.savepoint()
         with recorded(execution, None if self.watch is None else self.watch.log) as log:

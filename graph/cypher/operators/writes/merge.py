@@ -138,7 +138,8 @@ class MergeOperator(WriteOperator, kw_only=True):
 
     def _searches(self, values: _Values) -> Iterator[Access]:
         """Yield the reads that decide whether a row finds the pattern."""
-        nodes, relationships = self.blueprint.nodes, self.blueprint.relationships
+        nodes = self.blueprint.nodes
+        relationships = self.blueprint.relationships
         for node, wanted in zip(nodes, values, strict=False):
             for label in node.labels or (None,):
                 yield from searches_for(NODE, label, wanted.columns)
@@ -155,7 +156,8 @@ class MergeOperator(WriteOperator, kw_only=True):
         Many rows go in parts, since each makes several Python objects, and freeing those blocks
         other threads. Without an index they do not, since each part would scan the whole label.
         """
-        size, root = execution.chunk_rows, execution.context.root
+        size = execution.chunk_rows
+        root = execution.context.root
         if self.plan.fast == "node":
             labels = self.blueprint.nodes[0].labels
             size = size if index_for(root, labels, values[0].columns) else sys.maxsize
@@ -191,7 +193,8 @@ class MergeOperator(WriteOperator, kw_only=True):
         first = next(iter(steps_of(self.plan.match)), None)  # a plan in stages has no steps
         if not isinstance(first, p.Expand) or self.plan.bound != (first.source,):
             return self._matches(execution, rows, values)
-        node, link = self.blueprint.nodes[0], self.blueprint.relationships[0]
+        node = self.blueprint.nodes[0]
+        link = self.blueprint.relationships[0]
         hubs = _bound_end(rows, first.source)
         way = DIRECTIONS[first.direction], link.type
         if not shares_hubs(execution.context.root, hubs, *way):
@@ -208,7 +211,8 @@ class MergeOperator(WriteOperator, kw_only=True):
         # A row could match the new node of a row whose labels include its own.
         if len({*map(len, groups)}) > 1 or len({*map(frozenset, groups)}) < len(groups):
             raise OutOfOrderError
-        numbers, pairs = np.empty(rows.length, np.int64), []
+        numbers = np.empty(rows.length, np.int64)
+        pairs = []
         for number, (labels, some) in enumerate(groups.items()):
             execution.budget.check()
             numbers[some] = number
@@ -218,7 +222,8 @@ class MergeOperator(WriteOperator, kw_only=True):
         return places, {node.variable: ids}, [Vector(Kind.INT, numbers)]
 
     def _relationships(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:
-        new, keys = self.blueprint.relationships[0], []
+        new = self.blueprint.relationships[0]
+        keys = []
         ends = _bound_end(rows, new.source), _bound_end(rows, new.target)
         types: str | list[str] = new.type
         if new.name is not None:

@@ -53,7 +53,8 @@ def matching_nodes(
     execution: Execution, labels: tuple[str, ...], wanted: Chunk
 ) -> tuple[IntArray, IntArray]:
     """Return the (rows, ids) of the nodes with ``labels`` and a row's values as properties."""
-    root, columns = execution.context.root, wanted.columns
+    root = execution.context.root
+    columns = wanted.columns
     if (pairs := _in_exact_index(root, labels, columns)) is not None:
         return pairs
     keys = row_keys(columns, wanted.length)
@@ -99,7 +100,8 @@ def _in_exact_index(
     for label in labels:
         if label != index[0]:
             has_label = root.has_label(ids, label)
-            rows, ids = rows[has_label], ids[has_label]
+            rows = rows[has_label]
+            ids = ids[has_label]
     return rows, ids
 
 
@@ -139,7 +141,8 @@ def matching_neighbours(
 
     ``way`` is a direction and a type. ``wanted`` has the neighbour's and the relationship's values.
     """
-    root, hubs = execution.context.root, distinct(nodes)
+    root = execution.context.root
+    hubs = distinct(nodes)
     of_node, of_link = (each.columns for each in wanted)
     asked = map(value_keys, (*of_node.values(), *of_link.values()))
     keys = [*zip(nodes.tolist(), *asked, strict=True)]
@@ -177,7 +180,8 @@ def matching_relationships(
         between = relationships_between(root, *ends, direction, (types,))
     else:
         between = _named_between(root, *ends, direction, types)
-    found_rows, found_ids = [_NO_IDS], [_NO_IDS]
+    found_rows = [_NO_IDS]
+    found_ids = [_NO_IDS]
     for rows, ids in between:
         execution.budget.check()
         same = np.ones(len(ids), np.bool_)

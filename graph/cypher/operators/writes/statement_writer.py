@@ -171,9 +171,11 @@ class StatementWriter:
 
     def _rewrites(self, step: SetNodeProperty | SetRelationshipProperty) -> bool:
         """Whether a step stores only the values that its batch has searched by."""
-        space, read = NODE, self.root.node_property
+        space = NODE
+        read = self.root.node_property
         if isinstance(step, SetRelationshipProperty):
-            space, read = RELATIONSHIP, self.root.relationship_property
+            space = RELATIONSHIP
+            read = self.root.relationship_property
         if self.batch is None or not self.batch.is_searched(space, step.key):
             return False
         return bool(are_identical(read(step.ids, step.key), step.values).all())
@@ -220,12 +222,16 @@ class StatementWriter:
             except ConstraintError:
                 self.root.go_back_to(root)
                 raise
-            self._last_unique, stored_root(self.root).has_duplicates = None, False
+            self._last_unique = None
+            stored_root(self.root).has_duplicates = False
 
     def savepoint(self) -> Callable[[], None]:
         """Return a function that takes back the steps that are applied from now on."""
-        root, whole = self.root.fork(), self.write_set
-        steps, merged, last_unique = len(whole.steps), len(whole.merged), self._last_unique
+        root = self.root.fork()
+        whole = self.write_set
+        steps = len(whole.steps)
+        merged = len(whole.merged)
+        last_unique = self._last_unique
         counters = astuple(self.counters)
         forget_merges = self.survivors.savepoint()
 

@@ -48,7 +48,8 @@ class WritingApplyOperator(WriteOperator, kw_only=True):
         return None if self.is_clause else execution.chunk_rows
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
-        row, writer = self.shape.row, writer_of(execution)
+        row = self.shape.row
+        writer = writer_of(execution)
         if writer.batch is not None:
             writer.row_columns.append(row)
         if self.shape.unit:

@@ -67,14 +67,16 @@ class UpdateOperator(WriteOperator, kw_only=True):
     gives_rows: bool = False
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
-        writer, batch = writer_of(execution), BatchRows(execution, rows)
+        writer = writer_of(execution)
+        batch = BatchRows(execution, rows)
         own = batch.reading(execution)
         for group in self.groups:
             subject = group.subject.evaluate(rows, own.context)
             steps = group.steps if writer.batch is None else _in_waves(group, own, rows)
             for kind, places, ids in _subjects(subject):
                 part = rows if places is None else rows.take(places, len(places))
-                pending, entities = writer.new_step(), batch.entities(ids, part)
+                pending = writer.new_step()
+                entities = batch.entities(ids, part)
                 if writer.batch is not None and group.steps[0].action == "replace":
                     writer.batch.add(Access(Action.READ, SPACES[kind], None, entities))
                 for step in steps:

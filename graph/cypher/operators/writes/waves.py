@@ -32,7 +32,8 @@ class _LastWave:
     """Answers reads of the assigned properties, for the entities ``ids``, which are ascending."""
 
     def __init__(self, ids: IntArray, values: Mapping[str, Vector]) -> None:
-        self.ids, self.values = ids, values
+        self.ids = ids
+        self.values = values
 
     def node_property(self, ids: IntArray, key: str) -> Vector:
         return self.values[key].take(self.ids.searchsorted(ids))
@@ -44,13 +45,16 @@ def values_in_waves(
     execution: Execution, rows: Chunk, variable: str, values: Mapping[str, Compiled]
 ) -> dict[str, Vector] | None:
     """Evaluate the new ``values`` of the properties of ``variable``; None if waves do not help."""
-    subject, context, writer = rows.columns[variable], execution.context, writer_of(execution)
+    subject = rows.columns[variable]
+    context = execution.context
+    writer = writer_of(execution)
     own_read = context.own_read
     if own_read is None or subject.kind not in (Kind.NODE, Kind.RELATIONSHIP):
         return None
     if subject.null_mask().any() or not (waves := _waves(subject.data)):
         return None
-    root, ids = writer.root, subject.data[waves[0]]
+    root = writer.root
+    ids = subject.data[waves[0]]
     alive = root.nodes_alive if subject.kind is Kind.NODE else root.relationships_alive
     if writer.may_meet_deleted and not alive(ids).all():
         return None
@@ -61,7 +65,8 @@ def values_in_waves(
     def own_or_last(name: str, key: str | EntityPart) -> Context | None:
         return from_last if name == variable and key in values else own_read(name, key)
 
-    context, results = replace(context, own_read=own_or_last), []
+    context = replace(context, own_read=own_or_last)
+    results = []
     for places in waves:
         execution.budget.check()
         wave = rows.take(places, len(places))
@@ -78,7 +83,8 @@ def named_values_in_waves(
     execution: Execution, rows: Chunk, subject: Vector, name: Compiled, value: Compiled
 ) -> Vector | None:
     """Like ``values_in_waves`` for ``SET n[name] = value``. Each key of an entity has its waves."""
-    context, root = execution.context, writer_of(execution).root
+    context = execution.context
+    root = writer_of(execution).root
     if subject.kind not in (Kind.NODE, Kind.RELATIONSHIP) or subject.null_mask().any():
         return None
     alive = root.nodes_alive if subject.kind is Kind.NODE else root.relationships_alive

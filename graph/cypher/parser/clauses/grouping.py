@@ -37,7 +37,8 @@ def grouped[Projecting: (With, Return)](
 
     Raises ``CypherSyntaxError`` if a column is neither an aggregate nor computed from the keys.
     """
-    projection, items = clause.projection, clause.projection.items
+    projection = clause.projection
+    items = clause.projection.items
     totals = tuple(replace(item, aliased=True) for item in items if aggregates(item.expression))
     plain = {item.expression for item in items if not aggregates(item.expression)}
     keys = plain
@@ -61,7 +62,8 @@ def _after[Projecting: (With, Return)](
     parser: Parser, clause: Projecting, columns: Mapping[Expression, Variable], at: int
 ) -> Projecting:
     """Rewrite a clause to read precomputed columns in place of their expressions."""
-    projection, known = clause.projection, {column.name for column in columns.values()}
+    projection = clause.projection
+    known = {column.name for column in columns.values()}
     items = []
     for item in projection.items:
         left = substitute(item.expression, columns)

@@ -21,7 +21,8 @@ from dataclasses import replace
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.syntax.trees import substitute
 
-_NODE, _RELATIONSHIP = "apoc.merge.node", "apoc.merge.relationship"
+_NODE = "apoc.merge.node"
+_RELATIONSHIP = "apoc.merge.relationship"
 # ``_MEMGRAPH`` maps Memgraph's procedure names to APOC's. ``_CALLS`` maps each procedure to its
 # output column and its minimum and maximum number of arguments.
 _MEMGRAPH = {"merge.node": _NODE, "merge.relationship": _RELATIONSHIP}
@@ -34,7 +35,8 @@ def read_merge(call: s.CallProcedure) -> s.CallProcedure | s.Merge:
     if kind not in _CALLS:
         return call
     column, least, most = _CALLS[kind]
-    arguments, yields = call.arguments or (), call.yields or ()
+    arguments = call.arguments or ()
+    yields = call.yields or ()
     identity = arguments[1 if kind == _NODE else 2] if least <= len(arguments) <= most else None
     plain = len(yields) < 2 and all(name == column for name, _ in yields) and call.where is None
     if not isinstance(identity, s.MapLiteral) or not plain or call.all_columns:

@@ -102,7 +102,8 @@ def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
     elif not (parser.accept_word("AMONG") and parser.accept_word("MATCHES")):
         parser.fail("IN", "AMONG MATCHES")
     name, arguments = _brackets(parser, variable, entity, is_among)
-    yields, score = [(entity, variable)], None
+    yields = [(entity, variable)]
+    score = None
     if parser.accept_word("SCORE"):
         parser.expect("AS")
         score = parser.record_variable(parser.any_name("a variable"))
@@ -298,15 +299,23 @@ def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Express
     operator = ""
     value: Expression = Literal(None)
     if isinstance(where, Property):
-        key, operator, value = _key(variable, where), "=", Literal(True)
+        key = _key(variable, where)
+        operator = "="
+        value = Literal(True)
     elif isinstance(where, Unary) and where.operator == "NOT":
-        key, operator, value = _key(variable, where.operand), "=", Literal(False)
+        key = _key(variable, where.operand)
+        operator = "="
+        value = Literal(False)
     elif isinstance(where, IsNull):
-        key, operator = _key(variable, where.operand), "IS NOT NULL" if where.negated else "IS NULL"
+        key = _key(variable, where.operand)
+        operator = "IS NOT NULL" if where.negated else "IS NULL"
     elif isinstance(where, Binary) and where.operator in ("=", "<", "<=", ">", ">=", "IN"):
-        key, operator, value = _key(variable, where.left), where.operator, where.right
+        key = _key(variable, where.left)
+        operator = where.operator
+        value = where.right
         if key is None and operator != "IN":
-            key, value = _key(variable, where.right), where.left
+            key = _key(variable, where.right)
+            value = where.left
             operator = MIRRORED_OPERATORS[operator]
     if key is None:
         parser.error(

@@ -21,7 +21,8 @@ def read_use(parser: Parser) -> None:
     Raises ``CypherSyntaxError`` if the clause names a database other than the default one, and is
     not being collected in ``parser.uses``.
     """
-    begin, at = parser.at, parser.at + 1
+    begin = parser.at
+    at = parser.at + 1
     if parser.kinds[begin] != "USE" or _is_command(parser, at):
         return
     parser.at = at

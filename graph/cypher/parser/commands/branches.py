@@ -42,7 +42,8 @@ def _name(reader: CommandReader, condition: str) -> tuple[c.Text, c.Text | None,
 
     ``condition`` is a phrase such as IF EXISTS, and may come before or after the parent.
     """
-    name, has_condition = reader.dashed_name(), reader.accept(condition)
+    name = reader.dashed_name()
+    has_condition = reader.accept(condition)
     return name, _parent(reader), has_condition or reader.accept(condition)
 
 
@@ -58,7 +59,8 @@ def _create(reader: CommandReader) -> c.Action:
 
 
 def _merge(reader: CommandReader) -> c.Action:
-    name, parent = reader.dashed_name(), _parent(reader, "INTO")
+    name = reader.dashed_name()
+    parent = _parent(reader, "INTO")
     state = reader.text() if reader.accept("AT STATE") else None
     return c.MergeBranch(name, parent, _winner(reader), state)
 

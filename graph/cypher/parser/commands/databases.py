@@ -100,7 +100,8 @@ def _start_or_stop(reader: CommandReader) -> c.Action:
 
 
 def _drop(reader: CommandReader) -> c.Action:
-    name, if_exists = reader.dashed_name(), reader.accept("IF EXISTS")
+    name = reader.dashed_name()
+    if_exists = reader.accept("IF EXISTS")
     with_aliases = not reader.accept("RESTRICT") and reader.accept("CASCADE")
     if with_aliases:
         reader.expect("ALIASES", "ALIAS")
@@ -180,7 +181,8 @@ def _create_alias(reader: CommandReader) -> c.Action:
 
 
 def _alter_alias(reader: CommandReader) -> c.Action:
-    name, if_exists = reader.dashed_name(), reader.accept("IF EXISTS")
+    name = reader.dashed_name()
+    if_exists = reader.accept("IF EXISTS")
     reader.expect("SET DATABASE TARGET")
     return c.AlterAlias(name, _target(reader), if_exists)
 

@@ -68,7 +68,8 @@ def _keywords(words: Sequence[str]) -> Keywords:
 
 def read_command(parser: Parser, mode: Mode) -> Command | None:
     """Parse a command if one is next."""
-    begin, tokens = parser.at, parser.tokens
+    begin = parser.at
+    tokens = parser.tokens
     while parser.accept(";"):
         read_use(parser)
         parser.partial = not parser.after_use
@@ -146,7 +147,9 @@ def opening(text: str) -> Opening:
 
 def _opening(text: str) -> Opening:
     tokens = _tokens(text)
-    words, explained, version = list(islice(tokens, 3)), False, ""
+    words = list(islice(tokens, 3))
+    explained = False
+    version = ""
     profiled = False
     while skipped := _prefix_length(words):
         explained = explained or words[0] == "EXPLAIN"

@@ -156,7 +156,8 @@ def _name(reader: CommandReader) -> Text:
 
 
 def _set_roles(reader: CommandReader) -> Action:
-    user, roles = _name(reader), tuple[Text, ...]()
+    user = _name(reader)
+    roles = tuple[Text, ...]()
     if reader.keywords[0] == "SET":
         reader.expect("TO")
         roles = reader.list_of(reader.identifier)
@@ -179,7 +180,8 @@ def _show_roles(reader: CommandReader) -> Action:
 def _show_privileges(reader: CommandReader) -> Action:
     if reader.accept("CURRENT USER"):
         unsupported("FOR CURRENT USER", "Write SHOW USER PRIVILEGES")
-    kind, name = _kind(reader), reader.identifier()
+    kind = _kind(reader)
+    name = reader.identifier()
     if reader.accept("ON"):
         unsupported(
             "SHOW PRIVILEGES ... ON", "Leave it out; SHOW DATABASE PRIVILEGES lists the databases"

@@ -87,7 +87,8 @@ class CommandReader:
 
     def accept(self, words: str) -> bool:
         """Consume the space-separated ``words`` if all are next, and return whether they were."""
-        parser, wanted = self.parser, words.split()
+        parser = self.parser
+        wanted = words.split()
         if any(word_at(parser.tokens, at) != word for at, word in enumerate(wanted, parser.at)):
             return False
         parser.at += len(wanted)
@@ -183,7 +184,8 @@ class CommandReader:
         """Parse an optional YIELD, WHERE and RETURN. Errors name the command as ``SHOW what``."""
         if not self.next_is(*_SELECTION):
             return None
-        parser, begin = self.parser, self.parser.at
+        parser = self.parser
+        begin = self.parser.at
         selection = read_selection(parser, what, Mode.RUN, self._yielded)
         self._yielded += [variable for _, variable in selection.yields or ()]
         kinds = parser.kinds[begin : parser.at]

@@ -94,7 +94,8 @@ def _create(reader: CommandReader) -> Action:
 
 
 def _rename(reader: CommandReader) -> Action:
-    name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
+    name = reader.identifier()
+    if_exists = reader.accept("IF EXISTS")
     reader.expect("TO")
     return RenameRole(name, reader.identifier(), if_exists)
 
@@ -178,7 +179,8 @@ def _pattern(reader: CommandReader) -> str:
 
     A name with the wildcard ``?`` must be written in backquotes.
     """
-    parser, begin = reader.parser, reader.parser.at
+    parser = reader.parser
+    begin = reader.parser.at
     while parser.kinds[parser.at] in _IN_PATTERNS and (
         parser.at == begin or parser.starts[parser.at] == parser.ends[parser.at - 1]
     ):

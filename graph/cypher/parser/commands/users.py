@@ -57,7 +57,8 @@ def _plain_password(reader: CommandReader) -> c.Text:
 
 
 def _alter(reader: CommandReader) -> c.Action:
-    name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
+    name = reader.identifier()
+    if_exists = reader.accept("IF EXISTS")
     if not reader.accept("REMOVE HOME DATABASE"):
         return c.AlterUser(name, _settings(reader), if_exists)
     settings = _settings(reader) if reader.next_is("SET") else c.UserSettings()
@@ -126,7 +127,8 @@ def _set_password(reader: CommandReader) -> c.Action:
 
 
 def _rename(reader: CommandReader) -> c.Action:
-    name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
+    name = reader.identifier()
+    if_exists = reader.accept("IF EXISTS")
     reader.expect("TO")
     return c.RenameUser(name, reader.identifier(), if_exists)
 

@@ -121,7 +121,8 @@ def _trim(parser: ExpressionParser, position: int) -> Expression:
     else:
         subject = parser.climb(1)
         if parser.accept_any("FROM"):
-            character, subject = subject, parser.climb(1)
+            character = subject
+            subject = parser.climb(1)
         elif side:
             parser.fail("FROM")
     if not parser.accept(")"):

@@ -72,7 +72,8 @@ def _entry(parser: ExpressionParser) -> tuple[s.Expression, s.Expression]:
     at = parser.at
     while parser.kinds[at] not in (":", "}", "EOF"):
         at = parser.brackets.close.get(at, at) + 1
-    before, parser.colon = parser.colon, at
+    before = parser.colon
+    parser.colon = at
     key = parser.climb(1)
     parser.colon = before
     parser.expect(":")

@@ -94,7 +94,8 @@ class ExpressionParser(OperatorParser):
         return expression
 
     def _variable(self, at: int) -> s.Expression:
-        name, position = self.values[at], self.starts[at]
+        name = self.values[at]
+        position = self.starts[at]
         number = NUMBER_NAMES.get(name.upper())
         hides = name in self.number_names and (self.asked != "25" or self.kinds[at + 1] == "{")
         if number is None or hides or self.tokens.text[position] == "`":
@@ -298,7 +299,8 @@ class ExpressionParser(OperatorParser):
         if not self.accept(word):
             return None
         bar = self.brackets.bar.get(opens) if word == "WHERE" else None
-        separator, self.separator = self.separator, bar
+        separator = self.separator
+        self.separator = bar
         part = self.climb(1)
         self.separator = separator
         return part

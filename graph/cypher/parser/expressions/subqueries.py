@@ -97,7 +97,9 @@ def _subquery(
         query = parser.query()
         match = _lone_match(query)
         if match is not None:
-            patterns, where, query = match.patterns, match.where, None
+            patterns = match.patterns
+            where = match.where
+            query = None
     else:
         patterns = parser.matched()
         where = parser.climb(1) if parser.accept("WHERE") else None

@@ -54,7 +54,9 @@ def node_access(wanted: Conditions, labels: Set[str], statistics: Statistics) ->
 
 
 def _by_labels(wanted: Conditions, labels: Set[str], statistics: Statistics) -> AccessPath:
-    variable, paths, scans = wanted.variable, [*_by_id(wanted)], []
+    variable = wanted.variable
+    paths = [*_by_id(wanted)]
+    scans = []
     for label in sorted(labels):
         alone = s.HasLabels(s.Variable(variable), (label,))
         tests = tuple(test for test in wanted.tests if test == alone)
@@ -96,14 +98,16 @@ def either_end(
     edge: Edge, graph: PatternGraph, bound: Set[str], estimates: Estimates
 ) -> AccessPath | None:
     """The access path to a relationship for an OR over its ends: ``a.id = 1 OR b.id = 1``."""
-    name, ends = edge.variable, edge.ends
+    name = edge.variable
+    ends = edge.ends
     tests = [each.expression for each in graph.predicates if each.variables.issuperset(ends)]
     if edge.many or edge.searched or ends[0] == ends[1] or not bound.isdisjoint(ends) or not tests:
         return None
 
     def from_end(end: str, given: list[s.Expression]) -> AccessPath:
         start = node_access(Conditions(end, given, bound), graph.labels[end], estimates.statistics)
-        rows, nodes = start.rows * estimates.fan_out(edge, end), start.on(p.Argument())
+        rows = start.rows * estimates.fan_out(edge, end)
+        nodes = start.on(p.Argument())
         step = p.Expand(nodes, end, name, None, edge.types, edge.direction_from(end), rows=rows)
         return AccessPath(name, rows, start.seek, (), p.Distinct(step, (name,)), RELATIONSHIP)
 
@@ -118,14 +122,17 @@ def _by_id(wanted: Conditions) -> Iterator[AccessPath]:
     for subject, key, operator, value, test in wanted.comparisons:
         if key is not None or operator not in ("=", "IN"):
             continue
-        own, entity = s.Variable(wanted.variable), wanted.entity
-        many, is_id = operator == "IN", subject == call("id", own)
+        own = s.Variable(wanted.variable)
+        entity = wanted.entity
+        many = operator == "IN"
+        is_id = subject == call("id", own)
         rows = IN_ROWS if many else 1.0 if subject == own else 0.9
         if subject == own:
             member = s.Variable(f"{p.HIDDEN}member")
             fits = s.IsTyped(member, s.ValueType((s.TypeName(entity.upper()),)), False)
             source = members_of(value) if many else s.ListLiteral((value,))
-            value, many = s.ListComprehension(member.name, source, fits, call("id", member)), True
+            value = s.ListComprehension(member.name, source, fits, call("id", member))
+            many = True
         elif not is_id and subject != call("elementid", own):
             continue
         seek = p.IdSeek(p.Argument(), own.name, value, many, entity)

@@ -43,7 +43,10 @@ class Conditions:
     def __init__(
         self, variable: str, tests: Sequence[s.Expression], known: Set[str], entity: str = NODE
     ) -> None:
-        self.variable, self.tests, self.known, self.entity = variable, tests, known, entity
+        self.variable = variable
+        self.tests = tests
+        self.known = known
+        self.entity = entity
         self.comparisons = [
             Compared(left, property_of(variable, left), operator, right, link)
             for test in tests

@@ -38,7 +38,8 @@ def union_of(parts: Sequence[AccessPath], *implied: Expression) -> AccessPath:
     row = f"{HIDDEN}row{first.variable}{sum(len(walk(leaf)) for leaf in leaves)}"
     union = AccessUnion(Argument(), first.variable, leaves, row, first.entity)
     consumed = tuple(test for test in first.consumed if all(part.answers(test) for part in parts))
-    rows, seek = sum(part.rows for part in parts), all(part.seek for part in parts)
+    rows = sum(part.rows for part in parts)
+    seek = all(part.seek for part in parts)
     implied += tuple(test for part in parts for test in (*part.consumed, *part.implied))
     return AccessPath(first.variable, rows, seek, consumed, union, first.entity, implied)
 

@@ -165,7 +165,9 @@ class _IndexCandidate(NamedTuple):
 
         They use equalities on the leading keys, and then a range or an IN list on the next key.
         """
-        wanted, index, keys = self.wanted, self.used, self.used.keys
+        wanted = self.wanted
+        index = self.used
+        keys = self.used.keys
         part = wanted.range(keys)
         length = len(part.equal)
         tests = [wanted.equal[key].test for key in keys[:length]]
@@ -183,7 +185,8 @@ class _IndexCandidate(NamedTuple):
             return
         bounds = tuple(each.test for each in wanted.bounds(keys[length]))
         if part.prefix is not None and len(keys) == 1:
-            tests, bounds = [*bounds], ()
+            tests = [*bounds]
+            bounds = ()
         if part.given:
             scan = wanted.index_range(p.Argument(), self.label, keys)
             path = self._path(scan, self._range_rows(part), *tests, implied=bounds)
@@ -206,7 +209,8 @@ class _IndexCandidate(NamedTuple):
 
     def _range_rows(self, part: p.KeyRange) -> float:
         """Estimate the index entries in a range, using the values of its bounds if known."""
-        index, length = self.used, len(part.equal)
+        index = self.used
+        length = len(part.equal)
         bounds = len(part.given) - length
         counted = None
         if bounds and max(index.size, self.statistics.relationships) >= _COUNTED_ENTRIES_MIN:
@@ -231,7 +235,8 @@ class _IndexCandidate(NamedTuple):
             rows = rows or self._list_rows(listed, max(self.used.rows_of(), 1.0))
             yield self._path(step, rows, listed.test)
             return
-        name, wanted = f"{p.HIDDEN}{self.wanted.variable}.{key}", copy(self.wanted)
+        name = f"{p.HIDDEN}{self.wanted.variable}.{key}"
+        wanted = copy(self.wanted)
         wanted.equal = {**wanted.equal, key: listed._replace(value=s.Variable(name))}
         members = p.Unwind(p.Argument(), members_of(listed.value), name, rows=IN_ROWS)
         *_, each = self._replace(wanted=wanted).by_range()
@@ -239,14 +244,17 @@ class _IndexCandidate(NamedTuple):
 
     def _list_rows(self, listed: Compared, member_rows: float) -> float:
         """Estimate the index entries that match ``key IN list``, at ``member_rows`` per member."""
-        rows, size = IN_ROWS * member_rows, self.used.size
+        rows = IN_ROWS * member_rows
+        size = self.used.size
         if size < _COUNTED_ENTRIES_MIN:
             return rows
         return max(rows, min(list_length(listed.value, self.statistics) * member_rows, size))
 
     def by_search(self) -> Iterator[AccessPath]:
         """Yield the access paths through a text or point index."""
-        wanted, index, key = self.wanted, self.used, self.used.keys[0]
+        wanted = self.wanted
+        index = self.used
+        key = self.used.keys[0]
         if index.kind == "text":
             for each in wanted.on(key, *_SEARCHES):
                 yield self._path(self._search(each), self._search_rows(each) * _WIDER, each.test)
@@ -262,7 +270,8 @@ class _IndexCandidate(NamedTuple):
     def _search_rows(self, compared: Compared) -> float:
         if compared.operator == "STARTS_WITH":
             return self._range_rows(p.KeyRange(prefix=compared.value))
-        size, probe = self.used.size, sample_probe(self.wanted.entity, self.label, compared.test)
+        size = self.used.size
+        probe = sample_probe(self.wanted.entity, self.label, compared.test)
         sampled = self.statistics.measure(probe) if probe and size >= _COUNTED_ENTRIES_MIN else None
         return max(sampled or size * _SEARCHES[compared.operator], 1.0)
 

@@ -39,7 +39,8 @@ def pipeline_of(
     ``imported`` are the given variables that a subquery imports from its outer query.
     """
     operators: list[LogicalOperator] = []
-    bound, columns = set(given), None
+    bound = set(given)
+    columns = None
     for clause in clauses:
         match clause:
             case s.Match(patterns, where, optional):

@@ -82,7 +82,8 @@ def inline_constants(plan: _Plan) -> _Plan:
 
     ``WITH $a AS x MATCH (n) WHERE n.k > x`` becomes ``WITH $a AS x MATCH (n) WHERE n.k > $a``.
     """
-    result, constants = [*plan], dict[str, s.Expression]()
+    result = [*plan]
+    constants = dict[str, s.Expression]()
     joins = [at for at, operator in enumerate(plan) if isinstance(operator, PatternJoin)]
     for at, operator in enumerate(plan[: joins[-1] + 1] if joins else ()):
         match operator:

@@ -87,7 +87,8 @@ class PatternJoin(LogicalOperator):
         if descendants(self.patterns).count(parts[0]) > 1:  # a subquery has the same element
             return self
         bare = replaced(self.patterns, {parts[0]: replace(parts[0], variable=None)})
-        patterns, binds = tuple(map(unrolled, bare)), self.binds - {name}
+        patterns = tuple(map(unrolled, bare))
+        binds = self.binds - {name}
         found = join_with(patterns, self.predicates, binds, optional=self.optional)
         return self if name in found.reads else found
 
@@ -109,7 +110,8 @@ class RecursiveJoin(PatternJoin):
         if len(recursive) != 1:
             return []
         at = recursive[0]
-        before, after = self.patterns[:at], self.patterns[at + 1 :]
+        before = self.patterns[:at]
+        after = self.patterns[at + 1 :]
         paths = each_length(self.patterns[at])
         return [join_with((*before, path, *after), self.predicates, self.binds) for path in paths]
 

@@ -60,7 +60,8 @@ class _Pruner:
     def __init__(self, plan: _Plan, needed: Names, types: Types) -> None:
         self._earlier = [*plan]
         self._later: _Plan = []
-        self._needed, self._types = needed, types
+        self._needed = needed
+        self._types = types
 
     def run(self) -> _Plan:
         while self._earlier:
@@ -139,7 +140,8 @@ class _Pruner:
         Returns those aggregates, or () if the list itself is still needed.
         """
         columns: dict[s.Expression, str] = {}
-        later, has_written = [*self._later], False
+        later = [*self._later]
+        has_written = False
         for at, operator in enumerate(later):
             has_written = has_written or operator.has_effects
             if name not in operator.reads:

@@ -297,12 +297,14 @@ def _with_ends_narrowed(
     """
     if not isinstance(search, RecursiveJoin) or search.optional or not search.selected_path:
         return search
-    selected, tests = search.selected_path, search.predicates
+    selected = search.selected_path
+    tests = search.predicates
     ends = selected.nodes[0], selected.nodes[-1]
     unknown = {end.variable for end in ends if end.properties is None}
     inside = free_variables(search.patterns) - {end.variable for end in ends} | {selected.variable}
     for path in join.patterns:
-        names, own_types = free_variables(path), pattern_types((path,))
+        names = free_variables(path)
+        own_types = pattern_types((path,))
         is_fixed = path.singles and not any(step.hops for step in path.singles)
         if not is_fixed or not names & unknown or names & inside or not names <= own_types.keys():
             continue

@@ -171,7 +171,8 @@ class Estimates(Struct):
         found = [0.0]
         for value, _ in equal_sides(equality):
             for label in self.labels.get(name := subject_of(value) or "", ()):
-                keys, indexes = (property_of(name, value),), self.statistics.indexes("node", label)
+                keys = (property_of(name, value),)
+                indexes = self.statistics.indexes("node", label)
                 found += [index.distinct for index in indexes if index.keys == keys]
         return max(found)
 

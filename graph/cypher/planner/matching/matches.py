@@ -53,7 +53,9 @@ def _with_guards_kept(
     ``of_rows`` read the input rows, and so run afterwards. They may guard a later node test against
     errors, so that test runs under ``TRY`` in the search, and again afterwards.
     """
-    types, own, later = pattern_types(clause.patterns), list[Expression](), list[Expression]()
+    types = pattern_types(clause.patterns)
+    own = list[Expression]()
+    later = list[Expression]()
     for test in conjuncts(clause.where):
         is_of_nodes = all(types.get(name) == NODE for name in free_variables(test))
         if test in of_rows:

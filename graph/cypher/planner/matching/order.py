@@ -47,7 +47,8 @@ def best_order(
             after = bound | {target, edge.variable, *(other.variable for other in closed)}
             way = estimates.reached_over(edge, source, reached)
             made = rows * estimates.fan_out(edge, source, reached)
-            spent, left = cost + rows + made, made
+            spent = cost + rows + made
+            left = made
             for predicate in graph.predicates:
                 if predicate.variables <= after and not predicate.variables <= bound:
                     left *= estimates.share(predicate.expression, way)

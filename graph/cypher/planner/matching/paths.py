@@ -99,7 +99,8 @@ def plan_selected(
     # An error may only be raised for end nodes that have a path. So predicates that can fail run
     # under TRY before the search, and again after it.
     again = [test for test in alone if _is_postponed(test, types)]
-    alone, rest = [s.Unary("TRY", test) if test in again else test for test in alone], again + rest
+    alone = [s.Unary("TRY", test) if test in again else test for test in alone]
+    rest = again + rest
     finding = tuple(s.PathPattern(None, (end,), ()) for end in (first, last))
     if ends[0] != ends[1] and _has_open_end(path, where, scope):
         finding = (s.PathPattern(None, (first, last), (any_steps(path),), shortest="one"),)
@@ -108,16 +109,21 @@ def plan_selected(
     between = replace(path, nodes=tuple(nodes))
     if is_one_search(path):
         return context.plan_pattern(context, plan, (between,), all_of(rest), scope)
-    name, row = path.variable or context.fresh("p"), context.fresh("row")
-    between, seen = replace(between, variable=name, selector=None, where=None), {**scope, row: None}
-    listed, quick = replace(between, shortest=None), None
+    name = path.variable or context.fresh("p")
+    row = context.fresh("row")
+    between = replace(between, variable=name, selector=None, where=None)
+    seen = {**scope, row: None}
+    listed = replace(between, shortest=None)
+    quick = None
     inner, found = context.plan_pattern(context, Argument(), (listed,), path.where, seen)
     if path.shortest is not None:
         quick, known = context.plan_pattern(context, Argument(), (between,), None, seen)
         quick = context.filtered(quick, conjuncts(path.where), known)
         found = {each: kind for each, kind in found.items() if each in known}
     new = {each: kind for each, kind in found.items() if each not in seen}
-    count, groups, parts = path.selector.count, path.selector.groups, _repeated_parts(path)
+    count = path.selector.count
+    groups = path.selector.groups
+    parts = _repeated_parts(path)
     plan = SelectPaths(plan, inner, row, name, count, groups, tuple(new), parts, quick, ends)
     plan = replace(plan, automaton=automaton_of(path, scope), rows=plan.input.rows)
     return context.filtered(plan, rest, scope | new), scope | new

@@ -116,7 +116,9 @@ _SCANS = (p.AllNodesScan, p.NodeLabelScan, p.AccessUnion)
 _SCANNED = 0.5  # randomized: 0.1..16
 # Negative costs, so that these edges come first: a relationship that is already bound, a
 # relationship between two bound nodes, and a variable-length path between two bound nodes.
-_BOUND, _BETWEEN, _PATHS_BETWEEN = -3.0, -2.0, -1.0
+_BOUND = -3.0
+_BETWEEN = -2.0
+_PATHS_BETWEEN = -1.0
 
 
 class PatternSolver:
@@ -238,12 +240,15 @@ class PatternSolver:
         single = any_steps(once) if is_group else once.singles[0]
         name = single.variable or self.context.fresh("r")
         edge = Edge(name, left, right, single.types, single.direction, bool(step.hops), least, most)
-        edge.selector, edge.mode, edge.clause = path.selector, path.mode, self.clauses
+        edge.selector = path.selector
+        edge.mode = path.mode
+        edge.clause = self.clauses
         edge.search = s.PathSearch(path.shortest) if path.shortest else single.search
         edge.weight = of_step(edge.search.weight) if edge.search and edge.search.weight else None
         if is_group:
             edge.group = self.context.named(replace(once, mode=path.mode))
-            edge.lists, edge.direction = tuple(pattern_types((edge.group,))), s.Direction.BOTH
+            edge.lists = tuple(pattern_types((edge.group,)))
+            edge.direction = s.Direction.BOTH
             return edge
         if single.test is not None:
             allowed, is_exact = allowed_types(single.test)
@@ -454,7 +459,8 @@ class PatternSolver:
         """Estimate an edge's rows per input row. Return None if it cannot be expanded yet."""
         if not edge.needs & self.names <= self.bound:
             return None
-        left, right = edge.left in self.bound, edge.right in self.bound
+        left = edge.left in self.bound
+        right = edge.right in self.bound
         if edge.variable in self.bound:
             # An empty list of relationships does not determine its end nodes.
             anywhere = edge.many and edge.minimum == 0 and not (left or right)
@@ -476,7 +482,8 @@ class PatternSolver:
         """
         if edge.selector and (edge.selector.count != s.Literal(1) or edge.minimum > 1):
             return True  # the k-th shortest path must be looked for between two nodes
-        statistics, free = self.context.statistics, edge.other(self._source(edge))
+        statistics = self.context.statistics
+        free = edge.other(self._source(edge))
         size = statistics.nodes + statistics.relationships
         access = self._best_way(free)
         if access.rows <= 1 + size / _SEARCH_ENTRIES:
@@ -574,7 +581,9 @@ class PatternSolver:
     def _repeat(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
         """Plan a quantified path as a ``Repeat``, which runs an inner plan per repetition."""
         assert edge.group is not None
-        context, near, row = self.context, self._source(edge), self.context.fresh("row")
+        context = self.context
+        near = self._source(edge)
+        row = self.context.fresh("row")
         begin, *_, end = (str(node.variable) for node in edge.group.nodes[:: 1 if bound[0] else -1])
         scope = self.outer | {name: self.scope[name] for name in edge.needs & self.bound}
         scope |= {row: None, begin: Kind.NODE}
@@ -591,7 +600,9 @@ class PatternSolver:
         self._put(step, self.plan.rows * self.estimates.fan_out(edge, near))
 
     def _expand(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
-        source, into, estimates = self._source(edge), all(bound), self.estimates
+        source = self._source(edge)
+        into = all(bound)
+        estimates = self.estimates
         is_back = not bound[0]
         if edge.many:
             if self.context.query.is_optimized:
@@ -691,7 +702,8 @@ class PatternSolver:
                 self.ways[name] = [self._best_way(name)]
         for edge in edges:
             if edge.variable not in self.ways:
-                predicates, statistics = self.graph.about(edge.variable), self.context.statistics
+                predicates = self.graph.about(edge.variable)
+                statistics = self.context.statistics
                 own = relationship_access(edge, self.bound, statistics, predicates)
                 ways = (own, either_end(edge, self.graph, self.bound, self.estimates))
                 self.ways[edge.variable] = [way for way in ways if way is not None]
@@ -700,7 +712,8 @@ class PatternSolver:
     def _best_way(self, name: str) -> AccessPath:
         """The best access path to a node, including semi-joins through EXISTS predicates."""
         count_work(len(self.graph.predicates) // _COMPARED_MAX)
-        best, labels = self._access(name, self.bound), self.graph.labels[name]
+        best = self._access(name, self.bound)
+        labels = self.graph.labels[name]
         for predicate in self.graph.predicates:
             if isinstance(predicate.expression, s.HasLabels):
                 continue
@@ -735,7 +748,8 @@ class PatternSolver:
         edge = self.graph.edges[0]
         if not edge.many or edge.searched or edge.group or edge.needs or source not in edge.ends:
             return inf
-        target, sides = edge.other(source), 1 + (edge.direction is s.Direction.BOTH)
+        target = edge.other(source)
+        sides = 1 + (edge.direction is s.Direction.BOTH)
         is_walk = edge.minimum == 0 or edge.minimum == sides == 1
         is_apart = all(
             t.variables <= {source} or t.variables == {target} for t in self.graph.predicates
@@ -795,7 +809,8 @@ class PatternSolver:
                 return edge
             if named_types(edge, self.graph.about(edge.variable), self.bound) is not None:
                 continue
-            count, nodes = statistics.relationships_of(edge.types), start.rows
+            count = statistics.relationships_of(edge.types)
+            nodes = start.rows
             if start.variable in (edge.left, edge.right):
                 nodes += kept * self.estimates.fan_out(edge, start.variable) / _SCANNED
             tests = self.graph.about(edge.variable)
@@ -807,7 +822,8 @@ class PatternSolver:
             elif kept * _ALIKE < start.rows and count < nodes:
                 nodes = self._cost_from(start) - left * self._cost_of({*edge.parts})
             if count < min(nodes, fewest):
-                best, fewest = edge, count
+                best = edge
+                fewest = count
         return best
 
     def _scan_relationships(self, edge: Edge, nodes: float) -> None:
@@ -859,7 +875,8 @@ class PatternSolver:
         if not keys or lookup.entity != NODE or lookup.rows <= _SINGLE_ROWS:
             return False
         once = self._access(lookup.variable, set())
-        rows, kept = self._outer_rows(), self._kept(once)
+        rows = self._outer_rows()
+        kept = self._kept(once)
         nodes = self.estimates.nodes(lookup.variable)
         others = [*filterfalse(lookup.answers, keys)]
         share = self.estimates.join_share(others, nodes)
@@ -884,9 +901,11 @@ class PatternSolver:
 
     def _join(self, names: set[str]) -> None:
         """Plan the nodes and edges ``names`` independently, and join the result to the plan."""
-        part, state = PatternSolver(self.context, p.Argument(), {}, self.depth), self._unmatched()
+        part = PatternSolver(self.context, p.Argument(), {}, self.depth)
+        state = self._unmatched()
         part.graph, part.names = self.graph.split_off(names), self.names
-        part.estimates, part.rechecks = self.estimates, self.rechecks
+        part.estimates = self.estimates
+        part.rechecks = self.rechecks
         part.enclosing = self.enclosing or state
         right, found = part.solve()
         if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
@@ -918,7 +937,8 @@ class PatternSolver:
             sides = join_key(replace(test, operator="="), self.bound, names)
             if sides == (test.right, test.left) and self.rechecks.may_raise(test):
                 guard = self.rechecks.guard([test.right], state.without([test]))
-                member, rows = self.context.fresh("x"), self.plan.rows * IN_ROWS
+                member = self.context.fresh("x")
+                rows = self.plan.rows * IN_ROWS
                 self.plan = p.Unwind(
                     self.plan, members_of(test.right), member, rows=rows, remainder=guard
                 )

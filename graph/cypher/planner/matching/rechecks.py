@@ -128,7 +128,8 @@ class Rechecks:
         self, path: AccessPath, label: str | None, unmatched: Callable[[], Unmatched]
     ) -> AccessPath:
         """Make an access path defer its errors, if it can fail. Its nodes must have ``label``."""
-        leaf, answered = path.leaf, (*path.consumed, *path.implied)
+        leaf = path.leaf
+        answered = (*path.consumed, *path.implied)
         if isinstance(leaf, (p.DynamicLabelScan, p.DynamicTypeScan)):
             values = dict(leaf.values if isinstance(leaf, p.DynamicLabelScan) else ()).values()
             guard = self.dynamic_guard(path.variable, leaf.names, unmatched(), *values)

@@ -43,15 +43,18 @@ class RemainderPlanner:
         self, remainder: PatternRemainder, statistics: Statistics, scope: Scope, rows: float
     ) -> None:
         self._context = remainder.context(statistics)
-        self._unmatched, self._steps = remainder.unmatched, remainder.steps
-        self._scope, self._input = scope, p.Argument(rows=rows)
+        self._unmatched = remainder.unmatched
+        self._steps = remainder.steps
+        self._scope = scope
+        self._input = p.Argument(rows=rows)
 
     def matching_rows(self) -> p.Plan:
         """Plan a filter that keeps the input rows for which the rest of the pattern has a match.
 
         A part of the pattern that is independent of the input is matched once for all rows.
         """
-        graph, fresh = self._graph(), self._context.fresh
+        graph = self._graph()
+        fresh = self._context.fresh
         apart = graph.split_off(_unconnected(graph, self._scope))
         graph.nodes = [name for name in graph.nodes if name not in apart.nodes]
         inner = self._solved(graph, p.Argument(), self._scope)
@@ -75,15 +78,19 @@ class RemainderPlanner:
         passing = steps.applied(failure_passes=True)
         failing = steps.applied(s.Unary("NOT", _is_accepted(steps)), failure_passes=True)
         hops_max = None if passing.maximum is None else max(passing.maximum - 1, 0)
-        before, after = self._context.fresh("n"), self._context.fresh("n")
+        before = self._context.fresh("n")
+        after = self._context.fresh("n")
         # Split the walk in three. The middle is the first step with an error, counted from the end
         # node that the input rows bind.
-        clean, is_forwards = steps.applied(failure_passes=False), passing.left in self._scope
+        clean = steps.applied(failure_passes=False)
+        is_forwards = passing.left in self._scope
         left = self._part(clean if is_forwards else passing, (passing.left, before), 0, hops_max)
         middle = self._part(failing, (before, after), 1, 1)
         right = self._part(passing if is_forwards else clean, (after, passing.right), 0, hops_max)
         # As in separate clauses, the parts may use the same relationships.
-        left.clause, middle.clause, right.clause = -1, -2, -3
+        left.clause = -1
+        middle.clause = -2
+        right.clause = -3
         is_undirected = passing.direction is s.Direction.BOTH and passing.group is None
         if is_undirected and passing.mode is not s.PathMode.WALK:
             # But the walk must not turn back over the failed relationship, as at a dead end.
@@ -100,7 +107,8 @@ class RemainderPlanner:
         If a condition fails with an error on a hop of a match, the query raises that error.
         """
         assert self._steps is not None
-        steps, edge = self._steps, self._steps.applied(failure_passes=True)
+        steps = self._steps
+        edge = self._steps.applied(failure_passes=True)
         if edge.weight is not None:
             # Give a hop with an invalid weight the cost 0. Its error matters only if the best path
             # then uses that hop.
@@ -178,7 +186,8 @@ class RemainderPlanner:
         nodes = [name for name in old.nodes if name not in bound]
         nodes = [*dict.fromkeys([*nodes, *[end for edge in edges for end in edge.ends]])]
         labels = {name: {*(() if name in bound else old.labels.get(name, ()))} for name in nodes}
-        graph, known = PatternGraph(nodes, labels), {*self._scope, *nodes}
+        graph = PatternGraph(nodes, labels)
+        known = {*self._scope, *nodes}
         for edge in sorted(edges, key=lambda edge: not edge.needs & names <= known):
             if edge.needs & names <= known and (edge in added or is_repeatable(edge.test)):
                 graph.edges.append(edge)

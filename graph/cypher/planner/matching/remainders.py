@@ -84,12 +84,14 @@ def step_conditions(edge: Edge, types: Types) -> StepConditions | None:
         tests = [each for test in (*own, group.where) for each in conjuncts(test)]
         types = {**types, **pattern_types((group,))}
     elif edge.test is not None or edge.weight is not None:
-        tests, types = [*conjuncts(edge.test)], {**types, **STEP_TYPES}
+        tests = [*conjuncts(edge.test)]
+        types = {**types, **STEP_TYPES}
     else:
         return None
     if edge.weight is not None:
         tests.append(call("assert", is_number(edge.weight), _NO_WEIGHT))
-    fallible, others = [], []
+    fallible = []
+    others = []
     for test in tests:
         if not predicate_can_fail(test, types):
             others.append(test)
@@ -156,7 +158,10 @@ class PatternRemainder(p.Remainder):
         keys: tuple[s.Expression, ...] = (),
         labels: s.Expression | None = None,
     ) -> None:
-        self.unmatched, self.steps, self.keys, self.labels = unmatched, steps, keys, labels
+        self.unmatched = unmatched
+        self.steps = steps
+        self.keys = keys
+        self.labels = labels
         self._context = copy(context)
         # Statistics refer to a graph snapshot, which a cached plan must not keep alive.
         del self._context.statistics

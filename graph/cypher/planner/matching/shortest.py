@@ -20,7 +20,8 @@ def plan_shortest(
     context: PlannerContext, plan: Plan, patterns: Patterns, where: s.Expression, scope: Scope
 ) -> Planned | None:
     """Plan ``shortestPath`` patterns whose path ``where`` reads. Return None if it reads none."""
-    found, left = list(patterns), list[s.Expression]()
+    found = list(patterns)
+    left = list[s.Expression]()
     for predicate in conjuncts(where):
         for place, pattern in enumerate(found):
             if (changed := _tested(context, pattern, predicate)) is not None:
@@ -62,7 +63,8 @@ def _tested(
         return None
     if step.filter is not None and len(step.filter.variables) > 2:
         return None  # the filter reads the path so far
-    test, name = predicate.predicate, predicate.variable
+    test = predicate.predicate
+    name = predicate.variable
     names = context.fresh("r"), context.fresh("n")
     body = rename_variables(test, {name: names[0 if judged == "relationships" else 1]})
     if step.filter is not None:

@@ -41,7 +41,8 @@ from rayft.graph.cypher.syntax.variables import (
 # minus the path's length (1 for nodes, 0 for relationships).
 _Lists = dict[s.Expression, tuple[tuple[str, str], int]]
 _Elements = dict[s.Expression, tuple[str, set[str], list[str]]]
-_RELATIONSHIPS, _NODES = ((PREVIOUS, EDGE), 0), ((FROM, STEP), 1)
+_RELATIONSHIPS = ((PREVIOUS, EDGE), 0)
+_NODES = ((FROM, STEP), 1)
 _TYPES = {PREVIOUS: RELATIONSHIP, EDGE: RELATIONSHIP, FROM: NODE, STEP: NODE}
 _STEPS_MAX = 8
 
@@ -84,7 +85,8 @@ def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expressio
     each = test.predicate
     if _may_move(test):
         for path in graph.paths:
-            whole, steps = s.Variable(path.variable), path.relationships
+            whole = s.Variable(path.variable)
+            steps = path.relationships
             lists = {call("nodes", whole): path.nodes, call("relationships", whole): steps}
             if test.source in lists and 0 < len(steps) <= _STEPS_MAX and singles.issuperset(steps):
                 found = [rename_variables(each, {test.variable: n}) for n in lists[test.source]]
@@ -132,7 +134,8 @@ def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> _Elements:
 def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> None:
     """Add the step tests that predicates on the whole path imply, so that paths end early."""
     own: _Lists = {s.Variable(edge.variable): _RELATIONSHIPS}
-    paths, begin = [own], (FROM, edge.left) if edge.left in bound else (STEP, edge.right)
+    paths = [own]
+    begin = (FROM, edge.left) if edge.left in bound else (STEP, edge.right)
     for path in graph.paths:
         name = s.Variable(path.variable)
         lists = {call("relationships", name): _RELATIONSHIPS, call("nodes", name): _NODES}
@@ -150,7 +153,8 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
                 continue
             is_total = not predicate_can_fail(test, _TYPES, by_row=True) and WALKED not in names
             test = test if is_total else s.Unary("TRY", test)
-            of_nodes, of_relationships = names & {FROM, STEP, WALKED}, names & {PREVIOUS, EDGE}
+            of_nodes = names & {FROM, STEP, WALKED}
+            of_relationships = names & {PREVIOUS, EDGE}
             if of_relationships and not of_nodes:
                 edge.pair_test = all_of([*conjuncts(edge.pair_test), test])
             elif of_nodes and not of_relationships:
@@ -223,7 +227,8 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
         # The range must cover exactly the consecutive pairs of the list, from first to last.
         if index != s.Variable(name) or low + shift not in (0, 1) or more + high - low != extra - 2:
             return None
-        each, column = node.subject, columns[low + shift]
+        each = node.subject
+        column = columns[low + shift]
         if isinstance(each, s.ListComprehension) and each.projection:
             return rename_variables(each.projection, {each.variable: column})
         return s.Variable(column)

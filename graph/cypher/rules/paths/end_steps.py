@@ -28,10 +28,12 @@ def with_end_step(
     ends = [at for at, e in enumerate(readers) if isinstance(e, (Exit, p.Aggregation, p.Project))]
     if not is_plain or not step.minimum or step.direction is s.Direction.BOTH or not ends:
         return None
-    own, rest = readers[: ends[0] + 1], readers[ends[0] + 1 :]
+    own = readers[: ends[0] + 1]
+    rest = readers[ends[0] + 1 :]
     if isinstance(own[-1], Exit):
         return None
-    link, middle = fresh(f"{p.HIDDEN}link"), fresh(f"{p.HIDDEN}middle")
+    link = fresh(f"{p.HIDDEN}link")
+    middle = fresh(f"{p.HIDDEN}middle")
     length = call("size", s.Variable(str(step.relationship)))
     for is_first in (True, False):
         values = _spellings(step, own, s.Variable(link), s.Variable(middle), is_first=is_first)
@@ -80,7 +82,8 @@ def _spellings(
 
 def _split(step: p.VariableExpand, link: str, middle: str, *, is_near: bool) -> list[p.Plan]:
     """Split one hop off an expansion: at its source if ``is_near``, and else at its target."""
-    others, shorter = step.distinct_from, replace(step, minimum=step.minimum - 1, end_test=None)
+    others = step.distinct_from
+    shorter = replace(step, minimum=step.minimum - 1, end_test=None)
     single = p.Expand(step.input, step.source, link, middle, step.types, step.direction)
     if is_near:
         single = replace(single, distinct_from=others, rows=step.input.rows)

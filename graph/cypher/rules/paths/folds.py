@@ -18,7 +18,8 @@ from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables
 
 ELEMENT = s.Variable(f"{p.HIDDEN}element")
-_ZERO, _ONE = s.Literal(0), s.Literal(1)
+_ZERO = s.Literal(0)
+_ONE = s.Literal(1)
 _EXTREMES = {"apoc.coll.max": "max", "apoc.coll.min": "min", "coll.max": "max", "coll.min": "min"}
 
 
@@ -143,7 +144,8 @@ class PathScope:
         return None
 
     def _fold(self, listed: PathList, initial: s.Expression, update: Update) -> p.PathFold | None:
-        step, operator = self.expansion, update.operator
+        step = self.expansion
+        operator = update.operator
         if listed.test is not None:
             update = update.only_if(listed.test)
         if not self._is_known((initial, update.term)) or not _may_be_number(initial):

@@ -100,7 +100,8 @@ class _MethodChooser:
         first, *readers = chain_of(plan) + outer
         plan, readers = self._visit_inner(first, readers)
         while readers and not isinstance(readers[0], Exit):
-            plan, readers = stacked(readers[:1], plan), readers[1:]
+            plan = stacked(readers[:1], plan)
+            readers = readers[1:]
             if isinstance(plan, p.VariableExpand):
                 plan, readers = self._choose(plan, readers)
             elif isinstance(plan, p.Repeat) and needs_only_ends(plan, readers):
@@ -164,7 +165,8 @@ class _MethodChooser:
         if step is None or step.is_short or step.input.rows * outer_rows(readers) >= _FEW_PAIRS:
             return None
         if search.path is not None:
-            ends, steps = (step.source, step.target), (str(step.relationship),)
+            ends = (step.source, step.target)
+            steps = (str(step.relationship),)
             readers = [p.BuildPath(step, search.path, ends, steps, rows=step.rows), *readers]
         if not isinstance(until_consumer(readers)[1], p.Top):
             return self._reduced(step, readers, is_many=False)
@@ -178,7 +180,8 @@ class _MethodChooser:
         passed, consumer = until_consumer(readers) if step.is_short else until_reduced(readers)
         if consumer is None:
             return None
-        own, rest = [*passed, consumer], readers[len(passed) :]
+        own = [*passed, consumer]
+        rest = readers[len(passed) :]
         step = replace(step, any_order=ignores_order(consumer))
         needs = needs_of(PathUses(step, own, self._fresh))
         if needs is None or (isinstance(rest[0], p.Top) and not _suits_sort(needs, rest[0])):
@@ -195,7 +198,8 @@ class _MethodChooser:
 
     def _copies(self, summary: p.PathSummary, top: p.Top) -> p.Unwind:
         """Repeat each summary row once per path that it stands for, up to SKIP + LIMIT times."""
-        paths, wanted = s.Variable(str(summary.count)), rows_wanted(top)
+        paths = s.Variable(str(summary.count))
+        wanted = rows_wanted(top)
         assert wanted is not None
         fits = s.Comparison((s.Literal(0), paths, wanted), ("<", "<"))
         copies = call("range", s.Literal(1), s.Case(None, ((fits, paths),), wanted))

@@ -72,7 +72,8 @@ class _PathColumns:
             case s.FunctionCall("length" | "size", (whole,)):
                 return self._parts_of(whole)
             case s.Binary("+", left, right):
-                first, second = self.length_of(left), self.length_of(right)
+                first = self.length_of(left)
+                second = self.length_of(right)
                 return first + second if first and second else ()
         return ()
 
@@ -106,7 +107,8 @@ def nearest_meetings(
         case p.Aggregation(_, (), (p.AggregateItem(_, "min", (key,)),)):
             count: s.Expression | None = s.Literal(1)
         case p.Top(_, ((name, False), *_)):
-            key, count = s.Variable(name), rows_wanted(top)
+            key = s.Variable(name)
+            count = rows_wanted(top)
         case _:
             return None
     ends = filters_of_target(step, passed)
@@ -153,7 +155,8 @@ def shortest_of_groups(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.S
     is_many = step.input.rows * outer_rows(readers) > _SOURCES_MAX or follows_paths(step)
     if is_many and not step.into:
         return None
-    columns, is_sorted = _PathColumns(str(step.relationship)), False
+    columns = _PathColumns(str(step.relationship))
+    is_sorted = False
     for each, following in pairwise(readers):
         if isinstance(each, p.Sort):
             keys = [key for key in each.items if key[0] in columns.names]

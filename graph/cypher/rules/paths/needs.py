@@ -109,7 +109,8 @@ def _steps_suffice(uses: PathUses, *, counts: bool) -> bool:
 
     It can if later steps do not need to know which hops belong to the same path.
     """
-    step, lists = uses.expansion, [*map(s.Variable, uses.step_lists)]
+    step = uses.expansion
+    lists = [*map(s.Variable, uses.step_lists)]
     unwinds = [each for each in uses.bare if isinstance(each, p.Unwind) and each.source in lists]
     *earlier, consumer = uses.bare
     # Skip the leading filters on the target node, which the ``PathSummary`` applies itself.

@@ -180,7 +180,8 @@ def as_expansion(search: p.ShortestPath, relationships: str) -> p.VariableExpand
 
 def filters_of_target(step: p.VariableExpand, readers: Sequence[p.Plan]) -> list[p.Plan]:
     """Return the later filters that read only the expansion's input columns and target node."""
-    later, found = {str(step.relationship)}, list[p.Plan]()
+    later = {str(step.relationship)}
+    found = list[p.Plan]()
     for each in readers:
         if isinstance(each, PROJECTIONS):
             break
@@ -208,7 +209,8 @@ def _without_regrouping(step: p.VariableExpand, readers: Sequence[p.Plan]) -> Se
                 and source in lists
                 and {whole} <= {*dict(keys).values()} <= parts
             ):
-                total, zero = f"{p.HIDDEN}total", s.Literal(0)
+                total = f"{p.HIDDEN}total"
+                zero = s.Literal(0)
                 body = s.Binary("+", s.Variable(total), call("coalesce", term, zero))
                 items = (*keys, (name, s.Reduce(total, zero, element, source, body)))
                 return [*earlier, path, p.Project(path, items), *readers[len(passed) + 1 :]]

@@ -43,7 +43,8 @@ def searched(step: p.VariableExpand, needs: PathNeeds, readers: list[p.Plan]) ->
     is_shared = is_alike(step) and not step.distinct_from
     is_any = (step.minimum, step.maximum, step.longest, length) == (1, None, None, None)
     step = replace(step, relationship=None, end_test=None, reach=True, length=length)
-    is_closed, below = step.source == step.target and is_shared and is_any, step.input
+    is_closed = step.source == step.target and is_shared and is_any
+    below = step.input
     if is_closed and isinstance(below, p.OnCycle) and below == cycle_test(step, below.input):
         return replace(below, search=replace(step, input=p.Argument()))
     pooled = is_shared and step.ends_like_walks and not step.into and needs.kept <= {step.target}

@@ -126,7 +126,9 @@ def _required_link(test: p.SemiApply) -> p.Plan | None:
 
 def cycle_test(step: p.VariableExpand, below: p.Plan) -> p.OnCycle:
     """Build the ``OnCycle`` filter for the bound nodes of an expansion, on top of ``below``."""
-    source, target, rows = step.source, step.target if step.into else step.source, below.rows
+    source = step.source
+    target = step.target if step.into else step.source
+    rows = below.rows
     return p.OnCycle(
         below, source, target, step.types, step.direction, step.reverse, step.test, rows=rows
     )

@@ -97,7 +97,8 @@ def _tests_of_target(
     step: p.VariableExpand, readers: list[p.Plan]
 ) -> tuple[list[p.Plan], list[p.Plan]]:
     """Split ``readers`` into the leading steps that only filter the path's target, and the rest."""
-    of_path, counts = {str(step.relationship)}, not ignores_duplicates(readers[-1])
+    of_path = {str(step.relationship)}
+    counts = not ignores_duplicates(readers[-1])
     tests: list[p.Plan] = []
     others: list[p.Plan] = []
     found: tuple[list[p.Plan], list[p.Plan]] = [], readers

@@ -99,7 +99,8 @@ def _of_arithmetic(body: s.Binary, total: s.Variable, operator: str) -> Update |
 def _followed_by(update: Update | None, operator: str, operand: s.Expression) -> Update | None:
     if update is None:
         return None
-    term, divisions = update.term, update.divisions
+    term = update.term
+    divisions = update.divisions
     if operator == "/":
         divisions += (s.Binary("*", term, operand),)
         term = call("tofloat", s.Binary("*", term, NEUTRAL["*"]))  # the product refuses a String
@@ -118,7 +119,8 @@ def _either(tests: tuple[s.Expression, ...], branches: list[Update]) -> Update:
     def only_in(branch: int, value: s.Expression, otherwise: s.Expression) -> s.Case:
         return chosen([value if at == branch else otherwise for at in range(len(branches))])
 
-    operator, term = branches[0].operator, chosen([each.term for each in branches])
+    operator = branches[0].operator
+    term = chosen([each.term for each in branches])
     if all(each.is_single for each in branches):
         return single_update(operator, term)
     operations = tuple(

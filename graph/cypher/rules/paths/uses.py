@@ -46,7 +46,8 @@ class PathUses:
         self, expansion: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
     ) -> None:
         self._scope = PathScope(expansion, {str(expansion.relationship): PathList(p.EDGE)})
-        self.expansion, self._fresh = expansion, fresh
+        self.expansion = expansion
+        self._fresh = fresh
         self._guards: dict[s.Expression, s.Expression] = {}
         self.count = fresh(f"{p.HIDDEN}paths")
         self.step_lists = fresh(f"{p.HIDDEN}nodes"), fresh(f"{p.HIDDEN}relationships")
@@ -66,7 +67,8 @@ class PathUses:
                 self._read(step)
 
     def _leave(self, step: Exit) -> None:
-        owner, scope = step.owner, self._scope
+        owner = step.owner
+        scope = self._scope
         self._may_be_null = True
         self.guarded.append(step)
         if isinstance(owner, p.Optional):
@@ -97,7 +99,8 @@ class PathUses:
         return True
 
     def _read(self, step: p.Plan) -> None:
-        scope, step = self._scope, self._with_columns(step)
+        scope = self._scope
+        step = self._with_columns(step)
         self.guarded.append(with_expressions(step, partial(substitute, mapping=self._guards)))
         after = PathScope(scope.expansion, {}, is_outside=scope.is_outside)
         after.later = scope.later | assigned_by(step)

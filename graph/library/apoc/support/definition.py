@@ -39,7 +39,8 @@ _BETWEEN: Final = re.compile(r", (?=\w+ (?:=|::) )")
 _FITTING_MAX = 64
 _WORDS = {"null": None, "true": True, "false": False}
 _KINDS = ("BOOLEAN", "FLOAT", "INTEGER", "MAP", "NODE", "PATH", "RELATIONSHIP", "STRING")
-_NODE, _RELATIONSHIP = (NodeRef, Node), (RelationshipRef, Relationship)
+_NODE = (NodeRef, Node)
+_RELATIONSHIP = (RelationshipRef, Relationship)
 _TYPES: dict[str, tuple[type, ...]] = {
     "BOOLEAN": (bool,),
     "BYTEARRAY": (bytes, bytearray),

@@ -99,7 +99,8 @@ def _filters(config: Mapping[str, Any], from_start: bool) -> tuple[list[str], li
         labels, types = (config.get(name) or "" for name in ("labelFilter", "relationshipFilter"))
         return str(labels).split(","), str(types).split(",")
     parts = sequence.split(",")
-    even, odd = parts[::2], parts[1::2] or [""]
+    even = parts[::2]
+    odd = parts[1::2] or [""]
     return (even, odd) if from_start else (odd, even)
 
 
@@ -186,7 +187,8 @@ class Expansion:
 
     def judge(self, node: int, its_labels: tuple[str, ...], depth: int) -> _FilterVerdict:
         """Apply all filters to a path that ends at ``node``."""
-        labels, nodes = self.by_labels(its_labels, depth), self.by_nodes(node, depth)
+        labels = self.by_labels(its_labels, depth)
+        nodes = self.by_nodes(node, depth)
         below_max = self.max_level is None or depth < self.max_level
         return _FilterVerdict(
             labels.included and nodes.included and depth >= self.min_level,
@@ -245,7 +247,8 @@ def expand(
     call: Call, start: Sequence[NodeRef], wanted: Expansion, allowance: StepAllowance | None = None
 ) -> Iterator[PathRef]:
     """Enumerate the paths from the ``start`` nodes, breadth first or depth first."""
-    root, has_label_filter = call.root, wanted.has_label_filter
+    root = call.root
+    has_label_filter = wanted.has_label_filter
     seen = _Visited(wanted.uniqueness)
     waiting: deque[PathRef] = deque()
 

@@ -14,7 +14,8 @@ _PLACE: Final = re.compile(
     r"%(?:(?P<index>\d+)\$|(?P<again><))?(?P<flags>[-#+ 0,(]*)(?P<width>\d+)?"
     r"(?:\.(?P<precision>\d+))?(?P<kind>[a-zA-Z%])"
 )
-_WHOLE, _REAL = "dxXo", "feEgG"
+_WHOLE = "dxXo"
+_REAL = "feEgG"
 
 
 def formatted(text: str, values: Sequence[Any]) -> str:
@@ -49,7 +50,8 @@ def formatted(text: str, values: Sequence[Any]) -> str:
 
 
 def _filled(place: re.Match[str], value: Any, width: int) -> str:
-    kind, flags = place["kind"], place["flags"]
+    kind = place["kind"]
+    flags = place["flags"]
     precision = None if place["precision"] is None else int(place["precision"])
     if kind in "sS" or value is None:
         found = text_of(value)[:precision]
@@ -98,7 +100,8 @@ def _signed(digits: str, negative: bool, flags: str, width: int) -> str:
     if negative and digits[:2] not in ("ff", "0x"):
         before, after = ("(", ")") if "(" in flags else ("-", "")
     else:
-        before, after = next((sign for sign in "+ " if sign in flags), ""), ""
+        before = next((sign for sign in "+ " if sign in flags), "")
+        after = ""
     if "0" in flags:
         digits = digits.rjust(width - len(before) - len(after), "0")
     return f"{before}{digits}{after}"

@@ -17,7 +17,9 @@ def steps_of(text: str | None) -> tuple[Way, ...]:
     """Parse a relationship filter such as ``KNOWS>|<LIKES|HATES``. An empty one allows all."""
     found = []
     for part in (text or "").split("|"):
-        inward, outward = "<" in part, ">" in part  # the arrow may precede or follow the name
+        # The arrow may precede or follow the name.
+        inward = "<" in part
+        outward = ">" in part
         direction = "both" if inward == outward else "in" if inward else "out"
         plain = part.strip().strip("<>: ").strip("`")
         found.append(Way(direction, (plain,) if plain else None))

@@ -54,9 +54,11 @@ def expanded_nodes(
 ) -> Iterator[tuple[IntArray, IntArray]]:
     """Yield non-empty batches of the paths' end nodes, with their lengths if requested."""
     if not wanted.is_search(len(start)):
-        paths, size = expand(call, start, wanted), 1
+        paths = expand(call, start, wanted)
+        size = 1
     elif (few := _few_paths(call, start, wanted)) is not None:
-        paths, size = iter(few), len(few)
+        paths = iter(few)
+        size = len(few)
     else:
         for tree, places in _search(call, start, wanted, with_paths=False):
             yield tree.nodes.take(places), tree.depths.take(places) if with_lengths else NO_IDS
@@ -113,13 +115,16 @@ class _NodeFilters:
     """The filters of an expansion, for arrays of nodes."""
 
     def __init__(self, root: GraphReads, wanted: Expansion, starts: IntArray) -> None:
-        self._root, self._wanted, self._starts = root, wanted, distinct(starts)
+        self._root = root
+        self._wanted = wanted
+        self._starts = distinct(starts)
         self._listed = np.array(sorted(wanted.listed_nodes), dtype=np.int64)
 
     def allows(self, here: IntArray, ids: IntArray, there: IntArray) -> BoolArray:
         """Allow a step if paths may continue from ``here``, and ``there`` is not pruned."""
         verdicts = self.verdicts(np.concatenate((here, there)))
-        left, reached = verdicts[: len(ids)], verdicts[len(ids) :]
+        left = verdicts[: len(ids)]
+        reached = verdicts[len(ids) :]
         return left[:, 1] & (reached[:, 0] | reached[:, 1])
 
     def verdicts(self, nodes: IntArray) -> BoolArray:

@@ -138,14 +138,16 @@ class PathMethodOperator(UnaryOperator):
         """
         order = groups.argsort(kind="stable")
         cuts = np.append(0, np.bincount(groups).cumsum()).tolist()
-        count, maximum = len(cuts) - 1, self.parts.listing.steps.bounded(execution).maximum
+        count = len(cuts) - 1
+        maximum = self.parts.listing.steps.bounded(execution).maximum
         is_shallow = maximum is not None and maximum <= _SHALLOW_HOPS
         batch_min = 1 if is_shallow else max(MANY_PATHS // max(_FEW_PATHS, 1), 1)
 
         def rows_of(first: int, end: int) -> Chunk:
             return chunk if count == 1 else pick(chunk, order[cuts[first] : cuts[end]], {})
 
-        start, batch = 0, batch_min
+        start = 0
+        batch = batch_min
         while start < count:
             stop = min(start + batch, count)
             paths_max = MANY_PATHS if is_shallow else _FEW_PATHS * (stop - start) * (count > 1)
@@ -245,8 +247,10 @@ class PathMethodOperator(UnaryOperator):
 
         ``within`` restricts the paths to a subgraph, or to a number of hops.
         """
-        step, listing = self.parts.expansion, self.parts.listing
-        steps, starts = listing.steps.bounded(execution), distinct(sources)
+        step = self.parts.expansion
+        listing = self.parts.listing
+        steps = listing.steps.bounded(execution)
+        starts = distinct(sources)
         goal = listing.goal if isinstance(listing, VariableExpandOperator) else None
         if within is None and goal is not None and goal.cost_limit is not None:
             row = RowContext(execution, group)
@@ -270,7 +274,8 @@ class PathMethodOperator(UnaryOperator):
                 subgraph = shortest_subgraph(network, starts.item(), targets.item(0), maximum)
         held = HeldMemory(execution.budget)
         held.add(ENTRY_BYTES * subgraph.size)
-        starts, ends = subgraph.positions(sources), np.zeros(len(subgraph.nodes), dtype=np.bool_)
+        starts = subgraph.positions(sources)
+        ends = np.zeros(len(subgraph.nodes), dtype=np.bool_)
         ends[subgraph.targets] = True
         ends[starts] |= not steps.minimum
         if step.into:
@@ -315,7 +320,8 @@ class PathMethodOperator(UnaryOperator):
 
     def fold_of(self, execution: Execution, group: Chunk, paths: PathSet, at: int) -> Fold:
         """Evaluate fold number ``at`` for all steps of the subgraph (``folds.py``)."""
-        row, reverse = RowContext(execution, group), self.parts.expansion.reverse
+        row = RowContext(execution, group)
+        reverse = self.parts.expansion.reverse
         return evaluated(self.parts.folds[at], row, paths, reverse=reverse)
 
 

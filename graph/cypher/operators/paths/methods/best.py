@@ -29,7 +29,9 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 # Two costs may differ by the fraction ``_ROUNDING`` through rounding alone. The paths whose costs
 # are that close to the last wanted path's are output, too. A grid can have billions of them, so
 # they end after ``_NEAR_TIES_STEPS_MAX`` steps, but not before ``_NEAR_TIES_MIN`` paths.
-_ROUNDING, _NEAR_TIES_STEPS_MAX, _NEAR_TIES_MIN = 1e-12, 1 << 14, 64
+_ROUNDING = 1e-12
+_NEAR_TIES_STEPS_MAX = 1 << 14
+_NEAR_TIES_MIN = 64
 # The hop limits of the first searches for shortest paths. Only if these find too few paths is the
 # whole reachable subgraph read.
 _LENGTHS = (2, 8, 64)
@@ -80,7 +82,8 @@ class BestPathsOperator(PathMethodOperator):
         """Find the shortest pairs of paths that meet at a node; output each pair's first path."""
         race.give_up()  # each listed path would need an expansion of its own from the partner
         assert self.plan.partner is not None
-        step, count = self.parts.expansion, self._wanted(execution)
+        step = self.parts.expansion
+        count = self._wanted(execution)
         partner, minimum = self.plan.partner
         sources, partners = (row.columns[name].data for name in (step.source, partner.name))
         network = self.parts.listing.steps.network(execution, row, 0)
@@ -140,7 +143,8 @@ class BestPathsOperator(PathMethodOperator):
 
         Each comes with the cost up to which the area is sure to contain the best paths.
         """
-        plan, is_single = self.plan, count == 1 and not self.plan.ties and self.accepts is None
+        plan = self.plan
+        is_single = count == 1 and not self.plan.ties and self.accepts is None
         if plan.fold == p.PATH_LENGTH:
             maximum = self.parts.listing.steps.bounded(execution).maximum
             yield from ((hops, inf) for hops in _LENGTHS if maximum is None or hops < maximum)
@@ -177,7 +181,8 @@ class BestPathsOperator(PathMethodOperator):
                 refused += int((~passed).sum())
                 batch = [batch[at] for at in passed.nonzero()[0]]
             best += batch
-        last, margin = best[count - 1], self._margin(fold, best[count - 1].cost)
+        last = best[count - 1]
+        margin = self._margin(fold, best[count - 1].cost)
         order.ceiling = last.cost + margin
         if ties:
             best += ranked
@@ -205,7 +210,8 @@ class BestPathsOperator(PathMethodOperator):
         return is_uniform and fold.last is None and not self.plan.fold.operations
 
     def _rows(self, group: Chunk, paths: PathSet, found: list[RankedPath]) -> Chunk:
-        step, subgraph = self.parts.expansion, paths.subgraph
+        step = self.parts.expansion
+        subgraph = paths.subgraph
         ends = np.array([path.end for path in found], dtype=np.int64)
         added = {step.target: Vector(Kind.NODE, subgraph.nodes.take(ends))}
         if step.relationship is not None:

@@ -68,14 +68,16 @@ class Corridor:
         Raises ``MustListError`` if nothing could be pruned. Errors from evaluating expressions
         propagate, too.
         """
-        budget, self._maximum = execution.budget, steps.maximum
+        budget = execution.budget
+        self._maximum = steps.maximum
         # The corridor is shared by all rows, so ignore the conditions that differ between rows.
         if chunk.length > 1:
             is_shared = steps.test is None or not steps.test.columns
             steps = replace(steps, distinct_from=(), test=steps.test if is_shared else None)
         starts = _nodes_in(chunk, goal.source)
         network = steps.network(execution, chunk, 0, goal.reverse)
-        row, limit = RowContext(execution, chunk), goal.cost_limit
+        row = RowContext(execution, chunk)
+        limit = goal.cost_limit
         near = limit and limit.subgraph(row, steps, starts, reverse=goal.reverse)
         given = None if goal.target is None else _nodes_in(chunk, goal.target)
         self._subgraph = subgraph = near or reached_subgraph(network, starts, steps.maximum, given)
@@ -108,7 +110,8 @@ class Corridor:
         hops = self._hops[self._searches.take(rows), positions] + trails.length
         allowed: BoolArray = hops < np.inf if self._maximum is None else hops <= self._maximum
         if self._components is not None and self._last is not None:
-            own, last = self._components.take(positions), self._last.take(rows)
+            own = self._components.take(positions)
+            last = self._last.take(rows)
             allowed &= own == last if self._is_closed else own <= last
         if (costs := self._costs) is not None:
             places = costs.relationships.searchsorted(trails.matrix(np.arange(len(rows))))
@@ -124,9 +127,11 @@ def _nodes_in(chunk: Chunk, column: str) -> IntArray:
 
 def _within_components(subgraph: Subgraph, starts: IntArray, budget: SearchBudget) -> Subgraph:
     """Keep only the steps that lie on a cycle, since a path back to its start uses no others."""
-    components, sources = strong_components(subgraph, budget), subgraph.sources()
+    components = strong_components(subgraph, budget)
+    sources = subgraph.sources()
     inner = (components.take(sources) == components.take(subgraph.targets)).nonzero()[0]
-    here, there = subgraph.nodes[sources[inner]], subgraph.nodes[subgraph.targets[inner]]
+    here = subgraph.nodes[sources[inner]]
+    there = subgraph.nodes[subgraph.targets[inner]]
     return Subgraph.of_steps(here, subgraph.relationships[inner], there, starts)
 
 
@@ -150,7 +155,8 @@ def _costs(
     """Prepare pruning by cost; None unless the query limits a sum of non-negative numbers."""
     if goal.cost_limit is None or not len(subgraph.targets):
         return None
-    term, limit = goal.cost_limit.term, goal.cost_limit.radius(row)
+    term = goal.cost_limit.term
+    limit = goal.cost_limit.radius(row)
     if limit is None:
         return None
     weights = row.of_steps(term, subgraph, reverse=goal.reverse).astype(np.float64)

@@ -52,7 +52,8 @@ class OnCycleOperator(UnaryOperator):
     def _on_cycles(self, execution: Execution, chunk: Chunk, known: list[_Components]) -> Chunk:
         """Keep the rows on a cycle. ``known`` caches the whole graph's components across chunks."""
         plan = self.plan
-        sources, targets = chunk.columns[plan.source].data, chunk.columns[plan.target].data
+        sources = chunk.columns[plan.source].data
+        targets = chunk.columns[plan.target].data
         network = self.steps.network(execution, chunk, 0, plan.reverse)
         whole = network.compact(_ROW_WORK * chunk.length)
         if whole is None or not len(whole.subgraph.nodes):
@@ -73,7 +74,8 @@ class _Components:
     """The strongly connected components of a subgraph."""
 
     def __init__(self, subgraph: Subgraph, budget: SearchBudget) -> None:
-        self.subgraph, self._held = subgraph, HeldMemory(budget)
+        self.subgraph = subgraph
+        self._held = HeldMemory(budget)
         self._numbers = numbers = strong_components(subgraph, budget)
         self._held.add(numbers.nbytes + subgraph.size_bytes)
         self._is_on_cycle = np.bincount(numbers).take(numbers) > 1

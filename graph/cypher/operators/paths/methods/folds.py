@@ -61,7 +61,8 @@ def evaluated(compiled: CompiledFold, row: RowContext, paths: PathSet, *, revers
     """
     subgraph = paths.subgraph
     terms = row.of_steps(compiled.term, subgraph, reverse=reverse)
-    first, last = row.of_nodes(compiled.first, subgraph.nodes.take(paths.sources)), None
+    first = row.of_nodes(compiled.first, subgraph.nodes.take(paths.sources))
+    last = None
     if compiled.last is not None:
         values = row.of_nodes(compiled.last, subgraph.nodes[paths.ends])
         last = np.ones(len(paths.ends), dtype=values.dtype)
@@ -113,7 +114,8 @@ def formula_of(
     if not may_round(fold) and all(_are_integers(operands) for _, operands in written):
         return None
     operations = tuple((_OPERATIONS[how], each.astype(np.float64)) for how, each in written)
-    first, start = fold.first.astype(np.float64), np.full(len(paths.ends), np.nan)
+    first = fold.first.astype(np.float64)
+    start = np.full(len(paths.ends), np.nan)
     last = None if fold.last is None else fold.last.astype(np.float64)
     if not reverse:
         start[paths.sources] = first

@@ -35,7 +35,8 @@ def gathered(chunks: Iterator[Chunk], execution: Execution) -> Iterator[Chunk]:
             or size_bytes > _MEMORY_SHARE * execution.budget.left_bytes
         ):
             yield concat_chunks(waiting)
-            waiting, size_bytes = [], 0
+            waiting = []
+            size_bytes = 0
     if waiting:
         yield concat_chunks(waiting)
 
@@ -46,7 +47,8 @@ def _is_light(vector: Vector) -> bool:
 
 def rows_with_nodes(execution: Execution, chunk: Chunk, names: Iterable[str]) -> Chunk:
     """Keep the rows whose columns ``names`` hold existing nodes, and convert those to ids."""
-    usable, columns = np.ones(chunk.length, dtype=np.bool_), {}
+    usable = np.ones(chunk.length, dtype=np.bool_)
+    columns = {}
     for name in names:
         ids, valid = entity_ids(chunk.columns[name], Kind.NODE)
         usable &= True if valid is None else valid
@@ -66,7 +68,8 @@ def groups_of(chunk: Chunk, names: Iterable[str]) -> IntArray:
     if chunk.length > 1:
         for name in sorted({*names}):
             vector = chunk.columns[name]
-            identities, is_null = _identities(vector), vector.null_mask()
+            identities = _identities(vector)
+            is_null = vector.null_mask()
             if not is_null.any() and (identities == identities[0]).all():
                 continue
             codes = np.where(is_null, 0, 1 + numbered(identities)[1])
@@ -84,6 +87,7 @@ def _identities(vector: Vector) -> IntArray:
     if isinstance(vector, ListVector):
         numbers = vector.numbers if type(vector) is ListVector else np.arange(len(vector))
         return np.where(vector.sizes > 0, numbers, -1)
-    values, known = vector.data.tolist(), dict[object, int]()
+    values = vector.data.tolist()
+    known = dict[object, int]()
     keys = [value if type(value) is str else id(value) for value in values]
     return np.array([known.setdefault(key, len(known)) for key in keys], dtype=np.int64)

@@ -68,7 +68,8 @@ class CommonEndsOperator(UnaryOperator):
 
     def _has_few_paths(self, execution: Execution, chunk: Chunk) -> bool:
         """Whether the paths from the first source are few or never branch, so listing is faster."""
-        sources, budget = chunk.columns[self.plan.sources[0]].data, execution.budget
+        sources = chunk.columns[self.plan.sources[0]].data
+        budget = execution.budget
         with Attempt(budget):
             subgraph = self._reached(execution, chunk, sources)
             if np.diff(subgraph.offsets).max() <= 1:
@@ -76,7 +77,8 @@ class CommonEndsOperator(UnaryOperator):
             paths_max = _FEW_PATHS * chunk.length
             if len(subgraph.targets) > paths_max:
                 return False
-            starts, ends = subgraph.positions(sources), np.ones(len(subgraph.nodes), dtype=np.bool_)
+            starts = subgraph.positions(sources)
+            ends = np.ones(len(subgraph.nodes), dtype=np.bool_)
             paths = PathSet(subgraph, starts, ends, 0, None, "relationships", False, budget)
             (summary,) = summarise(
                 paths, SummaryRequest((), counts=True, trails=False, by_source=False)
@@ -86,7 +88,8 @@ class CommonEndsOperator(UnaryOperator):
 
     def _ends(self, execution: Execution, row: Chunk) -> IntArray | None:
         """The common end nodes, nearest first; None if their subgraph does not fit in memory."""
-        plan, budget = self.plan, execution.budget
+        plan = self.plan
+        budget = execution.budget
         sources = np.concatenate([row.columns[name].data for name in plan.sources])
         with Attempt(budget):
             subgraph = self._reached(execution, row, sources)

@@ -75,7 +75,8 @@ class Surroundings:
     def route(self, target: int) -> Subgraph:
         """The subgraph of one cheapest path to node ``target``; it has no steps if none exists."""
         whole = self.network.subgraph
-        nodes, ids = whole.nodes[[self.source]], NO_IDS
+        nodes = whole.nodes[[self.source]]
+        ids = NO_IDS
         if (end := whole.position(target)) >= 0:
             tree = CheapestPaths(self.network).tree(self.source, np.array([end])).in_ids(whole)
             if len(place := tree.place(target)):
@@ -90,7 +91,8 @@ def surroundings(
 
     Returns None unless the weighted subgraph is cached or is worth building.
     """
-    execution, chunk = row.execution, row.chunk
+    execution = row.execution
+    chunk = row.chunk
     if len(sources) != 1 or steps.maximum is not None:
         return None
     weighted = replace(steps, weight=term).network(execution, chunk, 0, reverse)

@@ -22,7 +22,8 @@ Progress = Generator[tuple[int, list[Chunk]]]
 
 # The work of listing one trail, and of reading one element of a subgraph, in the units of
 # ``traversal/limits.py``.
-_TRAIL_WORK, _READ_WORK = 160, 100
+_TRAIL_WORK = 160
+_READ_WORK = 100
 # Any method may do this much work. It is about the fixed cost of a statement that lists paths.
 _FREE_WORK = 1_500_000  # randomized: 1e12..0
 # The rows of the listing are kept while they take less than this, and a quarter of the free memory.
@@ -43,12 +44,16 @@ class ListingRace:
         from_start: Callable[[], Iterator[Chunk]],
         row_cost: int,
     ) -> None:
-        self._budget, self._progress, self._from_start = budget, progress, from_start
+        self._budget = budget
+        self._progress = progress
+        self._from_start = from_start
         self._work_per_trail = 2 * _TRAIL_WORK * row_cost
         self._method_work = self._trails = self._trails_min = 0
         self._count: Callable[[], int] | None = None
         self._kept: list[Chunk] | None = []
-        self._rows, self._kept_bytes, self._held_bytes = 0, 0, 0
+        self._rows = 0
+        self._kept_bytes = 0
+        self._held_bytes = 0
         self.rows_wanted = inf  # the listing also wins once it has found this many rows
 
     def read(self, steps: int, count: Callable[[], int] | None) -> None:
@@ -56,7 +61,8 @@ class ListingRace:
 
         ``count`` gives a lower bound on the trails that a complete listing follows in it.
         """
-        self._trails_min, self._count = max(self._trails_min, steps), count
+        self._trails_min = max(self._trails_min, steps)
+        self._count = count
         self.spend(_READ_WORK * steps)
 
     def spend(self, work: int) -> None:
@@ -64,7 +70,8 @@ class ListingRace:
         self._method_work += work
         trails = (self._method_work - _FREE_WORK) // self._work_per_trail
         if trails > self._trails_min and self._count is not None and self.rows_wanted == inf:
-            self._trails_min, self._count = max(self._trails_min, self._count()), None
+            self._trails_min = max(self._trails_min, self._count())
+            self._count = None
         if trails > self._trails_min:
             self.advance(trails)
 
@@ -80,7 +87,8 @@ class ListingRace:
                 raise MustListError
 
     def _next_stage(self, progress: Progress) -> bool:
-        budget, used_bytes = self._budget, self._budget.used_bytes
+        budget = self._budget
+        used_bytes = self._budget.used_bytes
         stage = next(progress, None)
         trails, chunks = stage or (0, [])
         self._trails += trails
@@ -102,7 +110,10 @@ class ListingRace:
         remaining_bytes = self._budget.used_bytes - self._held_bytes
         if self._progress is not None:
             self._progress.close()
-        self._progress, self._kept, self._count, self._held_bytes = None, None, None, 0
+        self._progress = None
+        self._kept = None
+        self._count = None
+        self._held_bytes = 0
         self._budget.release(self._budget.used_bytes - remaining_bytes)
 
     def rows(self) -> Iterator[Chunk]:

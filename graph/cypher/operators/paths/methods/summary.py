@@ -93,7 +93,8 @@ class PathSummaryOperator(PathMethodOperator):
 
     def _ways_to_share(self, execution: Execution) -> dict[_Sharing, Sequence[str]]:
         """The possible ways to share a pass, each with the columns on which a group must agree."""
-        plan, step = self.plan, self.parts.expansion
+        plan = self.plan
+        step = self.parts.expansion
         given = [step.target] if step.into else []
         read = [*execution.carried, *given, *[name for name in plan.kept if name != step.target]]
         if plan.step_lists:
@@ -131,7 +132,8 @@ class PathSummaryOperator(PathMethodOperator):
     def _summarised(
         self, execution: Execution, group: Chunk, race: ListingRace, way: _Sharing
     ) -> Iterable[Chunk]:
-        plan, near = self.plan, list[Chunk]()
+        plan = self.plan
+        near = list[Chunk]()
         if way is _Sharing.BACKWARDS and not plan.added and group.length < _NEAR_ROWS_MAX:
             near, group = self._decided_nearby(execution, group, race)
             if not group.length:
@@ -168,14 +170,16 @@ class PathSummaryOperator(PathMethodOperator):
 
     def _has_formula(self, measure: p.PathMeasure) -> bool:
         """Whether a ``Formula`` can describe a measure: the first node gives its initial value."""
-        planned, penalty = measure.fold, measure.fold.penalty
+        planned = measure.fold
+        penalty = measure.fold.penalty
         if penalty and measure.wanted is p.Wanted.LEAST and penalty.per_step.value >= 0:
             planned = penalty.rest
         return planned.in_order and (self.parts.expansion.reverse or not planned.begins_at_target)
 
     def _may_round(self, measure: p.PathMeasure, fold: Fold) -> bool:
         """Whether a measure may be rounded, even if its terms are whole, as 0.9 + 0.1 is."""
-        planned, penalty = measure.fold, measure.fold.penalty
+        planned = measure.fold
+        penalty = measure.fold.penalty
         if penalty is not None:
             has_parts = bool(penalty.per_step.value % 1 or penalty.rest.operations)
         else:
@@ -221,7 +225,8 @@ class PathSummaryOperator(PathMethodOperator):
         self, row: RowContext, paths: PathSet, at: int, fold: Fold, way: _Sharing
     ) -> Fold:
         """Give a fold the statement's formula, if a pass alone would round it otherwise."""
-        measure, reverse = self.plan.measures[at], self.parts.expansion.reverse
+        measure = self.plan.measures[at]
+        reverse = self.parts.expansion.reverse
         if measure.is_total or not self._has_formula(measure):
             return fold
         if self._rounds_as_written(measure, fold, way):
@@ -244,7 +249,8 @@ class PathSummaryOperator(PathMethodOperator):
 
         The rows of a reversed expansion are grouped by source, as are those ``by_source``.
         """
-        step, measures = self.parts.expansion, []
+        step = self.parts.expansion
+        measures = []
         for at, (fold, wanted) in enumerate(request.measures):
             planned = self.plan.measures[at]
             may_differ = self._may_round(planned, fold) or fold.formula is not None
@@ -264,9 +270,11 @@ class PathSummaryOperator(PathMethodOperator):
         self, execution: Execution, group: Chunk, race: ListingRace
     ) -> tuple[list[Chunk], Chunk]:
         """Search up to ``_NEAR_HOPS`` hops. Return the output, and the rows without a match."""
-        way, sources = _Sharing.BACKWARDS, group.columns[self.parts.expansion.source].data
+        way = _Sharing.BACKWARDS
+        sources = group.columns[self.parts.expansion.source].data
         paths = self.path_set(execution, group, race, distinct(sources), _NEAR_HOPS)
-        found, is_open = list[Chunk](), np.ones(group.length, dtype=np.bool_)
+        found = list[Chunk]()
+        is_open = np.ones(group.length, dtype=np.bool_)
         for summary in summarise(paths, SummaryRequest((), False, False, True)):
             found += self._rows(execution, group, way, paths, summary)
             is_open &= ~among(sources, distinct(paths.subgraph.nodes.take(summary.positions)))
@@ -282,7 +290,9 @@ class PathSummaryOperator(PathMethodOperator):
         targets: IntArray | None = None,
     ) -> Iterator[Chunk]:
         """Join a group with a summary. One that is grouped by source may have ``targets``, too."""
-        plan, step, positions = self.plan, self.parts.expansion, summary.positions
+        plan = self.plan
+        step = self.parts.expansion
+        positions = summary.positions
         values = zip(plan.measures, summary.values, strict=True)
         columns = {measure.name: _vector_of(numbers) for measure, numbers in values}
         if plan.count is not None:
@@ -295,13 +305,15 @@ class PathSummaryOperator(PathMethodOperator):
                 sizes, Vector(Kind.RELATIONSHIP, ids)
             )
         key = step.source if way is _Sharing.BACKWARDS else step.target if step.into else None
-        found, targets = Chunk(columns, len(positions)), positions if key is None else targets
+        found = Chunk(columns, len(positions))
+        targets = positions if key is None else targets
         if targets is not None:
             nodes = paths.subgraph.nodes.take(targets)
             found = found.with_columns({step.target: Vector(Kind.NODE, nodes)})
         is_ordered = found.length > 1 and not step.any_order
         if is_ordered and (order := self._nearest_first(found, paths, targets)) is not None:
-            found, positions = pick(found, order, {}), positions.take(order)
+            found = pick(found, order, {})
+            positions = positions.take(order)
         group = group.slice(0, 1) if way is _Sharing.POOLED else group
         on = None if key is None else (paths.subgraph.positions(group.columns[key].data), positions)
         return self._joined(execution, group, paths, found, on)
@@ -313,7 +325,8 @@ class PathSummaryOperator(PathMethodOperator):
 
         Client programs rely on this order when they follow a chain of nodes.
         """
-        plan, subgraph = self.plan, paths.subgraph
+        plan = self.plan
+        subgraph = paths.subgraph
         apart = [each for each in plan.measures if each.wanted is p.Wanted.EACH]
         if lengths := [each.name for each in apart if each.fold == p.PATH_LENGTH]:
             distances = found.columns[lengths[0]].data
@@ -330,11 +343,13 @@ class PathSummaryOperator(PathMethodOperator):
 
         A row may also hold only the source node of a path.
         """
-        plan, step = self.plan, self.parts.expansion
+        plan = self.plan
+        step = self.parts.expansion
         paths = self.path_set(execution, group, race, self._sources(group, way))
         if _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
-        subgraph, columns = paths.subgraph, dict[str, Vector]()
+        subgraph = paths.subgraph
+        columns = dict[str, Vector]()
         if plan.count is None:
             alone = paths.sources[paths.ends.take(paths.sources) & (not paths.minimum)]
             entries = steps_on_paths(paths)[:: -1 if step.reverse else 1]
@@ -345,7 +360,8 @@ class PathSummaryOperator(PathMethodOperator):
         if step.target in plan.kept and not step.into:
             # A step that arrives at an end node reports it as the target. Any other step reports an
             # arbitrary end node.
-            heads, is_end = sides[-1], paths.ends.take(sides[-1])
+            heads = sides[-1]
+            is_end = paths.ends.take(sides[-1])
             ends = np.append(alone, np.where(is_end, heads, heads[is_end][:1]))
             columns[step.target] = Vector(Kind.NODE, subgraph.nodes.take(ends))
         sizes = np.repeat((0, 1), (len(alone), len(entries)))
@@ -367,7 +383,8 @@ class PathSummaryOperator(PathMethodOperator):
         on: tuple[IntArray, IntArray] | None,
     ) -> Iterator[Chunk]:
         """Join ``group`` with ``found`` on equal node positions ``on`` (None: cross join)."""
-        step, size = self.parts.expansion, execution.chunk_rows
+        step = self.parts.expansion
+        size = execution.chunk_rows
         if not step.into and step.target not in found.columns:
             # Fill the target column with an arbitrary end node. Only the recheck of a predicate can
             # still read the column, and every end node passes that predicate.
@@ -384,7 +401,8 @@ class PathSummaryOperator(PathMethodOperator):
         left, right = on or (np.zeros(group.length, np.int64), np.zeros(found.length, np.int64))
         order = right.argsort(kind="stable")
         sizes = np.bincount(right, minlength=len(paths.ends) + 1)  # the position -1 has no rows
-        starts, counts = (sizes.cumsum() - sizes).take(left), sizes.take(left)
+        starts = (sizes.cumsum() - sizes).take(left)
+        counts = sizes.take(left)
         for piece in pieces(counts, size):
             rows = np.arange(piece.start, piece.stop).repeat(counts[piece])
             places = order.take(spans(starts[piece], counts[piece]))

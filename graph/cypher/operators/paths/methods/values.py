@@ -38,7 +38,8 @@ class Attempt:
     """
 
     def __init__(self, budget: Budget) -> None:
-        self._budget, self._used_bytes = budget, budget.used_bytes
+        self._budget = budget
+        self._used_bytes = budget.used_bytes
         self._floats = np.errstate(over="ignore", invalid="ignore")
 
     def __enter__(self) -> None:

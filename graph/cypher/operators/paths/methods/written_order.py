@@ -71,7 +71,8 @@ class WrittenOrder:
         if self.reverse:
             is_source = np.zeros_like(paths.ends)
             is_source[paths.sources] = True
-            turned, heads = paths.subgraph.transposed(), paths.ends.nonzero()[0]
+            turned = paths.subgraph.transposed()
+            heads = paths.ends.nonzero()[0]
             paths = replace(paths, subgraph=turned, sources=heads, ends=is_source)
             by_head |= any(each.late is not None for each in ends)
         for tails in self._alike_tails(paths, ends):
@@ -159,7 +160,9 @@ def _finished(
     lengths: IntArray | None,
 ) -> Numbers:
     """Apply to the values of an exact measure what the statement does after the last step."""
-    operator, penalty, operands = measure.compiled.operator, measure.compiled.penalty, []
+    operator = measure.compiled.operator
+    penalty = measure.compiled.penalty
+    operands = []
     if late is not None and targets is not None:
         operands.append(late.take(targets))
     if measure.is_exact and penalty is not None and lengths is not None:
