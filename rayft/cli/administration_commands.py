@@ -1,8 +1,10 @@
 """The cluster administration commands: ``rayft servers``, ``add-server``, ``status`` and others.
 
-Each connects over Bolt to any one server (``--address``), sends one statement of
-``administration.py`` and prints the answer. Exit status: 0 done; 1 certainly not done, or not
-finished in the time that ``--wait`` was given; 2 called wrongly; 3 unknown whether it was done.
+Each connects over Bolt to any one server (``--address``), runs administration statements such as
+SHOW SERVERS or ADD SERVER, and prints the answer. ``status`` gathers several such results from each
+Raft group, and ``cluster_status.py`` computes its report. ``rolling_restart.py`` has the procedure
+of ``restart``. Exit status: 0 done; 1 certainly not done, or not finished in the time that
+``--wait`` was given; 2 called wrongly; 3 unknown whether it was done.
 """
 
 import json
@@ -113,7 +115,10 @@ def servers(group: int | None, address: str) -> None:
             _rows_of_all_groups(db) if group is None else (_rows(_of_group(db, group)), [])
         )
     if rows:
-        _print_table(["group"] * ("group" in rows[0]) + _with_zone(SERVER_COLUMNS, rows), rows)
+        columns = _with_zone(SERVER_COLUMNS, rows)
+        if "group" in rows[0]:
+            columns = ["group", *columns]
+        _print_table(columns, rows)
     if problems:
         raise NotNow("\n".join(problems))
 
@@ -193,7 +198,10 @@ def _statuses_by(db: Database) -> dict[int, ClusterStatus]:
 
 
 def _jobs_by(db: Database) -> list[dict[str, Any]] | None:
-    """The jobs that the user may see, or None. Their problems are among the leaders' notes."""
+    """Return the jobs that the user may see, or None if they cannot be read.
+
+    Their problems need no check here, because the leaders' notes include them.
+    """
     with suppress(Failed, CommandOutcomeUnknown):
         return _named_rows(_of_group(db, FIRST_GROUP), LIST_JOBS)
     return None
@@ -239,6 +247,7 @@ def _status_by(
     clients: list[list[Any]],
     group: int = FIRST_GROUP,
 ) -> ClusterStatus:
+    """Compute a group's status from its rows, after fetching its term and the databases."""
     term: int | None = None
     databases: list[list[Any]] = []
     # This fails if the gateway that we ask has lost its own server.
@@ -508,6 +517,7 @@ def _of_group(db: Database, group: int) -> Database:
 
 
 def _ask(db: Database, statement: c.ServerAction | str) -> list[list[Any]]:
+    """Run a statement and return its rows. Errors are raised as by ``failures``."""
     with failures():
         return [row.values() for row in db.query(str(statement))]
 
@@ -522,7 +532,7 @@ def _rows(db: Database) -> list[dict[str, Any]]:
 
 
 def _groups(db: Database) -> list[dict[str, Any]]:
-    """The rows of SHOW GROUPS; none if the cluster has one group."""
+    """Return the rows of SHOW GROUPS, or none if the cluster has only one group."""
     try:
         # Only a cluster with groups has this column. A gateway answers even without a leader.
         _ask(db, "SHOW DATABASE system YIELD group")
@@ -535,7 +545,7 @@ def _groups(db: Database) -> list[dict[str, Any]]:
 
 
 def _groups_after_elections(db: Database) -> list[dict[str, Any]]:
-    """The rows of SHOW GROUPS, after a short wait for an election if a group has no leader.
+    """Return the rows of SHOW GROUPS, after a short wait if a group has no leader.
 
     The wait includes the time of the queries, which are slow while servers hang.
     """

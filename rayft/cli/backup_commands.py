@@ -1,4 +1,8 @@
-"""``rayft backup`` and ``rayft restore``. ``backup/schedule.py`` has the schedule.
+"""The commands ``rayft backup`` and ``rayft restore``.
+
+This module declares and checks their flags, and calls the tools in ``rayft/backup/``. Depending on
+its flags, ``backup`` makes one backup, repeats on a schedule and archives the log (``--every``),
+verifies a backup (``--verify``), or copies one (``--from``).
 
 Both connect over Bolt to any one server (``--address``). Exit status: 0 done; 1 certainly not done;
 2 called wrongly; 3 a restore was done in part, or its last answer was lost, or a backup lacks a

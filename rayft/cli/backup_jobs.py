@@ -1,4 +1,9 @@
-"""Makes a ``rayft backup`` command a job that its cluster shows."""
+"""Reports a ``rayft backup`` command to its cluster as a job, which ``rayft status`` then shows.
+
+The cluster raises an alarm when a known backup job fails or is overdue. ``BackupJobs`` wraps a
+single backup, a schedule or a log archive in a ``JobReporter``. It also filters the reports, so
+that a mistyped command or a one-off attempt at a terminal does not become a failing job.
+"""
 
 import os
 import sys
@@ -20,14 +25,14 @@ from rayft.job_reporter import JobReporter
 
 
 def job_name(location: Location) -> str:
-    """The default name of a job: its folder. Hosts' names are left out, since containers' vary."""
+    """Return a job's default name: its folder, without a host name, which may vary."""
     text = location.describe()
     return text if "://" in text else os.path.abspath(text)
 
 
 @dataclass(frozen=True, slots=True)
 class BackupJobs:
-    """The jobs of one command."""
+    """Creates the reporters for the jobs of one ``rayft backup`` command."""
 
     db: Database
     name: str
@@ -74,7 +79,10 @@ class BackupJobs:
             progress.stop()
 
     def _screened(self, report: JobReport) -> JobReport | None:
-        """Keep a command that has begun no backup from becoming a job by a mistake."""
+        """Drop or weaken a report, if a mistaken command would otherwise become a job.
+
+        Once a backup has begun, each report is passed on unchanged.
+        """
         if self.start.has_begun:
             return report
         is_declared = self.is_named or self.period is not None

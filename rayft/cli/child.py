@@ -1,4 +1,6 @@
-"""``rayft`` as the child of a program that embeds it: it ends when the program does.
+"""Runs ``rayft`` as a child process that ends when its parent does.
+
+``rayft.connect(directory=...)`` starts its embedded servers in this way::
 
     python -m rayft.cli.child PARENT_PROCESS_ID FLAG...
 

@@ -66,7 +66,7 @@ class ServerStatus:
 
 @dataclass(frozen=True, slots=True)
 class MemberReport:
-    """What a member's host says about it, while its group lacks a member or a leader."""
+    """The state of a member as its host reports it, while a member or a leader is missing."""
 
     id: int
     address: str  # host:rpc_port
@@ -89,8 +89,10 @@ class DatabasesStatus:
     def summary(self) -> str:
         """Describe the databases; empty if there is only one, and it accepts writes."""
         states = ("Stopped", self.stopped), ("Read-only", self.read_only)
-        told = [f"{state}: {listed(names)}." for state, names in states if names]
-        return " ".join([f"There are {self.count:,} databases."] * (self.count > 1) + told)
+        sentences = [f"{state}: {listed(names)}." for state, names in states if names]
+        if self.count > 1:
+            sentences.insert(0, f"There are {self.count:,} databases.")
+        return " ".join(sentences)
 
 
 def databases_of(rows: Sequence[Sequence[Any]]) -> DatabasesStatus | None:
@@ -189,13 +191,15 @@ class ClusterStatus:
         behind = [server for server in behind if server not in (*hung, *self.blocked)]
         down, hung = ([s for s in ids if s not in self.blocked] for ids in (down, hung))
         problems = ((down, "down"), (hung, "hung"), (self.slow, "slow"), (behind, "behind"))
-        told = [f"{_named(ids)} {what}." for ids, what in problems if ids]
-        told += [f"Messages to or from server {server} are held up." for server in self.blocked]
+        sentences = [f"{_named(ids)} {what}." for ids, what in problems if ids]
+        sentences += [
+            f"Messages to or from server {server} are held up." for server in self.blocked
+        ]
         if self.refused_writes:
-            told.insert(0, refusal_text(self.refused_writes))
-        elif self.problems and not told:
-            told.append("Something needs attention.")
-        state = _sentences(*told, _versions_text(self.servers)) or _ALL_WELL
+            sentences.insert(0, refusal_text(self.refused_writes))
+        elif self.problems and not sentences:
+            sentences.append("Something needs attention.")
+        state = _sentences(*sentences, _versions_text(self.servers)) or _ALL_WELL
         state = _sentences(state, _overload_text(self.overloaded))
         term = "" if self.term is None else f" (term {self.term})"
         return f"Server {self.leader} leads{term}. {state}"
@@ -259,7 +263,7 @@ def statuses_of_reports(reports: Sequence[HostReport], problem: str) -> dict[int
 def _diagnosis_in(
     storage: Sequence[Sequence[Any]], leader: int | None, group: int
 ) -> Diagnosis | None:
-    """Judge the reports that the leader's host has gathered, or else those of any host."""
+    """Diagnose the group from the host reports in SHOW STORAGE INFO, the leader's first."""
     texts = {server: value for server, item, value in storage if item == MEMBER_REPORTS}
     for server in sorted(texts, key=lambda one: one != leader):
         with suppress(DecodeError):  # a later release may have further states
@@ -270,7 +274,7 @@ def _diagnosis_in(
 
 
 def _with_all_members(rows: Sequence[Row], found: Diagnosis) -> list[Row]:
-    """Correct the rows of a gateway without a leader, which knows only the servers that it met."""
+    """Complete the rows of a gateway without a leader, which may not know all members."""
     met = {row["id"]: row for row in rows}
     listed: list[Row] = []
     for member in found.members:
@@ -293,7 +297,7 @@ def _row_of(member: MemberState, *, is_up: bool, leads: bool = False) -> Row:
 
 
 def _explained(status: ClusterStatus, found: Diagnosis) -> ClusterStatus:
-    """Add the state of each member, and the next step."""
+    """Return the status with each member's state and the next step from a diagnosis."""
     members = tuple(
         MemberReport(
             one.server_id,
@@ -316,14 +320,17 @@ def _status_of_rows(
     term: int | None,
     clients: Mapping[int, int],
 ) -> ClusterStatus:
+    """Compute a group's status from its rows alone, without the hosts' diagnosis."""
     members = [row for row in servers if row["role"] not in _NO_MEMBERS]
     voters = [row for row in members if row["role"] in VOTERS]
     current = {row["id"] for row in voters if _is_current(row)}
     serving = {row["id"] for row in voters if row["role"] != "witness"} & current
     leader = next((row["id"] for row in voters if row["role"] == "leader"), None)
-    used = {(server, item): value for server, item, value in storage}
-    refused = used.get((leader, "refused_writes"), "")
-    spare = min(len(current) - (len(voters) // 2 + 1), len(serving) - 1)
+    storage_items = {(server, item): value for server, item, value in storage}
+    refused = storage_items.get((leader, "refused_writes"), "")
+    majority = len(voters) // 2 + 1
+    # The number of up-to-date voters that may stop, while a majority and one graph remain.
+    spare = min(len(current) - majority, len(serving) - 1)
     if leader is None or refused == ALL:
         spare = -1  # the cluster cannot write even with all its servers
     shown = tuple(
@@ -332,45 +339,55 @@ def _status_of_rows(
             role=row["role"],
             health=row["health"],
             behind=row["lag"],
-            memory_mib=_mebibytes(used.get((row["id"], "memory_usage"))),
-            memory_limit_mib=_mebibytes(used.get((row["id"], "memory_limit"))),
-            disk_mib=_mebibytes(used.get((row["id"], "disk_usage"))),
+            memory_mib=_mebibytes(storage_items.get((row["id"], "memory_usage"))),
+            memory_limit_mib=_mebibytes(storage_items.get((row["id"], "memory_limit"))),
+            disk_mib=_mebibytes(storage_items.get((row["id"], "disk_usage"))),
             clients=clients.get(row["id"]),
-            waiting=_waiting(used, row["id"]),
-            readers=used.get((row["id"], "readers")),
-            may_be_stopped=spare >= (row["id"] in current),
+            waiting=_waiting(storage_items, row["id"]),
+            readers=storage_items.get((row["id"], "readers")),
+            may_be_stopped=spare >= (1 if row["id"] in current else 0),
             bolt_address=row["bolt_address"] or "",
-            version=row.get("version") or used.get((row["id"], "version"), ""),
-            note="; ".join(filter(None, [row["note"], *_remarks(used, row["id"])])),
+            version=row.get("version") or storage_items.get((row["id"], "version"), ""),
+            note="; ".join(filter(None, [row["note"], *_remarks(storage_items, row["id"])])),
             zone=row.get("zone") or "",
         )
         for row in servers
     )
     problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
-    problems += tuple(f"server {one}: {text}" for one, text in _texts(used, "secret_problems"))
-    problems += tuple(dict.fromkeys(text for _, text in _texts(used, FOREIGN_SERVERS)))
+    problems += tuple(
+        f"server {one}: {text}" for one, text in _texts(storage_items, "secret_problems")
+    )
+    problems += tuple(dict.fromkeys(text for _, text in _texts(storage_items, FOREIGN_SERVERS)))
     if leader is None:  # else the leader's notes have these texts
         problems += tuple(
-            f"server {one}: {used[one, item]}" for one, item in used if item == "health"
+            f"server {one}: {storage_items[one, item]}"
+            for one, item in storage_items
+            if item == "health"
         )
-    transitions = (f"server {one} {text}" for one, text in _texts(used, "secret_transitions"))
+    transitions = (
+        f"server {one} {text}" for one, text in _texts(storage_items, "secret_transitions")
+    )
     slow = tuple(row["id"] for row in members if _is_slow(row))
     blocked = tuple(row["id"] for row in members if _is_blocked(row))
     status = ClusterStatus(
         shown, leader, max(0, spare), problems, term, refused, slow=slow, blocked=blocked
     )
-    status = replace(status, overloaded=tuple(s.id for s in shown if (s.id, "overload") in used))
+    status = replace(
+        status, overloaded=tuple(s.id for s in shown if (s.id, "overload") in storage_items)
+    )
     status = replace(status, transitions=tuple(transitions))
-    status = _with_hosts(status, used)
+    status = _with_hosts(status, storage_items)
     if leader is None or not current or not any(server.zone for server in shown):
         return status
     working = {server.id: server.zone for server in shown if server.id in current}
     return replace(status, zone_tolerance=zone_tolerance(working, len(voters), current - serving))
 
 
-def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> ClusterStatus:
+def _with_hosts(
+    status: ClusterStatus, storage_items: Mapping[tuple[int, str], Any]
+) -> ClusterStatus:
     """Add what the servers and their supervisors report about their hosts and their cluster."""
-    reports = host_reports((*key, value) for key, value in used.items())
+    reports = host_reports((*key, value) for key, value in storage_items.items())
     found = [
         f"server {server_id}: {report[item]}"
         for server_id, report in reports.items()
@@ -379,12 +396,14 @@ def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> C
     ]
     found += [
         f"server {server_id} {text}, and cannot search it yet"
-        for (server_id, item), text in used.items()
+        for (server_id, item), text in storage_items.items()
         if item == REBUILDING_INDEX
     ]
     members = [server.id for server in status.servers if server.role not in _NO_MEMBERS]
-    ids = (used.get((server, "cluster_id")) for server in members)
-    names = [(server, name) for server in members if (name := used.get((server, CLUSTER_NAME)))]
+    ids = (storage_items.get((server, "cluster_id")) for server in members)
+    names = [
+        (server, name) for server in members if (name := storage_items.get((server, CLUSTER_NAME)))
+    ]
     if different := _differences(names):
         found.append(
             f"the cluster's names differ: {different}. Stop each host with a wrong one, run rayft "
@@ -426,7 +445,7 @@ def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
 
 
 def first_step(groups: Mapping[int, ClusterStatus]) -> Step | None:
-    """The one next step for the whole cluster."""
+    """Return the step that the operator should take first, among those of all groups."""
     return first_of(status.next_step for status in groups.values())
 
 
@@ -465,14 +484,19 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     return whole
 
 
-def _texts(used: Mapping[tuple[Any, Any], Any], item: str) -> list[tuple[int, str]]:
-    """Each text of an item of SHOW STORAGE INFO that lists texts, with its server's id."""
-    return [(server, text) for server, name in used if name == item for text in used[server, name]]
+def _texts(storage_items: Mapping[tuple[Any, Any], Any], item: str) -> list[tuple[int, str]]:
+    """Return (server id, text) for each text in a list item of SHOW STORAGE INFO."""
+    return [
+        (server, text)
+        for server, name in storage_items
+        if name == item
+        for text in storage_items[server, name]
+    ]
 
 
-def _remarks(used: Mapping[tuple[Any, Any], Any], server: int) -> list[str]:
-    """What a server says about itself that is no problem."""
-    return [used.get((server, item), "") for item in ("overload", QUARANTINES)]
+def _remarks(storage_items: Mapping[tuple[Any, Any], Any], server: int) -> list[str]:
+    """Return the remarks of a server about itself that do not indicate a problem."""
+    return [storage_items.get((server, item), "") for item in ("overload", QUARANTINES)]
 
 
 def _sentences(*texts: str) -> str:
@@ -505,9 +529,11 @@ def _is_blocked(row: Row) -> bool:
     return any(note.kind == NoteKind.BLOCKED for note in notes_of_row(row))
 
 
-def _waiting(used: Mapping[tuple[Any, Any], Any], server: int) -> int | None:
-    queries = used.get((server, "waiting_queries"))
-    return None if queries is None else int(queries + used.get((server, "waiting_writes"), 0))
+def _waiting(storage_items: Mapping[tuple[Any, Any], Any], server: int) -> int | None:
+    queries = storage_items.get((server, "waiting_queries"))
+    return (
+        None if queries is None else int(queries + storage_items.get((server, "waiting_writes"), 0))
+    )
 
 
 def rows_without_leader(
@@ -534,7 +560,7 @@ def rows_without_leader(
 
 
 def _named(ids: Sequence[int]) -> str:
-    """The start of a sentence about servers: "Server 1 is", or "Servers 1 and 2 are"."""
+    """Return the start of a sentence, such as "Server 1 is" or "Servers 1 and 2 are"."""
     return f"{_servers(ids).capitalize()} {'is' if len(ids) == 1 else 'are'}"
 
 

@@ -1,8 +1,10 @@
-"""Gives a command its handle, to a running cluster or to a directory.
+"""The shared code by which a subcommand connects to a cluster, or opens a data directory.
 
-All of them take the same flags and environment variables (``client/cluster_address.py``).
-
-Exit status of all of them: 0 done; 1 certainly not done; 2 called wrongly; 3 unknown whether done.
+A command declares its flags for the address and the login with a decorator such as
+``address_option``, and gets a handle from ``connected``. So all commands take the same flags and
+environment variables (``client/cluster_address.py``). ``failures`` converts the handle's errors to
+the exceptions here, which set the exit status: 0 done; 1 certainly not done; 2 called wrongly; 3
+unknown whether it was done.
 """
 
 import logging
@@ -243,7 +245,7 @@ def connected(
 
 
 def unconnected(address: str) -> Database:
-    """A handle for a job that begins while its servers are down, too."""
+    """Return a handle that connects at its first use, for a job whose servers may be down."""
     return Database._made(JobPool(_place(address)))
 
 
@@ -297,7 +299,11 @@ def is_new(root: Path) -> bool:
 
 
 def _opened(root: Path, *, writes: bool) -> Database:
-    """Share a directory. A command that only reads changes no file of one that was never shared."""
+    """Open a data directory for a command, and share it with other processes.
+
+    A command that only reads opens a directory that was never shared read-only instead, and so
+    changes none of its files.
+    """
     try:
         if (creates := is_new(root)) and not writes:
             raise Failed(f"{root} holds no database. Nothing was done.")
@@ -365,7 +371,7 @@ def _processes(db: Database) -> set[tuple[str, int]]:
 
 
 def credentials() -> tuple[str, str] | None:
-    """The login from the options, the environment or the terminal; ``None`` for none."""
+    """Return the login from the flags, the environment or a prompt, or None without one."""
     meta = click.get_current_context().meta
     keys = ("username", "password_file", "password")
     name, file, password = (meta.get(f"{__name__}.{key}") for key in keys)
@@ -377,7 +383,7 @@ def credentials() -> tuple[str, str] | None:
 
 
 def read_password(name: str, file: str | None, file_flag: str, variable: str) -> str:
-    """A user's password from a file, an environment variable, or the person at the terminal."""
+    """Read a user's password from a file, an environment variable, or a prompt."""
     if file:
         return password_in(file)
     if variable in os.environ:

@@ -1,4 +1,7 @@
-"""What ``rayft status`` says about a directory."""
+"""The part of ``rayft status DIRECTORY`` that describes a data directory of ``rayft.open``.
+
+It reads the directory's files to report which process serves it, and which settings it stores.
+"""
 
 from pathlib import Path
 from typing import Any

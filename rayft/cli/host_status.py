@@ -1,4 +1,9 @@
-"""What ``rayft status`` says on one of the hosts, when no gateway answers."""
+"""The fallback of ``rayft status`` when no gateway answers over Bolt.
+
+If the command runs on one of the cluster's hosts, it finds that host's durability directory. With
+the token there, it asks all hosts for their state (``local_reports.py``), and so can still say why
+the cluster is down and what to do.
+"""
 
 import os
 from collections.abc import Sequence

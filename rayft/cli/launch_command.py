@@ -1,4 +1,17 @@
-"""``rayft`` without a subcommand: checks its flags, starts servers, watches and stops them."""
+"""``rayft`` without a subcommand: starts servers in the foreground, and supervises them.
+
+``run_servers`` checks the flags, and turns them into a ``LaunchPlan``. ``launch`` then starts Ray
+and the servers' actors, and stays until a signal arrives or the servers end. There are two modes:
+
+- ``_run_all`` runs all servers of the cluster, in an embedded Ray or on the user's Ray cluster.
+- ``_run_host``, with ``--server_id``, runs this host's Ray node and its one server. It first asks
+  the other hosts whether its data directory may start.
+
+To restart, the process re-executes itself (``NextStart``). That frees all of Ray's resources, and
+loads the installed version. Environment variables tell the new process why it was started. The
+machinery is in ``actors/launch/``; this module has the order of the steps, the signal handling and
+the output.
+"""
 
 import errno
 import os
@@ -128,7 +141,7 @@ def _can_report(plan: LaunchPlan) -> bool:
 def _stay_refused(
     plan: LaunchPlan, shutdown: Shutdown, reason: str, host: HostStart | None = None
 ) -> NoReturn:
-    """Report a refusal to the other hosts, and then exit with the status that forbids a retry.
+    """Tell the other hosts why this one may not start, and exit with the status for no retry.
 
     A command that has run Ray re-executes itself first, which frees Ray's memory and ports.
     """
@@ -168,20 +181,22 @@ class NextStart:
     environment: dict[str, str]  # as this process has received it
 
     def run_apart(self, failure: str) -> NoReturn:
-        """Give up a start that Ray's head or its tables have spoiled, and begin our own Ray."""
+        """Restart with a Ray cluster of this host's own, after joining another has failed."""
         report("starting anew ...")
         self.run(End.RENEWAL, **{RAY_FAILURE: failure})
 
     def run(self, reason: End, **variables: str) -> NoReturn:
+        """Replace this process with a new start of the command."""
         held = {} if reason is End.RESTART else held_token()
         environment = {**self.environment, **held, **variables, STARTED_ANEW: reason.name}
         with suppress(OSError):
             sys.stdout.flush()
         end_descendants()
-        for name in os.listdir("/dev/fd") if os.path.exists("/dev/fd") else ():
-            if int(name) > 2:
-                with suppress(OSError):
-                    os.set_inheritable(int(name), False)  # Ray leaves some inheritable
+        if os.path.exists("/dev/fd"):
+            for name in os.listdir("/dev/fd"):
+                if int(name) > 2:
+                    with suppress(OSError):
+                        os.set_inheritable(int(name), False)  # Ray leaves some inheritable
         os.execve(self.command[0], self.command, environment)  # noqa: S606
 
 
@@ -428,7 +443,7 @@ def _check_working_directory() -> None:
 
 
 def _rehearse_host(plan: LaunchPlan, *, is_full: bool) -> None:
-    """Take the steps of ``_run_host`` that change nothing. Raises ``RayftError``."""
+    """Do a dry run of the start in ``_run_host``. Raises ``RayftError`` if it would fail."""
     from rayft.actors.database.rpc.host_secrets import check_certificate
     from rayft.actors.launch import ray_node
 
@@ -449,7 +464,7 @@ def _rehearse_host(plan: LaunchPlan, *, is_full: bool) -> None:
 def _watch_start(
     head: HeadWatch, shutdown: Shutdown, start_apart: Callable[[str], NoReturn]
 ) -> None:
-    """Start anew if the head is lost during the start, since Ray would wait for it for ever."""
+    """Restart if Ray's head is lost during the start, since Ray would wait for ever."""
     while not shutdown.settled.wait(HEAD_POLL_SECONDS) and not shutdown.stopped.is_set():
         if head.look() > HEAD_SECONDS_MAX and not shutdown.settled.is_set():
             start_apart("Ray's head was lost while this host joined it")
@@ -565,7 +580,7 @@ def _how_many(plan: LaunchPlan) -> str:
 
 
 def _refusal_by_directories(plan: LaunchPlan) -> str:
-    """Why this host's directories cannot start, whatever its peers say; "" if they may."""
+    """Return why this host's data cannot start, whatever its peers say; empty if it may."""
     if plan.mode != "one":
         return ""
     host = plan.read_host()

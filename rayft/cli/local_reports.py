@@ -1,6 +1,8 @@
-"""Gathers the hosts' reports for a command that runs on one of them, without any server's help.
+"""Collects the state of all hosts of a cluster, without needing any server to be up.
 
-The durability directory has the cluster's token, and its logs and hints name the other hosts.
+``rayft status`` and ``rayft recover`` use this when they run on one of the hosts. It reads the
+local data directories, and asks the other hosts directly for their reports. The durability
+directory has the cluster's token for that, and its logs and hint files name the other hosts.
 """
 
 import os
@@ -59,7 +61,7 @@ def _is_in(stored: HostReport, answers: Sequence[HostReport]) -> bool:
 
 
 def _stored_report(directory: Directory, locked: LogReport | None) -> HostReport:
-    """The report of a directory whose host may not be running."""
+    """Build a report from a directory's files, since its host may not be running."""
     logs = [
         structs.replace(log, state=State.RUNNING) if _is_in_use(log, locked) else log
         for log in stored_logs(directory, State.STOPPED)
@@ -75,6 +77,7 @@ def _stored_report(directory: Directory, locked: LogReport | None) -> HostReport
 
 
 def _is_in_use(log: LogReport, locked: LogReport | None) -> bool:
+    """Whether another process holds the lock of a log's data directory."""
     path = Path(log.path)
     if not DataDirectory.has_lock_file(path) or (locked and path.samefile(locked.path)):
         return False
@@ -86,7 +89,7 @@ def _is_in_use(log: LogReport, locked: LogReport | None) -> bool:
 
 
 def _ask_hosts(root: Path, addresses: set[str], endpoints: set[str]) -> list[HostReport]:
-    """Ask with the secrets of this host, also with those that ``rayft start`` has saved."""
+    """Ask the hosts for their reports, with the secrets that this host's servers use."""
     if not (addresses or endpoints):
         return []
     if last := last_start.read_start(root):

@@ -1,4 +1,4 @@
-"""``rayft ping``: times one write to the log and one read through each server.
+"""``rayft ping``: measures the latency of a write and of a read through each server.
 
 Unlike the servers' status, this shows what a client of each server would experience right now.
 """

@@ -1,5 +1,7 @@
-"""``rayft recover``: recovers a cluster that has permanently lost a majority of its servers,
-or whose log has an entry that no server can apply.
+"""``rayft recover``: turns one server's data into a new cluster, after a disaster.
+
+It is for a cluster that has permanently lost a majority of its servers, or whose log has an entry
+that no server can apply.
 
 The command changes one data directory. It refuses while that one's cluster works, and while it can
 reach newer data (``hosts/recovery_check.py``). It shows the state of the directory and of the other
@@ -215,6 +217,7 @@ def _described(directory: Path, found: Findings) -> str:
 
 
 def _ask(cluster_id: str, confirmed: str | None) -> None:
+    """Require the cluster's id as a confirmation, from the flag or at a prompt."""
     answer = confirmed
     if answer is None:
         answer = click.prompt(f"Type the cluster's id ({cluster_id}) to continue", default="")

@@ -1,4 +1,8 @@
-"""``rayft forget-refusal``: takes back what keeps a stopped host from starting by itself.
+"""``rayft forget-refusal``: deletes the files that keep a stopped host from starting.
+
+A host stores why it was refused, its cluster's name, and which hosts have had data. These records
+keep it from serving outdated or foreign data. An operator who knows better removes them with this
+command, which locks the data directories, and removes all records or none.
 
 Exit status: 0 done; 1 not done; 2 called wrongly.
 """
@@ -37,7 +41,8 @@ def forget_refusal(directory: Path) -> None:
     """
     is_server = DataDirectory.holds_identity(directory)
     firsts = [directory / f"server_{one}" for one in ids_of_directories(directory)]
-    firsts += [directory] * is_server
+    if is_server:
+        firsts.append(directory)
     servers = [one for first in firsts for one in (first, *group_directories(first).values())]
     files = [one / name for one in servers for name in (REFUSAL_FILE, NAME_FILE)]
     files = [one for one in (*files, directory / HOLDERS_FILE) if one.exists()]

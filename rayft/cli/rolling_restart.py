@@ -108,14 +108,14 @@ def restart_servers(
     unfit = partial(_start_problem, {server_id} if server_id else hosts)
     if unfit(rows):
         rows = wait_until(unfit, NOTICE_SECONDS_MAX, ". Nothing was restarted.")
-    for host in [server_id] if server_id else _in_turn(cluster, hosts, leaders):
+    for host in [server_id] if server_id else _restart_order(cluster, hosts, leaders):
         if obstacle := _obstacle(host, rows):
             say(f"waiting: {obstacle}")
             failure = f", so server {host} was not restarted. {_done_text(done)}"
             rows = wait_until(partial(_obstacle, host), seconds, failure)
         before = [row for row in rows if row["id"] == host and row["role"] in MEMBERS]
         leads = any(row["role"] == "leader" for row in before)
-        say(f"server {host}: restarting" + _HANDING_OVER * leads)
+        say(f"server {host}: restarting" + (_HANDING_OVER if leads else ""))
         cluster.restart(host)
         failure = (
             f", {seconds:g} s after server {host} was asked to restart. The servers after it were "
@@ -131,8 +131,8 @@ def restart_servers(
     say(f"{_done_text(done)} {leading}")
 
 
-def _in_turn(cluster: ClusterPort, hosts: set[int], leaders: set[int]) -> Iterator[int]:
-    """Yield each host when it is to restart."""
+def _restart_order(cluster: ClusterPort, hosts: set[int], leaders: set[int]) -> Iterator[int]:
+    """Yield the hosts in the order in which they restart. A host may come twice."""
     if hosts_apart(cluster.hosts()):
         yield from sorted(hosts)
         return
@@ -173,13 +173,16 @@ def _item(row: Row, name: str) -> Any:
 
 
 def _start_problem(hosts: set[int], rows: Sequence[Row]) -> str:
-    """Why one of these hosts would not come back from a restart, or ""."""
+    """Return why one of these hosts would not come back from a restart, or ""."""
     unfit = (row for row in rows if row["id"] in hosts and _item(row, START_PROBLEM))
     return next((f"server {row['id']}: {_item(row, START_PROBLEM)}" for row in unfit), "")
 
 
 def _obstacle(host: int, rows: Sequence[Row]) -> str:
-    """Why a host must not stop yet, or "". It may have an index that another one still builds."""
+    """Return why a host must not stop yet, or "".
+
+    Besides an unhealthy cluster, the reason may be an index that another host is still building.
+    """
     for group, own in _by_group(rows).items():
         building = {row["id"]: text for row in own if (text := _item(row, BUILDING_INDEX))}
         if building and host not in building and any(row["id"] == host for row in own):
@@ -190,7 +193,7 @@ def _obstacle(host: int, rows: Sequence[Row]) -> str:
 def _host_not_back(
     before: Sequence[Row], targets: dict[str, int], done: Sequence[int], rows: Sequence[Row]
 ) -> str:
-    """Why a host has not caught up yet, or "". ``targets`` keeps each server's target index.
+    """Return why a host has not caught up yet, or "". ``targets`` caches the target indexes.
 
     Raises ``NotHealthy`` if the host has declined the restart.
     """
@@ -217,7 +220,7 @@ def _done_text(done: Sequence[int]) -> str:
 
 
 def _problem(rows: Sequence[Row]) -> str:
-    """The reason why no server may be stopped now; "" if the cluster is healthy."""
+    """Return why no server may be stopped now, or "" if the group is healthy."""
     if not any(row["role"] == "leader" for row in rows):
         return "no server leads"
     for row in rows:
@@ -234,7 +237,7 @@ def _problem(rows: Sequence[Row]) -> str:
 
 
 def _leaders_index(rows: Sequence[Row], before: Row) -> int:
-    """The log index that a restarted server must reach; 0 while it is not back."""
+    """Return the log index that a restarted server must reach; 0 while it is not back."""
     if not any(r["id"] == before["id"] and _is_new_incarnation(r, before) for r in rows):
         return 0
     return max((row["match_index"] or 0 for row in rows if row["role"] == "leader"), default=0)
@@ -245,7 +248,7 @@ def _is_new_incarnation(row: Row, before: Row) -> bool:
 
 
 def _not_back(rows: Sequence[Row], before: Row, target: int) -> str:
-    """Why a restarted server is not ready yet; empty once it has caught up."""
+    """Return why a restarted server is not ready yet, or "" once it has caught up."""
     server = f"server {before['id']}"
     row = next((row for row in rows if row["id"] == before["id"]), None)
     if row is None:

@@ -1,4 +1,8 @@
-"""``rayft serve``: opens a port with a password for a directory, until the command is stopped."""
+"""``rayft serve``: makes a data directory of ``rayft.open`` reachable for browsers and drivers.
+
+The command shares the directory through a background server, opens a loopback port with a password,
+and prints the address of the web UI. The port stays open until the command is stopped.
+"""
 
 import secrets
 import signal
@@ -73,7 +77,7 @@ def _password(file: str | None) -> str:
 
 
 def _view(db: Database, branch: str | None) -> str:
-    """The query and the fragment of the page's address. Raises if there is nothing to show."""
+    """Return the query and fragment of the web UI's URL. Raises if the database is missing."""
     if branch is not None:
         return f"?db={quote(str(db.open_branch(branch).name), safe='@')}#changes"
     db.query("RETURN 1", read=True)

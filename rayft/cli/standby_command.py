@@ -1,4 +1,8 @@
-"""``rayft follow``: a second cluster that follows another one, and can take its place.
+"""``rayft follow``: keeps a standby cluster up to date with another cluster, or promotes it.
+
+The command connects to both clusters, runs ``StandbyCluster`` (``backup/standby/``) until it is
+stopped, and prints the lag. With ``--take_over``, it makes the standby writable instead, and
+reports what the standby lacks. Following PostgreSQL is another command, ``rayft import --follow``.
 
 Exit status: 0 stopped, or taken over; 1 not done; 2 called wrongly.
 """

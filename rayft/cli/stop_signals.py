@@ -1,6 +1,9 @@
-"""Ending a command that runs until it gets SIGINT or SIGTERM.
+"""Reliably stops a long-running command at SIGINT or SIGTERM.
 
-One ``KeyboardInterrupt`` is not enough for that. Python ignores it in a finalizer. The Neo4j driver
+``run_until_stopped`` raises ``KeyboardInterrupt`` in the work, and repeats that every few seconds
+until the work has ended.
+
+A single one is not enough, because Python ignores it in a finalizer. The Neo4j driver
 cleans up on the connection whose message was cut off, so it can raise another error instead, or
 wait for ever. A service manager sends its signal only once, so the command repeats it.
 """
@@ -19,7 +22,9 @@ def run_until_stopped(work: Callable[[], None]) -> bool:
 
     Afterwards both signals raise a plain ``KeyboardInterrupt``, unless they were ignored.
     """
-    received, working, ended = 0, True, threading.Event()
+    received = 0  # the number of the last signal
+    working = True
+    ended = threading.Event()
     heard = [one for one in _SIGNALS if signal.getsignal(one) is not signal.SIG_IGN]
 
     def interrupt(number: int, _frame: object) -> None:

@@ -1,4 +1,8 @@
-"""Running a subcommand of ``rayft``: from its arguments to the exit status."""
+"""The base class of all subcommands of ``rayft``, and the code that runs one.
+
+Commands are declared with click, as ``@click.command(cls=Subcommand)``. ``run_command`` parses the
+arguments, and turns errors, Ctrl-C and a closed output pipe into a message and an exit status.
+"""
 
 import os
 import sys

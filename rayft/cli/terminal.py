@@ -1,4 +1,8 @@
-"""The output of a command's tool: results on standard output, and all else on standard error."""
+"""The ``ToolOutput`` for a tool, such as an import or a backup, that a command runs.
+
+Results go to standard output. Notes, warnings, progress bars and questions go to standard error,
+and the last two appear only on a terminal.
+"""
 
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -32,7 +36,7 @@ class _Rate(ProgressColumn):
 
 
 class Terminal(ToolOutput):
-    """Prints, and shows bars and asks questions if there is a terminal."""
+    """Prints a tool's output. On a terminal, it also shows progress and asks questions."""
 
     def __init__(self) -> None:
         self.shows_values = sys.stderr.isatty()

@@ -1,4 +1,9 @@
-"""Turns results into texts that fit a language model's context: a line of JSON for each row."""
+"""Formats query results for a language model, within limits on rows and bytes.
+
+The tools of ``rayft mcp`` answer with a line of JSON for each row, and a last line that says
+whether rows were cut. Embeddings are replaced by their length. In search hits, long texts shrink to
+an excerpt around the search words.
+"""
 
 import json
 import re
@@ -17,6 +22,8 @@ _EXCERPT_CHARS_MIN = 40
 
 @dataclass(frozen=True, slots=True)
 class AnswerLimits:
+    """The limits on one answer, with the methods that fit results into them."""
+
     rows_max: int
     bytes_max: int  # in UTF-8
 
@@ -102,6 +109,7 @@ def _cut(text: str, bytes_max: int) -> str:
 
 
 def _folded(value: Any) -> Any:
+    """Replace each long list of numbers in a value by a text with its length."""
     if isinstance(value, Mapping):
         return {key: _folded(each) for key, each in value.items()}
     if not isinstance(value, list):

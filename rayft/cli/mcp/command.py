@@ -1,4 +1,8 @@
-"""The command line of ``rayft mcp``."""
+"""``rayft mcp``: serves a database to an AI agent by the Model Context Protocol.
+
+This module has the flags. It opens the handle, builds the agent's tools (``tools.py``), and runs
+the MCP server (``server.py``) on standard input and output.
+"""
 
 from pathlib import Path
 

@@ -1,4 +1,9 @@
-"""Gives a handle the rights of an agent, which the database enforces (``auth/confinement.py``)."""
+"""Restricts the handle of an AI agent to the data and schema of one database.
+
+The handle impersonates a special name, a ``Confinement``, which encodes the database and what else
+is allowed. The servers enforce it (``auth/confinement.py``), so no statement of the agent can get
+around it.
+"""
 
 from dataclasses import dataclass
 

@@ -72,9 +72,9 @@ class Search:
         indexed: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
         by_index: Counter[tuple[bool, str]] = Counter()
         terms = " ".join(map(_term, self._words))
-        for name, entity, owners, keys in self._read(_INDEXES, is_aid=True) or ():
+        for name, entity, owners, keys in self._read(_INDEXES, is_optional=True) or ():
             # If an index fails or is slow, its properties are scanned in the time that remains.
-            if self._collect(by_index, _LOOKUPS[entity], is_aid=True, index=name, words=terms):
+            if self._collect(by_index, _LOOKUPS[entity], is_optional=True, index=name, words=terms):
                 for owner in owners:
                     indexed[entity, owner] += keys
         by_scan: Counter[tuple[bool, str]] = Counter()
@@ -100,7 +100,7 @@ class Search:
         return f"Not searched, for lack of time or memory: the unindexed texts of {names}."
 
     def _scans(self, indexed: defaultdict[tuple[str, str], list[str]]) -> Iterator[_Scan]:
-        counts = self._read(_COUNTS, is_aid=True)
+        counts = self._read(_COUNTS, is_optional=True)
         if not counts:
             yield _Scan(0, "(hit)", "nodes", [])
             yield _Scan(1, "()-[hit]->()", "relationships", [])
@@ -120,30 +120,37 @@ class Search:
                 yield _Scan(row["count"], f"()-[hit:{name}]->()", f"[:{name}]", keys)
 
     def _collect(
-        self, scores: Counter[tuple[bool, str]], query: str, *, is_aid: bool = False, **values: Any
+        self,
+        scores: Counter[tuple[bool, str]],
+        query: str,
+        *,
+        is_optional: bool = False,
+        **values: Any,
     ) -> bool:
         """Add the hits of a query to ``scores``. Returns whether the query has succeeded."""
-        rows = self._read(query, is_aid=is_aid, **values)
+        rows = self._read(query, is_optional=is_optional, **values)
         for hit, score in rows or ():
             key = "type" in hit, hit["elementId"]
             self._entities[key] = hit
             scores[key] = max(scores[key], score)
         return rows is not None
 
-    def _read(self, query: str, *, is_aid: bool = False, **values: Any) -> list[list[Any]] | None:
+    def _read(
+        self, query: str, *, is_optional: bool = False, **values: Any
+    ) -> list[list[Any]] | None:
         """Run a query in the remaining time. Returns None if it meets a limit.
 
-        The search can do without a query that ``is_aid``. Such a query gets only half of the time,
-        and may fail for any reason, such as a missing privilege.
+        The search can do without a query that ``is_optional``. Such a query gets only half of the
+        time, and may fail for any reason, such as a missing privilege.
         """
-        seconds = (self._deadline - time.monotonic()) / (2 if is_aid else 1)
+        seconds = (self._deadline - time.monotonic()) / (2 if is_optional else 1)
         if seconds <= 0:
             return None
         try:
             result = self._db.query(query, values, read=True, timeout=seconds, limit=self._limit)
             return [list(row.values()) for row in result.json_data()]
         except QueryError as error:
-            if is_aid or error.code in _LIMITS:
+            if is_optional or error.code in _LIMITS:
                 return None
             raise
 

@@ -1,4 +1,8 @@
-"""Offers ``AgentTools`` through the package ``mcp``. The agent reads the tools' docstrings."""
+"""Exposes ``AgentTools`` as a server of the Model Context Protocol, with the package ``mcp``.
+
+Each nested function of ``mcp_server`` is one tool. Its signature and docstring are sent to the
+agent as the tool's description.
+"""
 
 import asyncio
 import inspect

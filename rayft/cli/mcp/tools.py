@@ -1,4 +1,6 @@
-"""What an agent can do with one database or branch.
+"""The tools that ``rayft mcp`` gives an AI agent: read the schema, run a query, and search.
+
+Each tool works on one database or branch, and returns a text of limited size (``answers.py``).
 
 The database enforces the agent's rights (``rights.py``). USE and commands are refused here already,
 so that no statement changes the state of a connection. Reads are sent in read access mode, so the

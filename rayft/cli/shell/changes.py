@@ -1,8 +1,11 @@
-"""The shell's ``:changes``: what a branch has changed, as in the table of the web page.
+"""The shell's command ``:changes``, which shows a branch's diff as a table for review.
+
+``read_changes`` counts all rows of ``rayft.branch.diff()``, and keeps the first ones of each kind.
+``BranchChanges`` formats them, with a summary and the statement that merges them.
 
 The rows and the state come from one query, so the statement that is printed last merges exactly
-the changes that were counted. Whoever wrote to the branch has chosen its texts, so no character of
-theirs may move the cursor or hide another.
+the changes that were counted. The branch's texts are not trusted, so control characters are escaped
+(``visible``).
 """
 
 from collections import Counter
@@ -88,7 +91,8 @@ class BranchChanges:
             common = self.keys.most_common(_KEYS_NAMED_MAX)
             parts = [f"{cypher_name(key):.{_CAPTION_CHARS_MAX}} ({n:,})" for key, n in common]
             others = len(self.keys) - len(common)
-            parts += [f"and {others:,} more"] * (others > 0)
+            if others:
+                parts.append(f"and {others:,} more")
             yield f"Changed properties: {', '.join(parts)}."
 
     def _described(self, entity: str, number: int, item: Mapping[str, Any]) -> tuple[str, str]:
@@ -143,7 +147,7 @@ def _label(name: str) -> str:
 
 
 def _caption(number: int, labels: list[str], properties: Mapping[str, Any]) -> str:
-    """A node's name or title; else a text or its id, and at last its label and number."""
+    """Return a short name for a node: its name or title, another text, or else its id."""
     by_lowercase = {key.lower(): value for key, value in sorted(properties.items())}
     values = [
         *(by_lowercase[key] for key in _CAPTION_KEYS if key in by_lowercase),
@@ -161,7 +165,7 @@ def _caption(number: int, labels: list[str], properties: Mapping[str, Any]) -> s
 def _values(
     entity: str, before: Mapping[str, Any] | None, after: Mapping[str, Any] | None
 ) -> Iterator[str]:
-    """What differs if the entity was changed, and else all its properties."""
+    """Yield the differences of a changed entity, or all properties of any other."""
     sides = [side for side in (before, after) if side is not None]
     if entity not in ("node", "relationship"):
         yield " → ".join(map(_definition, sides))
@@ -186,13 +190,13 @@ def _changed_keys(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[s
 
 
 def _shortened(*values: Any) -> list[str]:
-    """The texts of a value, or of two. Long ones are cut to the part where they begin to differ."""
+    """Return the texts of one or two values. Long ones are cut around their first difference."""
     numbers = list(map(_many_numbers, values))
     if not any(numbers):
         texts = list(map(shown, values))
-        start = max(_common_length(texts[0], texts[-1]) - _CONTEXT_CHARS, 0) * (len(texts) > 1)
+        start = max(_common_length(*texts) - _CONTEXT_CHARS, 0) if len(texts) > 1 else 0
         return [_excerpt(text, start) for text in texts]
-    start = _common_length(numbers[0], numbers[-1]) * (len(numbers) > 1)
+    start = _common_length(*numbers) if len(numbers) > 1 else 0
     return [
         _some_numbers(own, start) if own else _excerpt(shown(value))
         for value, own in zip(values, numbers, strict=True)
@@ -200,7 +204,7 @@ def _shortened(*values: Any) -> list[str]:
 
 
 def _many_numbers(value: Any) -> list[float]:
-    """The items of a long vector or list of numbers; empty for any other value."""
+    """Return the items of a long vector or list of numbers, and none for other values."""
     items = value.to_native() if isinstance(value, NumberVector) else value
     is_long = isinstance(items, list) and len(items) > _NUMBERS_MAX
     return items if is_long and all(type(item) in (int, float) for item in items) else []

@@ -1,7 +1,7 @@
-"""``rayft shell``: its flags, and where its statements come from.
+"""``rayft shell``: parses its flags, and feeds statements to a ``ShellSession``.
 
-They come from ``-c``, from ``-f``, from standard input, or from a person at a terminal. Exit
-status: 0 all was done; 1 a statement failed; 2 called wrongly; 3 unknown whether it was done.
+The statements come from ``-c``, from ``-f``, from standard input, or from a person at a terminal.
+Exit status: 0 all was done; 1 a statement failed; 2 called wrongly; 3 unknown whether it was done.
 """
 
 import re

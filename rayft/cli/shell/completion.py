@@ -1,4 +1,4 @@
-"""Completes the schema's names, as well as functions, keywords and parameters.
+"""Tab completion for the shell: labels, types, properties, functions, keywords and parameters.
 
 The text before the word selects the candidates: labels or types after ``:``, properties after
 ``.``, parameters after ``$``, procedures after ``CALL``, databases and branches after ``:use``, and

@@ -19,7 +19,7 @@ else:
 
 
 def plain_lines(columns: Sequence[str], rows: Iterable[Row], width: int = 0) -> Iterator[str]:
-    """As cypher-shell's ``--format plain``: a line for each row, values as Cypher writes them."""
+    """Yield a line for each row, as cypher-shell's ``--format plain`` does."""
     yield ", ".join(columns).translate(CONTROLS)
     for row in rows:
         yield ", ".join(map(shown, row))
@@ -30,7 +30,7 @@ def _csv(columns: Sequence[str], rows: Iterable[Row], width: int) -> Iterator[st
 
 
 def json_lines(columns: Sequence[str], rows: Iterable[Row], width: int = 0) -> Iterator[str]:
-    """One JSON array with an object for each row, each on a line of its own."""
+    """Yield one JSON array with an object for each row, each on a line of its own."""
     before = "["
     for row in rows:
         record = {name: json_value(value) for name, value in zip(columns, row, strict=True)}

@@ -1,4 +1,9 @@
-"""The shell for a person at a terminal: editing, history, completion, colours."""
+"""The interactive prompt of ``rayft shell``, built on prompt_toolkit.
+
+``converse`` reads input with line editing, history, syntax colours and tab completion, and passes
+each complete statement to the ``ShellSession``. Input that may contain a password is kept out of
+the history file.
+"""
 
 import threading
 from collections.abc import Iterable
@@ -23,7 +28,13 @@ from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.scripts import ScriptReader, split_script
 
 HISTORY: Final = Path("~/.rayft/shell_history")
-_HABITS: Final = {"exit": ":exit", "quit": ":exit", "bye": ":exit", "help": ":help", "?": ":help"}
+_BARE_COMMANDS: Final = {
+    "exit": ":exit",
+    "quit": ":exit",
+    "bye": ":exit",
+    "help": ":help",
+    "?": ":help",
+}
 
 
 def converse(session: ShellSession) -> None:
@@ -77,7 +88,7 @@ def _run(session: ShellSession, text: str) -> None:
 
 def _with_colon(text: str) -> str:
     """Translate a bare word such as ``quit`` to its command, ``:exit``. Other text is unchanged."""
-    return _HABITS.get(text.strip().rstrip(";").lower(), text)
+    return _BARE_COMMANDS.get(text.strip().rstrip(";").lower(), text)
 
 
 def is_complete(text: str) -> bool:

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -112,7 +111,7 @@ class ShellSession:
         return was_open
 
     def evaluate(self, expression: str) -> Any:
-        """The value of a Cypher expression, which may use the parameters."""
+        """Return the value of a Cypher expression, which may use the parameters."""
         is_system = (self.db.name or "").lower() == "system"
         on = self.db.use(None) if is_system else self._transaction or self.db
         return on.query(f"RETURN {expression} AS value", self.parameters, read=True).single()[0]
@@ -157,7 +156,7 @@ class ShellSession:
             time.sleep(RETRY_PAUSE_SECONDS)
 
     def _control(self, keyword: str) -> None:
-        """Do what BEGIN, COMMIT or ROLLBACK stands for."""
+        """Begin, commit or roll back the shell's transaction, as ``keyword`` says."""
         if keyword == "BEGIN":
             if self.in_transaction:
                 raise Failed("A transaction is open already; :commit or :rollback ends it.")
@@ -249,9 +248,13 @@ class ShellSession:
         width = self.width() or _CHANGES_WIDTH
         rows = found.rows(repeats=False)
         table = table_lines(COLUMNS, rows, width, visible, word_width_max=width // 5)
-        summary = map(visible, found.summary())
-        for line in chain(summary, table if found.counts else (), map(visible, found.remarks())):
-            self.echo(line)
+        for line in found.summary():
+            self.echo(visible(line))
+        if found.counts:
+            for line in table:
+                self.echo(line)
+        for line in found.remarks():
+            self.echo(visible(line))
 
     def _use(self, name: str) -> None:
         if self.in_transaction:
