@@ -1,4 +1,7 @@
-"""Results as Apache Arrow tables, and as data frames of pandas.
+"""Converts the rows of a query result to an Arrow table, or to a frame of pandas or polars.
+
+``Result.to_arrow`` and its relatives add each received batch to an ``ArrowColumns``. That keeps a
+list of *pieces* for each column, and widens the column's type as batches arrive.
 
 Data that arrived in columnar form (``bolt/columns.py``) is used as it is. Other values are
 converted once a type that holds all of them is known (``arrow_types.py``).
@@ -77,7 +80,7 @@ class ArrowColumns:
         self.rows = 0
 
     def table(self) -> Any:
-        """The rows that were added since ``drop_rows``, as a ``pyarrow.Table``."""
+        """Return the rows that were added since ``drop_rows``, as a ``pyarrow.Table``."""
         columns = [
             pa.chunked_array([_fitted(piece, kind) for piece in pieces], type=kind)
             for pieces, kind in zip(self._pieces, map(storage_type, self.types), strict=True)
@@ -88,7 +91,7 @@ class ArrowColumns:
         return pa.Table.from_arrays(columns, names=list(self._names))
 
     def exact_table(self) -> Any:
-        """The same as ``table``, but with a union where values have no type in common."""
+        """Like ``table``, but with a union type where values have no type in common."""
         table = self.table()
         for number, (name, kind) in enumerate(zip(self._names, self.types, strict=True)):
             if mixed_paths(kind, name):
@@ -96,7 +99,7 @@ class ArrowColumns:
         return table
 
     def objects(self, number: int, moment: Callable[[DateTime], Any] = native_moment) -> list[Any]:
-        """The values of a column that ``needs_objects``, as Python objects."""
+        """Return the values of a column as Python objects; see ``needs_objects``."""
         return [as_object(value, self.types[number], moment) for value in self._values(number)]
 
     def _values(self, number: int) -> list[Any]:
@@ -109,7 +112,7 @@ class ArrowColumns:
         return table
 
     def frame(self) -> Any:
-        """The added rows as a DataFrame of pandas, in which no value is rounded or cut.
+        """Return the added rows as a DataFrame of pandas, in which no value is rounded or cut.
 
         pandas converts an integer column that contains nulls to floats. Where that would round
         them, a column gets the type ``Int64`` instead, and lists and maps hold Python's own values.
@@ -134,7 +137,7 @@ class ArrowColumns:
         return frame
 
     def polars_frame(self) -> Any:
-        """The added rows as a DataFrame of polars, with the type ``Object`` for mixed values."""
+        """Return the added rows as a DataFrame of polars. Mixed values get the type ``Object``."""
         polars = needed("polars")
         frame = polars.from_arrow(self.table())
         for number, (name, kind) in enumerate(zip(self._names, self.types, strict=True)):
@@ -183,7 +186,7 @@ def _with_unions(values: Values, kind: Any) -> Any:
 
 
 def _variant(value: Any) -> Any:
-    """A key that is the same for the values that share a member of a union."""
+    """Return a key that is the same for the values that share a member of a union."""
     if isinstance(value, (DateTime, Time)):
         return type(value), value.tzinfo is None, bool(value.nanosecond % 1_000)
     return type(value)
@@ -221,7 +224,10 @@ _WIRE_TYPES = {
 
 
 def _entity_pieces(column: WireColumn) -> dict[str, Any]:
-    """The pieces of the fields of nodes or relationships. That of ``properties`` is such a map."""
+    """Split a column of nodes or relationships into a piece for each field.
+
+    The entry ``properties`` is itself a dictionary, with a piece for each key.
+    """
     database, keys, columns = column.parts
     ids, *fields = map(from_wire, columns[: len(columns) - len(keys)])
     is_node = len(fields) + 1 == NODE_FIELDS
@@ -269,6 +275,7 @@ def _type_of_piece(piece: Any) -> Any:
 
 
 def _fitted(piece: Any, kind: Any) -> Any:
+    """Convert one piece of a column to an Arrow array of the storage type ``kind``."""
     if isinstance(piece, list):
         return _array(piece, kind)
     if isinstance(piece, WireColumn):

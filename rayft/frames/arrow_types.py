@@ -108,12 +108,12 @@ def infer_type(values: Sequence[Any]) -> Any:
 
 
 def integer_type(least: int, greatest: int) -> Any:
-    """The inferred type of integers within these bounds."""
+    """Return the inferred type of integers within these bounds."""
     return pa.int64() if max(-least, greatest) <= EXACT_INTEGER_MAX else _LARGE_INTEGER
 
 
 def _infer_of_kind(kind: type, values: Sequence[Any]) -> Any:
-    """The inferred type of values of one Python type."""
+    """Return the inferred type of values that all have the Python type ``kind``."""
     if kind in _SCALARS:
         return _SCALARS[kind]
     if kind is int:
@@ -139,7 +139,7 @@ def _infer_of_kind(kind: type, values: Sequence[Any]) -> Any:
 
 
 def timestamp_type(sample: DateTime, distance: int, has_nanoseconds: bool) -> Any:
-    """The inferred type of date-times in the zone of ``sample``.
+    """Return the inferred type of date-times in the zone of ``sample``.
 
     ``distance`` is the most microseconds between one of them and 1970.
     """

@@ -1,4 +1,7 @@
-"""Converts Arrow arrays to graph values.
+"""Converts Arrow arrays to graph values, for imports and query parameters.
+
+Lists, maps and structs are converted recursively. ``array_cells`` avoids Python objects where it
+can, and returns a typed column instead (``typed_cells.py``, ``text_cells.py``).
 
 Temporal arrays are read as the integers that Arrow stores, because Python's own types would lose
 their nanoseconds.
@@ -29,7 +32,7 @@ _TEXTS = ("string", "large_string")
 
 
 def array_cells(array: Any) -> Sequence[Any]:
-    """The same as ``array_values``, but as ``TypedCells`` where the array's type allows it."""
+    """Like ``array_values``, but return ``TypedCells`` where the array's type allows it."""
     if arrow.types.is_dictionary(array.type) and str(array.type.value_type) in _TEXTS:
         array = array.cast(arrow.large_string())
     if str(array.type) in _TEXTS:

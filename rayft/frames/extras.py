@@ -1,4 +1,8 @@
-"""Packages that are loaded at their first use: Arrow, and those that ``rayft`` does not install."""
+"""Loads the libraries for data frames only when they are first used.
+
+pyarrow is always installed but slow to import, so it is a ``LazyModule``. Others, such as pandas
+and NetworkX, are optional: ``needed`` imports one, or raises an error that says how to install it.
+"""
 
 from importlib import import_module
 from typing import Any

@@ -1,4 +1,7 @@
-"""One interface for reading column slices from pandas, polars, Arrow and lists of dictionaries.
+"""``Frame``: one interface to the data frames of pandas, polars and Arrow, and to lists of dicts.
+
+The handle's imports and ``write`` wrap the user's data with ``Frame.of``. A ``Frame`` has a reader
+function for each column, which converts a range of rows to graph values on demand.
 
 A missing value is ``None``. The frame's own library defines which values are missing: pandas counts
 NaN among them, while polars and Arrow distinguish null from NaN. None of these libraries is
@@ -117,7 +120,7 @@ class Frame(Struct, frozen=True):
         return Frame({**self.readers, **added}, self.row_count)
 
     def cells(self, name: str, start: int, stop: int) -> Sequence[Any]:
-        """A slice of a column, as ``TypedCells`` or a list. A ``ValueError`` names the column."""
+        """Return a slice of a column, as ``TypedCells`` or a list. Raises ``ValueError``."""
         try:
             return self.readers[name](start, stop)
         except (GraphError, ValueError, OverflowError) as error:
@@ -151,7 +154,7 @@ def _is_series(value: Any) -> bool:
 
 
 def series_values(value: Any) -> list[Any] | None:
-    """The values of a Series of polars or an array of Arrow; ``None`` for anything else."""
+    """Return the values of a polars Series or an Arrow array, and ``None`` for anything else."""
     library = _library(value, _SERIES_CLASSES)
     read = _polars_values if library == "polars" else _arrow_values
     return list(read(value, 0, len(value))) if library else None
@@ -183,7 +186,7 @@ def _field_names(kind: type) -> tuple[str, ...] | None:
 
 
 def _library(value: Any, classes: tuple[str, ...]) -> str:
-    """The library's name if ``value`` is an instance of one of ``classes``, or else ""."""
+    """Return the library's name if ``value`` is an instance of one of ``classes``, else ""."""
     return _library_of_class(value.__class__, classes)
 
 
@@ -277,7 +280,7 @@ def _index_levels(index: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _column_name(name: Any) -> str:
-    """A column's name as text. Levels such as ``("price", "max")`` are joined by underscores."""
+    """Return a column's name as text. Levels such as ``("price", "max")`` are joined by "_"."""
     return "_".join(filter(None, map(str, name))) if isinstance(name, tuple) else str(name)
 
 

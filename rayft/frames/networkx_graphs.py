@@ -1,4 +1,7 @@
-"""Converts the nodes, relationships and paths in a result to a NetworkX graph."""
+"""Converts the nodes, relationships and paths in a query result to a NetworkX graph.
+
+This implements ``Result.to_networkx``. ``networkx_tables.py`` has the opposite direction.
+"""
 
 import json
 from collections.abc import Iterable, Mapping

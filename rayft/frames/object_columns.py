@@ -1,4 +1,7 @@
-"""Converts a column to Python objects, where no type of a frame would keep its values.
+"""Converts a result's column to Python objects, where a typed column would change its values.
+
+``to_pandas``, ``to_polars`` and ``to_numpy`` fall back to this, for example for mixed types, or for
+date-times in several zones.
 
 An object has the form that pandas gives a value in a typed column, as far as that form is exact. So
 a node is a dictionary of its fields, and a date-time is a ``datetime`` with its own zone.

@@ -1,4 +1,6 @@
-"""Converts Python values to graph values: all types that Neo4j's driver accepts, and more.
+"""Converts the Python values in query parameters to graph values.
+
+``plain`` accepts all types that Neo4j's driver accepts, and more. It converts them as follows:
 
 datetime.date, time, datetime, timedelta     the temporal types, also of subclasses
 NumPy scalars and arrays                     numbers, strings, temporal values; lists of them
@@ -121,7 +123,7 @@ def _nanoseconds(count: int, unit: str) -> int:
 
 
 def _moment(count: int, unit: str) -> driver.Date | driver.DateTime:
-    """The moment that is ``count`` units after the start of 1970."""
+    """Return the date or date-time that is ``count`` units after the start of 1970."""
     if unit in _MONTHS_OF_UNIT:
         years, months = divmod(count * _MONTHS_OF_UNIT[unit], 12)
         return driver.DateTime.from_native(

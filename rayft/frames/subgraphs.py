@@ -1,4 +1,10 @@
-"""``Subgraph``: nodes with consecutive numbers, an edge index, and their features."""
+"""``Subgraph``: a part of the graph as NumPy arrays, in the form that machine learning uses.
+
+Nodes are numbered from 0, edges are a 2 x N array of such numbers, and each selected property (a
+*feature*) is an array with a row for each node or edge. ``Database.subgraph`` and the samplers
+build one from arrays that the servers send (``client/arrays/selection.py``), and
+``Result.to_subgraph`` from the entities in a result (``subgraph_of``).
+"""
 
 from __future__ import annotations
 

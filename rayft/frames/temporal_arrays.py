@@ -1,6 +1,8 @@
-"""Converts a received column of times, date-times or durations to Arrow, without its objects.
+"""Converts a result's column of times, date-times or durations directly to an Arrow array.
 
-The types and values are those that ``arrow_types.py`` gives the objects.
+Such a column arrives as a matrix of integers (``bolt/temporal_columns.py``). ``arrow_tables.py``
+uses this fast path so that it need not create a Python object for each value. The result is the
+same as if it had, with the types of ``arrow_types.py``.
 """
 
 from functools import reduce
@@ -23,7 +25,7 @@ _DATE_TIMES = (TemporalType.LOCAL_DATETIME, TemporalType.ZONED_DATETIME)
 
 
 def temporal_column_type(column: WireColumn) -> Any:
-    """The inferred type of a column of the kind ``TEMPORAL``."""
+    """Return the inferred type (see ``arrow_types.py``) of a received temporal column."""
     found: TemporalCells = column.parts[0]
     if not len(rows := np.flatnonzero(column.present())):
         return pa.null()

@@ -1,4 +1,7 @@
-"""A column of texts that stays in Arrow's buffers on its way from a file to a write set.
+"""``TextCells``: a column of strings for imports, which stays in Arrow's buffers.
+
+Readers of files and frames produce it. Its methods trim, split, compare and deduplicate a whole
+column at once, with Arrow and NumPy, so that an import needs no Python string for each cell.
 
 Arrays are made from buffers, because ``pyarrow.array`` imports pandas. That would take longer than
 the import of a small file.
@@ -91,7 +94,7 @@ class TextCells(TypedCells):
 
     @cached_property
     def buffers(self) -> tuple[IntArray, Bytes]:
-        """The offsets of the cells, and their bytes."""
+        """The offsets of the cells, and their UTF-8 bytes."""
         return text_buffers(self.array)
 
     def __len__(self) -> int:
@@ -99,8 +102,9 @@ class TextCells(TypedCells):
 
     def __iter__(self) -> Iterator[Any]:
         cells = text_list(self.array)
-        for row in () if self.quoted is None else np.flatnonzero(self.quoted).tolist():
-            cells[row] = Quoted(cells[row])
+        if self.quoted is not None:
+            for row in np.flatnonzero(self.quoted).tolist():
+                cells[row] = Quoted(cells[row])
         return iter(cells)
 
     def __getitem__(self, rows: Any) -> Any:
@@ -125,12 +129,12 @@ class TextCells(TypedCells):
 
     @cached_property
     def lengths(self) -> IntArray:
-        """The bytes of each cell, which are none for null."""
+        """The length of each cell in bytes, which is 0 for null."""
         sizes = np.diff(self.buffers[0])
         return sizes * ~self.nulls if self.array.null_count else sizes
 
     def take(self, kept: Any) -> TextCells:
-        """The rows that a mask or an array of indices selects."""
+        """Return the rows that a mask or an array of indices selects."""
         if kept.dtype != np.bool_:
             return self._part(self.array.take(from_numbers(kept)), kept)
         return self if kept.all() else self._part(self.array.filter(_mask(kept)), kept)
@@ -139,7 +143,7 @@ class TextCells(TypedCells):
         return TextCells(array, None if self.quoted is None else self.quoted[rows])
 
     def replaced(self, rows: BoolArray, others: TextCells) -> TextCells:
-        """Take some rows from another column."""
+        """Return a copy in which the masked ``rows`` have the values of ``others``."""
         return TextCells(compute.if_else(_mask(rows), others.array, self.array))
 
     def with_nulls(self, nulls: BoolArray) -> TextCells:
@@ -148,7 +152,11 @@ class TextCells(TypedCells):
         return self.replaced(nulls, TextCells(arrow.nulls(len(self), self.array.type)))
 
     def distinct(self) -> tuple[TextCells, IntArray]:
-        """The distinct cells in the order of their first rows, and each row's index among them."""
+        """Return the distinct cells, in the order of their first rows, and each row's index there.
+
+        A large column with few repetitions is grouped by sorting its hashes, which is faster than
+        Arrow's hash table. Rows whose hashes collide are then told apart exactly.
+        """
         is_large = _HASHED_ROWS_MAX < len(self) < 2**31 and not self.array.null_count
         if not is_large or 2 * len(self[:_SAMPLE_ROWS].distinct()[0]) < _SAMPLE_ROWS:
             return self._dictionary()
@@ -190,7 +198,10 @@ class TextCells(TypedCells):
         return TextCells(compute.utf8_trim(self.array, BLANKS))
 
     def split(self, delimiter: str) -> tuple[IntArray, TextCells]:
-        """The number of each cell's parts, and all the parts. An empty cell has none."""
+        """Split each cell. Returns the number of parts of each, and all parts as one column.
+
+        An empty cell has no parts.
+        """
         parts = compute.split_pattern(self.with_nulls(self.lengths == 0).array, delimiter)
         return list_sizes(parts), TextCells(parts.flatten())
 
@@ -202,6 +213,10 @@ class TextCells(TypedCells):
         return TextCells(compute.if_else(has_it, shorter, self.array))
 
     def among(self, texts: Collection[str]) -> BoolArray:
+        """Return a mask of the cells that equal one of ``texts``.
+
+        A filter on first bytes and lengths rules most columns out before any comparison.
+        """
         values, sizes = _value_set(frozenset(texts))
         if not (sizes.take(self._firsts) >> (self.lengths & 63) & 1).any():
             return np.zeros(len(self), np.bool_)
@@ -220,14 +235,22 @@ class TextCells(TypedCells):
         return bool(fit) and not ((self._firsts == ord("0")) & (sizes > 1)).any()
 
     def matching(self, pattern: re.Pattern[str]) -> BoolArray:
-        """Which cells match as a whole. The pattern must mean the same to ``re`` and to RE2."""
+        """Return a mask of the cells that match as a whole.
+
+        The pattern must mean the same to ``re`` and to RE2, which Arrow uses.
+
+        The pattern must also be valid for RE2.
+        """
         found = compute.match_substring_regex(self.array, rf"\A(?:{pattern.pattern})\z")
         return arrow_bits(found) & ~self.nulls
 
 
 @lru_cache(maxsize=64)
 def _value_set(texts: frozenset[str]) -> tuple[Any, IntArray]:
-    """An array of the texts, and for each first byte a bit for each of their lengths, modulo 64."""
+    """Return the texts as an Arrow array, and a filter for ``among``.
+
+    For each possible first byte, the filter has a bit for each length of such a text, modulo 64.
+    """
     cells = TextCells(from_buffers(*in_utf8(list(texts))))
     sizes = np.full(256, "" in texts, np.int64)
     np.bitwise_or.at(sizes, cells._firsts, 1 << (cells.lengths & 63))
@@ -235,7 +258,10 @@ def _value_set(texts: frozenset[str]) -> tuple[Any, IntArray]:
 
 
 def _first_rows(hashes: IntArray) -> Any:
-    """For each row, the first one whose hash has the same upper half. Overwrites ``hashes``."""
+    """For each row, find the first row whose hash has the same upper half.
+
+    Overwrites ``hashes``.
+    """
     hashes &= -1 << 32
     hashes |= np.arange(len(hashes), dtype=np.int32)
     hashes.sort()
@@ -266,14 +292,14 @@ def in_utf8(texts: Sequence[str]) -> tuple[IntArray, Bytes]:
 
 
 def null_mask(cells: Sequence[Any]) -> BoolArray:
-    """Which cells of any column are null."""
+    """Return a mask of the null cells, for any kind of column."""
     if isinstance(cells, TypedCells):
         return cells.nulls if isinstance(cells, TextCells) else cells.vector.null_mask()
     return np.fromiter(map(is_, cells, repeat(None)), np.bool_, len(cells))
 
 
 def taken(cells: Sequence[Any], rows: Any) -> Sequence[Any]:
-    """The cells of any column that an array of indices selects."""
+    """Return the cells that an array of indices selects, for any kind of column."""
     if isinstance(cells, TypedCells):
         return cells.take(rows)
     return list(map(cells.__getitem__, rows.tolist()))

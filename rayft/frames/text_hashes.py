@@ -1,4 +1,11 @@
-"""Hashes a column of texts at once, with keys that each process draws at random."""
+"""Computes 64-bit hashes for a whole column of strings at once, with NumPy.
+
+Imports use them to group and look up text keys. Each string is padded to 64-bit words. Each word is
+multiplied and mixed with random keys, and the words are summed with a key for the length. Strings
+of more than 128 bytes get Python's own hash instead.
+
+Each process draws its own keys, so the hashes must not be stored or sent.
+"""
 
 import secrets
 from typing import Final
@@ -18,13 +25,13 @@ _HALF: Final = np.uint64(32)
 
 
 def text_hashes(offsets: IntArray, data: Bytes) -> IntArray:
-    """The 64-bit hashes of the texts between offsets."""
+    """Return a 64-bit hash for each string. ``offsets`` delimits the strings in ``data``."""
     hashes: IntArray = fingerprints(offsets, data, 1)[0]
     return hashes
 
 
 def fingerprints(offsets: IntArray, data: Bytes, count: int) -> IntArray:
-    """One or two independent rows of such hashes."""
+    """Return ``count`` (1 or 2) independent hashes for each string, as rows of a matrix."""
     hashes = np.empty((count, len(offsets) - 1), np.uint64)
     for first in range(0, len(offsets) - 1, _ROWS):
         bounds = offsets[first : first + _ROWS + 1]

@@ -1,6 +1,10 @@
-"""Converts a frame's numbers, Booleans, text, dates or lists directly to typed vectors.
+"""Converts columns of Arrow and pandas to the engine's typed vectors, without Python objects.
 
-A column of any other type gives a list with a Python value for each cell (``arrow_values.py``).
+This is the fast path of imports, for numbers, Booleans, text, dates and simple lists. The result is
+wrapped in ``TypedCells``, so that other code can treat it as a sequence.
+
+For a column of any other type, these functions return None. The caller then converts it cell by
+cell (``arrow_values.py``).
 """
 
 from collections.abc import Iterator, Sequence
@@ -109,7 +113,7 @@ def _arrow_lists(array: Any) -> Vector | None:
 
 
 def list_sizes(array: Any) -> IntArray:
-    """The number of members in each row of an array of lists, which is 0 for null."""
+    """Return the length of each list in an array of lists, which is 0 for null."""
     lengths = array.value_lengths().cast(arrow.int64())
     sizes = np.frombuffer(lengths.buffers()[1], np.int64, len(array), 8 * lengths.offset)
     return sizes * arrow_bits(array.is_valid())

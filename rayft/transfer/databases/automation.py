@@ -1,7 +1,8 @@
-"""Finds what an export or a copy of a Rayft database omits: triggers, TTL schedule and denials.
+"""Lists what an export or a copy of a Rayft database leaves out: triggers, TTL and denials.
 
-The first two would change the data in the target by themselves, and denials need their roles. So
-the user must set them up there.
+Triggers and the time-to-live schedule would change the target's data by themselves. Denials (DENY
+privileges) need their roles, which belong to the cluster. So none of them is copied. These
+functions query the source, and tell the user what to set up in the target.
 """
 
 from collections.abc import Sequence
@@ -53,17 +54,17 @@ def omitted_automation(query: Query, in_target: Query | None = None) -> list[str
 
 
 def database_name(query: Query) -> str:
-    """The name of a query's database, without that of a branch; empty if the user may not ask."""
+    """Return the database's name, without that of a branch; empty if the user may not ask."""
     return "".join(row["name"].partition("@")[0] for row in _rows(query, "CALL db.info()"))
 
 
 def role_names(query: Query) -> set[str] | None:
-    """The roles of a cluster; None if the user may not list them."""
+    """Return the roles of a cluster, or None if the user may not list them."""
     return {row["role"] for row in _rows(query, "SHOW ROLES")} or None
 
 
 def read_denials(query: Query, *further_graphs: str) -> set[Denial] | None:
-    """The denials that hide data of a database; None if the user may not list them."""
+    """Return the denials that hide data of a database, or None if they cannot be listed."""
     if not (name := database_name(query)):
         return None
     try:
@@ -75,7 +76,10 @@ def read_denials(query: Query, *further_graphs: str) -> set[Denial] | None:
 
 
 def other_databases(query: Query, done: str, flag: str) -> list[str]:
-    """The note that only the home database is ``done``. ``query`` runs in ``system``."""
+    """Return a note that only the home database is ``done``, such as "copied", if there are more.
+
+    ``query`` must run in the database ``system``.
+    """
     shown = "SHOW DATABASES YIELD name, home WHERE name <> 'system' RETURN DISTINCT name, home"
     others = listed(sorted({row["name"] for row in _rows(query, shown) if not row["home"]}))
     return [f"only the home database is {done}, and not {others}: see {flag}"] if others else []

@@ -1,4 +1,7 @@
-"""Opens a running database to read its graph: Rayft with a handle, and others with Neo4j's driver.
+"""Connects to the Neo4j, Memgraph or Rayft database that ``rayft import`` copies.
+
+Rayft is read through a handle, and other products through Neo4j's driver. The functions here hide
+that difference, and raise the errors of both as ``FileProblem``.
 
 Only the named server is asked, whatever the scheme: the routing table of a Neo4j in a container
 often names ``localhost``, which may be another database.
@@ -111,7 +114,7 @@ def read_alone(source: BoltSource, database: str | None, text: str, **values: An
 
 
 def reading(source: BoltSource, database: str | None) -> Query:
-    """``read_alone`` with rows as dictionaries."""
+    """Return a function that runs a query by ``read_alone``, with rows as dictionaries."""
     return lambda text: [record.data() for record in read_alone(source, database, text)]
 
 

@@ -1,4 +1,9 @@
-"""Copies a running graph database: its graph, indexes and constraints.
+"""Copies a running Neo4j, Memgraph or Rayft database, with its indexes and constraints.
+
+``copy_database`` first reads the whole graph into a temporary file (``source_graph.py``), and the
+schema as statements (``source_schema.py``). It reports what cannot be copied before it writes
+anything. It then creates the constraints, imports the graph, creates the indexes, and compares the
+counts of both databases.
 
 The source has a login of its own, so the target's password is never sent to it.
 """
@@ -84,10 +89,9 @@ def _read(
     try:
         with opened_source(source, login, remedy) as opened:
             in_system = reading(opened, "system")
-            for note in (
-                () if database else other_databases(in_system, "copied", option("source-database"))
-            ):
-                output.note(f"note: {note}")
+            if not database:
+                for note in other_databases(in_system, "copied", option("source-database")):
+                    output.note(f"note: {note}")
             graph = files.enter_context(SourceGraph(opened, database, nested))
             schema = read_schema(reading(opened, database), nested)
             if isinstance(opened, BaseHandle):

@@ -1,4 +1,4 @@
-"""Keeps an export and its import from showing data to the roles that were denied it.
+"""Keeps an export and a later import from revealing data that DENY privileges have hidden.
 
 An export of a graph notes its database's denials in one of the first two lines of its file, or of
 its folder's schema file. An import into a cluster that has those roles is refused until its own
@@ -44,7 +44,7 @@ class ExportedDenials(msgspec.Struct):
     denials: list[tuple[str, str]]  # the digests of each one's role, and of the whole denial
 
     def line(self, form: str) -> str:
-        """The line that notes the denials in a file of the format ``form``."""
+        """Return the line that records the denials in a file of the format ``form``."""
         before, after = _LINES[form]
         return before + msgspec.json.encode(self).decode() + after
 
@@ -54,7 +54,7 @@ def _digest(*texts: str) -> str:
 
 
 def denials_of(query: Query) -> ExportedDenials | None:
-    """The denials of a database; None if it has none, or if its user may not list them."""
+    """Return a database's denials, or None if it has none or its user may not list them."""
     found = sorted((_digest(one[0]), _digest(*one)) for one in read_denials(query, "HOME") or ())
     return ExportedDenials(_digest(database_name(query)), found) if found else None
 
@@ -95,7 +95,7 @@ def noted_denials(paths: Iterable[Path]) -> list[ExportedDenials]:
 
 
 def schema_files(paths: Iterable[Path]) -> list[Path]:
-    """The schema files of the export folders to which some tables belong."""
+    """Return the schema files of the export folders to which some tables belong."""
     folders = dict.fromkeys(path.parent for path in paths if is_export_file(path))
     return [folder / SCHEMA_FILE for folder in folders if (folder / SCHEMA_FILE).is_file()]
 

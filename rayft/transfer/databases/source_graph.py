@@ -1,4 +1,4 @@
-"""The graph of another database, read once over Bolt into a temporary file.
+"""Reads the graph of another database once over Bolt, into a temporary file for ``copying.py``.
 
 An ``ImportInput`` must yield the same rows each time it is read. A live database may change and has
 no fixed order, so it is copied to a file first. The copy also lets the import report unsupported
@@ -65,7 +65,7 @@ class EntityCounts:
         return self.by_name["node", ""] + self.by_name["relationship", ""]
 
     def differences(self, other: EntityCounts) -> list[tuple[str, int, int]]:
-        """The counts that differ from ``other``, each as (description, own count, other count)."""
+        """Return (description, own count, other count) for each count that differs."""
         own, others = self.by_name, other.by_name
         return [
             (_shown(key[0], filter(None, key[1:])), own[key], others[key])

@@ -1,4 +1,7 @@
-"""The files of an exported Kuzu database as tables with declared names, keys, ends and types.
+"""Reads the data files of a Kuzu export as tables for the import.
+
+Each Parquet or CSV file becomes a ``KuzuTable``. Its columns, types, primary key and end nodes come
+from the export's schema (``schema.py``), so the import need not guess them.
 
 As with any Parquet file, a struct becomes a map, or is flattened into columns such as
 ``address.city``.
@@ -75,9 +78,7 @@ class KuzuTable(Table):
             yield name, cells
 
     def _parsed(self, file: TextFile) -> Iterator[TableBlock]:
-        """Yield the blocks of a CSV file with typed cells, without the header and
-        unparsable rows.
-        """
+        """Yield the blocks of a CSV file with typed cells, without the header and bad rows."""
         options, types = self._declared.options, self._declared.types
         dialect = DIALECTS["legacy" if "\\" in options.get("escape", "") else "csv"]
         delimiter = options.get("delim", ",").replace("\\t", "\t")

@@ -73,9 +73,12 @@ def _split(text: str, brackets: str, separator: str, *, is_flat: bool) -> list[s
     """
     if text[:1] + text[-1:] != brackets:
         raise ValueError(f"{text!r} is not enclosed in {brackets}")
+    inner = text[1:-1]
+    if not inner:
+        return []
     found: list[str] = []
     depth = 0
-    for piece in text[1:-1].split(separator) if text[1:-1] else ():
+    for piece in inner.split(separator):
         found.append(found.pop() + separator + piece if depth > 0 else piece)
         if not is_flat:
             depth += sum(map(piece.count, "[{")) - sum(map(piece.count, "]}"))

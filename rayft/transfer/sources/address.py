@@ -100,13 +100,14 @@ class SourceAddress:
         return {unquote(name): unquote(value) for name, _, value in pairs}
 
     def with_login(self, login: SourceLogin) -> SourceAddress:
-        """A copy of this address, with a missing user or password taken from ``login``."""
+        """Return a copy of this address, with a missing user or password from ``login``."""
         user = self.user or self.parameters.get("user") or login.user
         password = self.password or self.parameters.get("password") or login.password
         return replace(self, user=user, password=password)
 
     def __str__(self) -> str:
-        user, query = _HIDDEN * bool(self.user or self.password), _HIDDEN * bool(self.query)
+        user = _HIDDEN if self.user or self.password else ""
+        query = _HIDDEN if self.query else ""
         if self.is_database:
             pairs = [(n, v) for n, v in self.parameters.items() if v and not _SECRET_NAME.search(n)]
             user, query = quote(self.user, safe=""), "&".join(f"{n}={quote(v)}" for n, v in pairs)

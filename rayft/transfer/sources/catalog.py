@@ -1,4 +1,9 @@
-"""What the catalog of a SQL database declares: its tables, with their columns and keys."""
+"""Records that describe the tables, columns and keys of a SQL database, whatever its product.
+
+``postgresql.py`` and ``mysql.py`` fill a ``Relation`` for each table or view from the database's
+catalog. ``sql_tables.py`` chooses among them, and the import derives a table's mapping to the graph
+from its keys.
+"""
 
 from collections.abc import Container, Sequence
 from dataclasses import dataclass, field, replace
@@ -11,7 +16,7 @@ from rayft.transfer.tables.table import ForeignKey
 
 @dataclass(frozen=True, slots=True)
 class Precedent:
-    """What a subscriber's earlier mapping has decided about a table, and no declaration says.
+    """The guesses about a table that a PostgreSQL subscriber has made in its earlier mapping.
 
     The proposal takes this in place of the graph, which may still have the tables as they were
     before a migration. A guess thus stays as it is, however the rows change.
@@ -93,6 +98,8 @@ class Relation:
 
 
 class SelectedColumn(NamedTuple):
+    """A column to copy: its name, the SQL that reads it, and its type."""
+
     name: str
     sql: str  # the expression that reads it from a relation with the alias q
     type: SourceType

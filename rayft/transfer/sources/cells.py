@@ -1,4 +1,7 @@
-"""Converts cells from external sources to property values, and reports inexact conversions.
+"""Converts the values of SQL databases and lake tables to property values.
+
+Each column has a ``CellReader``, which also records a note for the user when a value cannot be kept
+exactly.
 
 Databases send decimals, dates, arrays and JSON as text, because Arrow's types cannot hold all their
 values. Arrow parses an ordinary batch at once (``packed``). Only a batch with a special value, such
@@ -179,7 +182,8 @@ class CellReader:
             return self._geometry(text)
         if name == TIME_SPAN:
             hours, minutes, seconds = text.lstrip("-").split(":")
-            sign, name = "-" * text.startswith("-"), "localtime"
+            sign = "-" if text.startswith("-") else ""
+            name = "localtime"
             if sign or int(hours) >= 24:
                 text, name = f"PT{sign}{hours}H{sign}{minutes}M{sign}{seconds}S", "duration"
         return parse_scalar(text, name, DEFAULT_READING)

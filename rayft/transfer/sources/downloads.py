@@ -51,7 +51,10 @@ class Downloads:
         return text
 
     def local_path(self, address: SourceAddress) -> Path:
-        """The local path of a remote file or folder, for ``fetch``. Raises ``FileProblem``."""
+        """Return the local path for a remote file or folder. Raises ``FileProblem``.
+
+        A file on the web is downloaded at once. Files on S3 are placeholders until ``fetch``.
+        """
         with reading(str(address), address):
             return self._list(address) if address.scheme == "s3" else self._from_web(address)
 
@@ -95,7 +98,7 @@ class Downloads:
         return self._path_of(top)
 
     def _metadata_above(self, key: str) -> list[str]:
-        """The Delta Lake, Iceberg or Hudi metadata objects in the parent folders of an S3 key."""
+        """List the Delta Lake, Iceberg or Hudi metadata objects in the folders above an S3 key."""
         found = []
         for parent in PurePosixPath(key).parents[:-1]:
             for name in METADATA_FOLDERS:
@@ -123,7 +126,7 @@ class Downloads:
 
 
 def _file_name(address: SourceAddress, headers: Message) -> str:
-    """The local name of a download. Its stem names the table, and its extension the format."""
+    """Choose the local name of a download. Its stem names the table, its suffix the format."""
     name = PurePosixPath(unquote(address.path)).name.lstrip(".") or "table"
     if is_nameless(Path(name)):  # the local folder does not have the name of the remote one
         ending = "".join(Path(name).suffixes[-2 if name.endswith(".gz") else -1 :])

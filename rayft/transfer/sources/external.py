@@ -1,4 +1,10 @@
-"""The sources of one import other than plain local files, and their temporary copies."""
+"""``ExternalSources``: the entry point for an import's sources that are not plain local files.
+
+It dispatches to the readers of SQL databases (``sql_tables.py``), of Delta Lake and Iceberg tables
+(``lakes.py``), and of S3 and the web (``downloads.py``). Each source is first copied to temporary
+files, which this object owns and deletes. If a schema migration interrupts the copy of a database,
+the copy begins again.
+"""
 
 import time
 from collections.abc import Sequence
@@ -47,7 +53,9 @@ class ExternalSources:
     def __init__(
         self, login: SourceLogin, database: JobHandle | None = None, *, shows_values: bool = True
     ) -> None:
-        """``database`` is only read, for the names under which it has the source's tables.
+        """Prepare for one import.
+
+        ``database``, the target, is read only for its names of tables.
 
         ``shows_values`` says whether the tables' notes may quote a value as an example.
         """

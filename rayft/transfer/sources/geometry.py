@@ -37,7 +37,8 @@ class Geometry(NamedTuple):
 
     @property
     def text(self) -> str:
-        return f"SRID={self.srid};" * bool(self.srid) + f"{self.name} {self.body}"
+        prefix = f"SRID={self.srid};" if self.srid else ""
+        return f"{prefix}{self.name} {self.body}"
 
 
 def read_geometry(text: str) -> Geometry:

@@ -1,4 +1,8 @@
-"""The current rows of Delta Lake and Iceberg tables, as deltalake and pyiceberg read them."""
+"""Reads the current rows of Delta Lake and Iceberg tables, for an import.
+
+The optional packages deltalake and pyiceberg resolve a table's metadata, and yield its rows as
+Arrow batches. ``LakeReader`` copies those into the import's temporary file (``spool.py``).
+"""
 
 import os
 from collections.abc import Iterable

@@ -1,4 +1,7 @@
-"""MySQL and MariaDB as a source, through PyMySQL and an unbuffered cursor.
+"""Reads the catalog and the rows of MySQL or MariaDB, for an import.
+
+``MysqlConnection`` implements the ``SqlConnection`` of ``sql_tables.py``, with PyMySQL and an
+unbuffered cursor.
 
 The driver's conversions are switched off: Arrow parses whole columns faster, and ``cells.py`` deals
 with the values that Python lacks, such as the date 0000-00-00.
@@ -198,7 +201,7 @@ class MysqlConnection:
         return any(one.qualified_name and one.name not in listed for one in relations)
 
     def check_snapshot(self) -> None:
-        """No table can have been replaced, because all were locked before the snapshot."""
+        """Do nothing: all tables were locked before the snapshot, so none can be replaced."""
 
     def copy(self, relation: Relation, columns: str) -> Iterator[Any]:
         self._cursor.execute(f"SELECT {columns} FROM {relation.sql} AS q")  # noqa: S608

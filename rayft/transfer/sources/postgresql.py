@@ -1,4 +1,7 @@
-"""PostgreSQL as a source, through the ADBC driver, which streams a binary COPY into Arrow.
+"""Reads the catalog and the rows of PostgreSQL, for an import or a refresh.
+
+``PostgresConnection`` implements the ``SqlConnection`` of ``sql_tables.py``. It uses the ADBC
+driver, which streams a binary COPY into Arrow.
 
 Only types that Arrow represents losslessly are transferred in binary form. The driver would flatten
 an array of several dimensions, and cannot represent an infinite date, so the server sends such
@@ -8,9 +11,10 @@ Every query runs within a transaction. The driver prepares and executes a query 
 trips, and between transactions a pooler such as PgBouncer may switch to another server connection.
 
 A copy never waits for a lock, because it may hold one that a migration needs, and PostgreSQL would
-end that deadlock by killing either of them. It raises ``SourceChanged`` and begins again. So it
-does if a table was altered or rewritten after the snapshot, to which such a table may look empty
-("Caveats" in the chapter on concurrency control of PostgreSQL's manual).
+end that deadlock by killing either of them. Instead, the copy raises ``SourceChanged`` and begins
+again. It does the same if a table was altered or rewritten after the snapshot, because such a table
+may look empty in that snapshot ("Caveats" in the chapter on concurrency control of PostgreSQL's
+manual).
 """
 
 import json
@@ -156,12 +160,12 @@ FROM pg_type
 
 
 def session_settings(server_version: int) -> dict[str, str]:
-    """The settings under which a server of this version, such as 170002, is read."""
+    """Return the session settings for reading a server of this version, such as 170002."""
     return _SETTINGS | {name: "0" for name, first in _TIMEOUTS.items() if server_version >= first}
 
 
 def libpq_url(address: SourceAddress) -> str:
-    """The URL with which libpq connects to ``address``. It contains the password."""
+    """Return the URL with which libpq connects to ``address``. It contains the password."""
     login = {"user": address.user, "password": address.password, "client_encoding": "UTF8"}
     parameters = _DEFAULTS | address.parameters | {n: v for n, v in login.items() if v}
     query = urlencode(parameters, quote_via=quote)
@@ -237,7 +241,9 @@ class PostgresConnection:
 
     def begin_snapshot(self, relations: Sequence[Relation], exported: str = "") -> None:
         """Begin the transaction that reads all rows, in the snapshot ``exported`` if given."""
-        self._run(*self._begin, *[f"SET TRANSACTION SNAPSHOT '{exported}'"] * bool(exported))
+        self._run(*self._begin)
+        if exported:
+            self._run(f"SET TRANSACTION SNAPSHOT '{exported}'")
         oids = {one.oid for relation in relations for one in (relation, *relation.members)}
         try:
             if locked := [_with_members(one) for one in relations if one.is_lockable]:
@@ -276,7 +282,10 @@ class PostgresConnection:
         ]
 
     def _hides_rows(self, relation: Relation) -> bool:
-        """Whether a query or view reads a table through a policy, which is an error if so asked."""
+        """Whether row-level security filters a table that a query or a view reads.
+
+        With ``row_security = off``, PostgreSQL refuses such a query instead of filtering it.
+        """
 
         def is_refused(row_security: str) -> bool:
             self._run("SAVEPOINT probe", f"SET LOCAL row_security = {row_security}")
@@ -354,7 +363,7 @@ def _relation(*row: Any) -> Relation:
 
 
 def _rows_about(catalog: Sequence[Sequence[tuple[Any, ...]]], oids: set[int]) -> list[Any]:
-    """The rows of the catalog's queries that have one of these OIDs in their first two columns."""
+    """Return the catalog's rows that have one of these OIDs in their first two columns."""
     oids = oids - {0}
     return [row for rows in catalog for row in rows if not oids.isdisjoint(row[:2])]
 

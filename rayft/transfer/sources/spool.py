@@ -1,4 +1,7 @@
-"""Tables that are streamed from their source once, into a compressed temporary file.
+"""Copies a table from an external source into a compressed temporary file, the *spool*.
+
+``SpooledTable`` stores the source's Arrow batches there, and converts them to property values
+(``cells.py``) whenever the import reads its blocks.
 
 An import reads each table several times, and needs the same rows in the same order. The copy also
 keeps the transaction on the source short, and a source that fails does so before the first write.
@@ -126,7 +129,7 @@ class SpooledTable(Table):
                     self.large_cells.setdefault(rows_before + row + 1, {})[name] = sizes.item(row)
 
     def value_types(self, column: str) -> set[type]:
-        """The types of the values that the column's text has been converted to, in all rows."""
+        """Return the types of the values that a column's text converts to, in all rows."""
         if not self._is_converted:
             deque(self.blocks(), maxlen=0)
         return self._readers[self.header.index(column)].value_types

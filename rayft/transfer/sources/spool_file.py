@@ -1,4 +1,7 @@
-"""The temporary file in which an import keeps what it has read, so that it reads each source once.
+"""``SpoolFile``: the temporary file in which an import caches what it has read.
+
+An import passes over its input several times. ``kept`` stores the parsed blocks or batches during
+the first pass, and replays them afterwards, so that each source is parsed only once.
 
 A block or a batch is stored as the buffers of its columns, followed by JSON. Typed columns have
 the encoding of write sets. Compression would add a tenth to the time of an import.
@@ -39,7 +42,7 @@ _RECORDS: Final = (TableBlock, Batch, Keys, NodeIdentity, Skipped, Origin)
 
 
 class SpoolFile:
-    """A file without a name, which no other account can read and which does not survive a kill."""
+    """A temporary file without a name, which no other account can read and no kill leaves."""
 
     def __init__(self) -> None:
         self._file = SpooledTemporaryFile(  # noqa: SIM115

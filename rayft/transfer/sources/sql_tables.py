@@ -26,7 +26,7 @@ FORBIDDEN: Final = "tables that this user may not read"
 
 
 class SourceChanged(FileProblem):
-    """A migration has got in the way of a copy, which can begin again."""
+    """A schema migration has interrupted a copy, which can begin again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +103,7 @@ class SqlTable(SpooledTable):
         return replace(block, columns=columns)
 
     def neighbours(self) -> list[str]:
-        """The names of the ordinary tables in this table's schema."""
+        """Return the names of the ordinary tables in this table's schema."""
         own = self.relation
         return [
             one.name
@@ -204,7 +204,7 @@ def means_table(wanted: str, name: str, qualified_name: str) -> bool:
 def _chosen(
     relations: list[Relation], request: TableRequest, shown: str
 ) -> tuple[list[Relation], SourceTables]:
-    """The relations to read, and a description of those that are left out by default."""
+    """Return the relations to read, and a description of those that are left out by default."""
     left_out: dict[tuple[str, str], list[str]] = {}
     chosen = []
     for one in relations:
