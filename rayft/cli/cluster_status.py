@@ -205,7 +205,7 @@ class ClusterStatus:
         return f"Server {self.leader} leads{term}. {state}"
 
     def as_json(self) -> dict[str, Any]:
-        """The status as the JSON object that ``--json`` prints."""
+        """Return the status as the JSON object that ``--json`` prints."""
         fields = asdict(self) | {"next_step": to_builtins(self.next_step)}
         return {"summary": self.summary, "well": not self.problems, **fields}
 

@@ -343,7 +343,7 @@ def _decide_start(
 
 
 def _directories(plan: LaunchPlan) -> list[Path]:
-    """The data directories of this command's servers, including those that were added since."""
+    """Return the data directories of this command's servers, including any added since."""
     if plan.mode == "one":
         return [plan.servers[0].directory]
     return list(plan.durability_directory.glob("server_*/"))

@@ -159,7 +159,7 @@ def _check_hosts(
 
 
 def _group_of(directory: Path) -> int:
-    """The number of the Raft group to which a data directory belongs."""
+    """Return the number of the Raft group to which a data directory belongs."""
     named = re.fullmatch(r"group_(\d+)", directory.resolve().parent.name)
     return int(named[1]) if named and _has_groups(directory) else 0
 
@@ -173,7 +173,7 @@ def _has_groups(directory: Path) -> bool:
 
 
 def _server_id(directory: Path) -> int:
-    """The server id that a data directory's identity file names, unchecked."""
+    """Read the server id from a data directory's identity file, without checking it."""
     file = directory / "identity.json"
     try:
         return int(json.loads(file.read_text("utf-8"))["server_id"])

@@ -129,7 +129,7 @@ class ConnectionPool:
         return None
 
     def own_server(self) -> object | None:
-        """The in-process database that this pool connects to, or None if there is none."""
+        """Return the in-process database that this pool connects to, or None."""
         return None
 
     def read_directly(

@@ -36,7 +36,7 @@ def unregister(name: str) -> None:
 
 
 def embedded_names() -> list[str]:
-    """The embedded databases of this process, or else of its parent process or Ray driver."""
+    """Return the embedded databases of this process, or else of its parent or Ray driver."""
     if _started_here:
         return list(_started_here)
     if not _is_ray_worker():

@@ -70,7 +70,7 @@ class ResultError(RayftError, ValueError):
 
 
 def timed_out(cause: str) -> QueryError:
-    """The error for a call that is certainly without effect when its caller's timeout passes."""
+    """Return the error for a call whose timeout has passed, and which had no effect."""
     return QueryError(
         codes.TRANSACTION_TIMED_OUT,
         f"The timeout has passed, and {cause}. Nothing was done. Try again, with a longer timeout "

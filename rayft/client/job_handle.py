@@ -39,7 +39,10 @@ class JobHandle:
     part = ""  # the name of the source that the load writes (the option ``--part``)
 
     def __init__(self, db: BaseHandle, operation: str = "import") -> None:
-        """Raises ``QueryError`` in a transaction's block, since each batch commits by itself."""
+        """Wrap a handle for a job.
+
+        Raises ``QueryError`` inside a transaction's block, since each batch commits by itself.
+        """
         db._runner.check_write("This call")
         self.db = db.independent()
         self._runner = self.db._runner

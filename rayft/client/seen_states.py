@@ -38,7 +38,7 @@ class SeenStates:
         self.add(number)
 
     def newest(self, group: int | None = None) -> int:
-        """The newest bookmark of ``group``, falling back to that of the group seen last."""
+        """Return the newest bookmark of ``group``, or else that of the group seen last."""
         last = self._numbers.get(self._last_group, 0)
         return last if group is None else self._numbers.get(group, last)
 

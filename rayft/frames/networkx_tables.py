@@ -76,7 +76,7 @@ def edge_tables(graph: Any, kind: str | None) -> dict[str, Elements]:
 
 
 def _attributes(data: Mapping[Any, Any]) -> dict[str, Any]:
-    """A node's or edge's attributes as properties, without NaN, which marks a missing value."""
+    """Convert a node's or edge's attributes to properties. NaN counts as a missing value."""
     return {
         str(name): cell_value(value)
         for name, value in data.items()

@@ -181,7 +181,7 @@ class QueryDatasource(Datasource):
         return {**vars(self), "_planners": []}
 
     def get_name(self) -> str:
-        """The name of this source in Ray's progress bars."""
+        """Return the name of this source in Ray's progress bars."""
         return "Rayft"
 
     def estimate_inmemory_data_size(self) -> int | None:
@@ -267,7 +267,7 @@ class StatementDatasink(Datasink[WriteTally]):
         self.tally = WriteTally()  # the totals of all tasks, once they are done
 
     def get_name(self) -> str:
-        """The name of this sink in Ray's progress bars."""
+        """Return the name of this sink in Ray's progress bars."""
         return "Rayft"
 
     def write(self, blocks: Iterable[Any], ctx: Any) -> WriteTally:

@@ -202,7 +202,7 @@ def _ends_with_key(path: _Path) -> bool:
 
 
 def _variables(patterns: Sequence[s.PathPattern]) -> set[str]:
-    """The variables of the nodes and relationships of some patterns."""
+    """Return the variables of the nodes and relationships in some patterns."""
     parts = (part for one in patterns for part in (*one.nodes, *one.relationships))
     named = (one for one in parts if isinstance(one, s.NodePattern | s.RelationshipPattern))
     return {one.variable for one in named if one.variable}

@@ -95,7 +95,7 @@ def result_html(result: Preview) -> str:
 
 
 def table_html(fields: Sequence[str], rows: Sequence[Row], chars_max: int = _CELL_CHARS_MAX) -> str:
-    """An HTML table, with numeric columns and their headings right-aligned."""
+    """Return an HTML table, with numeric columns and their headings right-aligned."""
     sides = [
         "right" if any(type(row[place]) in (int, float) for row in rows) else "left"
         for place in range(len(fields))

@@ -51,7 +51,7 @@ def notes(summary: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 
 def note_line(note: Mapping[str, Any]) -> str:
-    """A notification as one line, without characters that control a terminal."""
+    """Format a notification as one line, without characters that control a terminal."""
     kind = "warning" if note.get("severity") == "WARNING" else "note"
     return f"{kind}: {note.get('description') or note.get('title')}".translate(CONTROLS)
 
@@ -62,7 +62,7 @@ def note_html(line: str) -> str:
 
 
 def plan_text(summary: Mapping[str, Any]) -> str:
-    """The table of operators of EXPLAIN or PROFILE; empty for other statements."""
+    """Return the table of operators of EXPLAIN or PROFILE; empty for other statements."""
     plan = summary.get("profile") or summary.get("plan") or {}
     text = str(plan.get("args", {}).get("string-representation", "")).rstrip()
     return "\n".join(line.translate(CONTROLS) for line in text.split("\n"))

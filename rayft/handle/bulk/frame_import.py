@@ -368,7 +368,7 @@ class _KeyedFrame:
             )
 
     def columns(self, unstored: Sequence[str] = ()) -> dict[str, ImportColumn]:
-        """The mapping entries of the key columns. Other columns become properties unchanged."""
+        """Return the mapping of the key columns. Other columns become properties unchanged."""
         return {
             name: ImportColumn("" if name in unstored else name, type=kind)
             for name, kind in self._types.items()

@@ -31,11 +31,15 @@ class Keepalive(NamedTuple):
 
 
 class Begin(NamedTuple):
+    """The start of a committed transaction's changes."""
+
     committed_at: float  # in Unix time, by the server's clock
     position: int = 0  # the start of the transaction's commit record
 
 
 class Commit(NamedTuple):
+    """The end of a transaction's changes."""
+
     position: int  # the end of the transaction in the log
 
 
@@ -61,6 +65,8 @@ class RowChange(NamedTuple):
 
 
 class Truncate(NamedTuple):
+    """The removal of all rows from the tables with these OIDs."""
+
     tables: tuple[int, ...]
 
 

@@ -59,6 +59,8 @@ WHERE relkind = 'r' AND CASE relreplident
 
 @dataclass(frozen=True, slots=True)
 class Publication:
+    """The state of a publication, as ``read_publication`` finds it in the catalog."""
+
     name: str
     exists: bool
     is_own: bool  # whether this user may change it

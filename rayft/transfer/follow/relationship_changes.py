@@ -268,7 +268,7 @@ class RelationshipChanges:
 
 
 def _referred_keys(batch: Batch) -> Keys | None:
-    """The keys that a batch of foreign keys refers to, or None if they are null."""
+    """Return the keys that a batch of foreign keys refers to, or None if they are null."""
     assert batch.own_end is not None
     return None if batch.matching is Matching.REMOVE else batch.keys[1 - batch.own_end]
 

@@ -231,7 +231,7 @@ class Replication:
         return found
 
     def slots(self) -> list[str]:
-        """The names of all slots of the source's database."""
+        """Return the names of all replication slots of the source's database."""
         query = "SELECT slot_name FROM pg_replication_slots WHERE database = current_database()"
         return sorted(name for (name,) in self.sql.execute(query))
 

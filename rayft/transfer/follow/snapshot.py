@@ -44,6 +44,8 @@ _YIELD_SECONDS: Final = 0.1  # how often a copy looks for sessions that wait for
 
 
 class Reading(Enum):
+    """The two modes in which a ``SourceSnapshot`` reads its source."""
+
     OUTLINE = auto()  # the source is not changed, and the tables are empty
     NEW_SLOT = auto()  # the tables are published, and the rows are those at a new slot's position
 

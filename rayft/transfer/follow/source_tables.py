@@ -105,6 +105,8 @@ class CatalogVersion(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class SourceColumn:
+    """A column of a followed table, with what is needed to convert its streamed values."""
+
     name: str
     type: int  # its OID
     is_virtual: bool  # whether it is a generated column that is not stored
@@ -154,7 +156,7 @@ def read_members(connection: Any, tables: Sequence[int]) -> list[Member]:
 
 
 def used_types(connection: Any, tables: Sequence[int]) -> list[int]:
-    """The OIDs of the user-defined types that occur in the tables' columns, at any depth."""
+    """Return the OIDs of the user-defined types in the tables' columns, at any depth."""
     return [oid for (oid,) in connection.execute(_TYPES, [list(tables)])]
 
 

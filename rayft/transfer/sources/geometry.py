@@ -30,6 +30,8 @@ _SHAPES: Final[dict[int, tuple[str, int | None]]] = {
 
 
 class Geometry(NamedTuple):
+    """A parsed shape, with its well-known text and its spatial reference id."""
+
     name: str
     body: str  # the well-known text after the name
     srid: int
