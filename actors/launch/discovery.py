@@ -18,7 +18,7 @@ from ray.exceptions import RayError
 
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.logs import log
-from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_afar
+from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_other_ray
 from rayft.actors.database.rpc.introduction import Introduction, ProcessKey
 from rayft.actors.launch.channel_ports import PeerPorts
 
@@ -71,7 +71,7 @@ class Discovery:
     def tell(self, other: Introduction, ours: Sequence[Introduction]) -> None:
         """Introduce this command's servers and gateways to an actor of another host."""
         if isinstance(other.handle, RemoteActor):
-            ours = as_seen_from_afar(ours, self._endpoint)
+            ours = as_seen_from_other_ray(ours, self._endpoint)
         other.handle.introduce.remote(list(ours))
 
     def find(
@@ -132,7 +132,7 @@ class Discovery:
             with self._lock:
                 self._apart.pop(server_id, None)
             return
-        now = {one.process_key: one for one in as_seen_from_afar(found, endpoint)}
+        now = {one.process_key: one for one in as_seen_from_other_ray(found, endpoint)}
         with self._lock:
             before = self._apart.get(server_id, {})
             self._apart[server_id] = now

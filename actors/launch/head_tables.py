@@ -56,7 +56,7 @@ class HeadTables:
             if "cluster" in record and report.get("ray_cluster") == record["cluster"]
         )
 
-    def note(self, cluster: str, port: int, actors: Iterable[str]) -> None:
+    def record(self, cluster: str, port: int, actors: Iterable[str]) -> None:
         """Record the id of the running head's cluster, its port, and the names of its actors."""
         record = {
             "settings": self.settings,

@@ -278,7 +278,7 @@ class HostRay:
             is_last = self._stopped.wait(NOTE_SECONDS)
             is_known = self._cluster or self._is_head_usable()
             if is_known and ray.is_initialized() and (names := actor_names()) is not None:
-                tables.note(self._cluster, self._head_port, names)
+                tables.record(self._cluster, self._head_port, names)
 
     def record_members(self, places: dict[int, str]) -> None:
         """Record the members for the next start, and the token with which they were reached."""

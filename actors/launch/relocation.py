@@ -34,9 +34,9 @@ class Relocation:
         # The host:rpc_port of the servers that were met at this address. A further copy has none.
         self.met = _places_in(moved.get("met")) if moved.get("at") == member_address(own) else {}
         hinted = {one.server_id: member_address(one) for one in known_members(directory) if is_used}
-        self.record_recorded(hinted.get(own.server_id, ""))
+        self.record_address(hinted.get(own.server_id, ""))
 
-    def record_recorded(self, address: str) -> None:
+    def record_address(self, address: str) -> None:
         """Take an address that the cluster has recorded for this server; "" stands for none."""
         if address and not self.has_moved and not is_same_place(address, member_address(self._own)):
             self.has_moved = True

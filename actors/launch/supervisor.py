@@ -961,7 +961,7 @@ class Supervisor:
         relocation = self._host.relocation if self._host else None
         if relocation is not None:
             own = self._plan.servers[0].member.server_id
-            relocation.record_recorded(self._catalog.addresses.get(own, ""))
+            relocation.record_address(self._catalog.addresses.get(own, ""))
         if relocation is None or not relocation.has_moved:
             self._neighbours.find(self._all_places(), ask_ray=ask_ray)
             return
@@ -1002,7 +1002,7 @@ class Supervisor:
             self._places = {server_id: address for server_id, address in places.items() if address}
             self._listed |= status["wanted"]
             if self._host is not None:
-                self._host.relocation.record_recorded(status["found_address"])
+                self._host.relocation.record_address(status["found_address"])
                 self._host.record_members(self._places)
 
     def _report_refusals(self, server_id: int, status: dict[str, Any]) -> None:

@@ -195,12 +195,12 @@ def decide_giving_up(change: GiveUpGroup, directory: DatabaseDirectory) -> Direc
     directory = directory.changed(settled)
     stored = {record.number: record for record in settled.stored}
     counts = Counter(record.group for record in directory if not record.is_branch)
-    heirs = [one for one in directory.catalog.groups if one.number in {*change.heirs} - {lost}]
+    targets = [one for one in directory.catalog.groups if one.number in {*change.heirs} - {lost}]
     for record in (one for one in directory if one.group == lost and not one.is_branch):
-        if not heirs:
+        if not targets:
             raise refused(f"No other group has a leader and room for the databases of group {lost}")
-        heir = min(heirs, key=lambda one: (one.draining, counts[one.number])).number
-        counts[heir] += 1
+        target = min(targets, key=lambda one: (one.draining, counts[one.number])).number
+        counts[target] += 1
         stored[record.number] = structs.replace(
             record,
             uuid=str(uuid5(UUID(change.uuid), str(record.number))),
@@ -208,7 +208,7 @@ def decide_giving_up(change: GiveUpGroup, directory: DatabaseDirectory) -> Direc
             ttl_runs=None,
             closed_schema=False,
             online=False,
-            group=heir,
+            group=target,
             move_count=record.move_count + 1,
             lost_group=record.lost_group or lost,
         )

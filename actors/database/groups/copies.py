@@ -4,9 +4,10 @@ The first group owns this *shared state*, and each additional group keeps a copy
 functions here are pure, and a gateway carries the data between the groups
 (``gateway/cluster/publishing.py``):
 
-* ``stamped`` gives each change in the first group a version.
+* ``versioned_catalog`` gives each change in the first group a version.
 * ``difference`` computes the delta that another group lacks.
-* ``fitted`` adapts that delta to the receiving group's state. That group's leader logs the result.
+* ``adapted_delta`` adapts that delta to the receiving group's state. That group's leader logs the
+  result.
 """
 
 from collections.abc import Iterable, Mapping
@@ -73,7 +74,9 @@ _NOTHING = SharedState(Users(), DatabaseDirectory(()), {})
 # --- In the first group ---------------------------------------------------------------------------
 
 
-def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str) -> Catalog | None:
+def versioned_catalog(
+    before: SharedState, after: SharedState, index: int, cluster_id: str
+) -> Catalog | None:
     """Return the catalog with ``index`` as its version, if that entry changed shared state.
 
     Otherwise return None. Each server computes this itself when it applies the entry, so changing
@@ -198,7 +201,7 @@ def _records(before: DatabaseDirectory, after: DatabaseDirectory) -> DirectoryCh
 # --- In the other groups --------------------------------------------------------------------------
 
 
-def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
+def adapted_delta(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
     """Adapt the first group's delta ``copy`` to the receiving group's state ``own``.
 
     Returns None if the delta is not newer than ``own``, or is based on a different version. Raises

@@ -18,7 +18,7 @@ from rayft.actors.base.host_report import CLUSTER_NAME, HOLDERS, IDLE_LOGS, REPL
 from rayft.actors.database.databases.catalog import NO_GROUPS, Catalog
 from rayft.actors.database.hosts.report import ConfiguredMember, HostReport, LogReport
 from rayft.actors.database.hosts.states import State
-from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_afar
+from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_other_ray
 
 CONNECT_SECONDS_MAX = 2.0
 # A directory knows the members of its own time. Their logs name later members, and so on.
@@ -179,7 +179,7 @@ def _with_additional_groups(
     statuses = {
         (endpoint, one.group): one.handle.status.remote().future()
         for endpoint in answers
-        for one in as_seen_from_afar(result_of(calls[endpoint].introductions) or (), endpoint)
+        for one in as_seen_from_other_ray(result_of(calls[endpoint].introductions) or (), endpoint)
         if one.kind == "server" and one.group
     }
     wait(statuses.values(), seconds)

@@ -17,7 +17,7 @@ from rayft.actors.database.databases.directory import DEFAULT_DATABASE, Database
 from rayft.actors.database.moves.space import needed_bytes
 
 
-def planned(
+def plan_moves(
     records: Iterable[DatabaseRecord],
     catalog: Catalog,
     emptied: int | None = None,

@@ -4,7 +4,7 @@ A gateway drives the move (``gateway/cluster/moving.py``). It sends the steps th
 which take the source and the target group through the stages of ``MoveStage``.
 
 Each group keeps its last move in its own log, as a ``Transit``. Any step may come twice, late, or
-from several gateways. It takes effect only if ``advanced`` allows that.
+from several gateways. It takes effect only if ``next_transit`` allows that.
 """
 
 from enum import Enum
@@ -108,7 +108,7 @@ def stage_of(transit: Transit | None, move: Move) -> MoveStage:
     return transit.stage if transit.move.id == move.id else MoveStage.OVER
 
 
-def advanced(transit: Transit | None, step: Advance) -> Transit | None:
+def next_transit(transit: Transit | None, step: Advance) -> Transit | None:
     """The new move state that a group must log for ``step``; None if it is repeated or late."""
     if stage_of(transit, step.move) not in _FOLLOWS.get(step.stage, ()):
         return None

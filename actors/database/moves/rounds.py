@@ -32,7 +32,7 @@ class Rounds:
         """Count one batch of blocks that the current round has copied."""
         self._pieces += 1
 
-    def leaves_little(self, now: float) -> bool:
+    def should_freeze(self, now: float) -> bool:
         """End a round, and return whether to freeze the database."""
         seconds = now - self._began
         before = self._last_seconds
@@ -46,6 +46,6 @@ class Rounds:
 
     def begin_next(self, now: float) -> None:
         """Begin the next round of copying."""
-        self._number = self._number + 1
+        self._number += 1
         self._began = now
         self._pieces = 0

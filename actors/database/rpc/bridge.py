@@ -209,7 +209,7 @@ def _unavailable(reason: str) -> ActorUnavailableError:
     return ActorUnavailableError(reason, None)
 
 
-def as_seen_from_afar(ours: Sequence[Introduction], endpoint: str) -> list[Introduction]:
+def as_seen_from_other_ray(ours: Sequence[Introduction], endpoint: str) -> list[Introduction]:
     """Rewrite this host's introductions so that another Ray cluster can call the actors.
 
     ``endpoint`` is where this host's server of the first group listens for other hosts. A server of

@@ -11,7 +11,7 @@ header, and other encoded messages have it in a prefix, called a *label*.
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-_LABEL = b"\xff"  # no request, envelope or note begins with it
+_LABEL = b"\xff"  # no request, envelope or auxiliary message begins with it
 _LABEL_BYTES = 17
 
 

@@ -21,7 +21,7 @@ class Traffic(IntEnum):
     """The kind of a message to another server."""
 
     CONTROL = 0  # heartbeats, votes, confirmations of reads, acknowledgements
-    BULK = 1  # log entries, snapshots, blocks, the parts of parallel reads
+    BULK = 1  # log entries, snapshots, blocks, the morsels of parallel reads
 
 
 _BULK_TYPES = frozenset({Append, SnapshotChunk, SnapshotPiece, BlocksFound, MorselMessage})

@@ -38,7 +38,7 @@ class ServerHost:
         self,
         settings: ServerSettings,
         directory: OpenDataDirectory,
-        surroundings: ServerEnvironment,
+        environment: ServerEnvironment,
         mailbox: Mailbox,
         core: RaftCore,
         sender: EnvelopeSealer,
@@ -52,11 +52,11 @@ class ServerHost:
         self.post_applied = mailbox.post_applied
         self.submit = mailbox.machine.submit
         self.send_snapshot_piece = send_snapshot_piece
-        self.new_id = surroundings.new_cluster_id
+        self.new_id = environment.new_cluster_id
         self.diverged = keeper.open_case
         self._directory = directory
-        self._clock = surroundings.clock
-        self._is_in_process = surroundings.is_in_process
+        self._clock = environment.clock
+        self._is_in_process = environment.is_in_process
         self._core = core
         self._sender = sender
 

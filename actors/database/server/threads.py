@@ -382,7 +382,7 @@ class MachineThread:
         while done < len(entries):
             some = entries[done : done + 1] if self._awaits_transaction_end else entries[done:]
             started = self._thread_time()
-            done = done + len(some)
+            done += len(some)
             self.machine.apply(some)
             self._applied_at = self._clock()
             self._compaction.work_seconds += self._thread_time() - started + writer.work_seconds

@@ -22,7 +22,12 @@ from rayft.actors.database.groups.changes import (
     decide_giving_up,
     decide_group,
 )
-from rayft.actors.database.groups.copies import SharedState, SharedStateDelta, difference, fitted
+from rayft.actors.database.groups.copies import (
+    SharedState,
+    SharedStateDelta,
+    adapted_delta,
+    difference,
+)
 from rayft.actors.database.groups.status import GroupStatus
 from rayft.actors.database.moves.queue import MoveChange, decide_moves
 from rayft.actors.database.rpc import requests
@@ -86,7 +91,7 @@ class GroupSharing:
         if self.refusal:
             raise GraphError(self.refusal, code=codes.UNSUPPORTED_COMMAND)
         if isinstance(request, requests.TakeCopy):
-            copy = fitted(SharedStateDelta.decode(request.copy), self._state.shared)
+            copy = adapted_delta(SharedStateDelta.decode(request.copy), self._state.shared)
             return None if copy is None else StateCopied(copy, transaction_id(context))
         change = json.decode(
             context.request_as(requests.ChangeGroups).change,

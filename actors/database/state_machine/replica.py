@@ -40,7 +40,7 @@ from rayft.actors.database.databases.standby_reports import Reports, StandbyRepo
 from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.older_branches import note_deletions, watched_names
-from rayft.actors.database.groups.copies import SharedState, stamped
+from rayft.actors.database.groups.copies import SharedState, versioned_catalog
 from rayft.actors.database.jobs.records import Jobs
 from rayft.actors.database.moves.protocol import Transit
 from rayft.actors.database.past.authors import authors_by_database
@@ -411,7 +411,7 @@ class Replica:
         directory = self.databases.directory
         if directory.group != FIRST_GROUP or directory.catalog == NO_GROUPS:
             return
-        if (catalog := stamped(before, self.shared, index, self.cluster_id)) is not None:
+        if (catalog := versioned_catalog(before, self.shared, index, self.cluster_id)) is not None:
             self.databases.change(DirectoryChange(catalog=catalog))
 
     def _without_missing_branches(self, change: DirectoryChange) -> DirectoryChange:

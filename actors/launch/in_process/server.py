@@ -99,7 +99,7 @@ class InProcessServer:
         cleanup.callback(poller.close)
         mailbox = Mailbox(poller.wake)
         self._query_threads = QueryThreads(fail, is_loop_busy=mailbox.is_busy)
-        surroundings = ServerEnvironment(
+        environment = ServerEnvironment(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
             usage=self._query_threads.usage,
@@ -113,7 +113,7 @@ class InProcessServer:
             core={"alone": True},
         )
         settings = _settings(directory, queries, read_only)
-        assembly = Assembly(settings, directory, links, mailbox, surroundings, self._inform)
+        assembly = Assembly(settings, directory, links, mailbox, environment, self._inform)
         self.assembly = assembly
         if [member.server_id for member in assembly.core.membership.members] != [SERVER_ID]:
             assembly.wal.close()

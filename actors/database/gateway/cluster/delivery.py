@@ -165,7 +165,7 @@ class Delivery:
                     if self._terminated and is_redirect(reply):
                         self._check_not_terminated(request)
                     if self._suspects:
-                        self._suspects.note_answer(request, self._clock())
+                        self._suspects.record_answer(request, self._clock())
                     return ServerReply(reply, leader, term)
                 yield from self._refused(leader, term, reply)
         except NotDone:
@@ -233,7 +233,7 @@ class Delivery:
                     if self._terminated and is_redirect(reply):
                         self._check_not_terminated(request)
                     if self._suspects:
-                        self._suspects.note_answer(request, self._clock())
+                        self._suspects.record_answer(request, self._clock())
                     return ServerReply(reply, server, term)
                 may_offer = False
                 if reply.status is Status.DECLINED:
@@ -268,7 +268,7 @@ class Delivery:
                     self._check_not_terminated(request)
                 if suspects and lost and lost.introduction not in self.view.introductions():
                     # The reader has ended with its server, so the statement is not at fault.
-                    suspects.note_answer(request, began)
+                    suspects.record_answer(request, began)
                 is_suspect = bool(suspects) and suspects.keeps_from_servers(statement, began)
                 reader = readers.choose(statement, must_leave=is_suspect or type(request) is Backup)
                 if reader is None:
@@ -311,9 +311,9 @@ class Delivery:
         finally:
             seconds = self._clock() - reader.running.pop(request.id, inf)
         if (statement := statement_of(request)) is not None:
-            self.readers.note_answer(statement, seconds)
+            self.readers.record_answer(statement, seconds)
         if suspects:
-            suspects.note_answer(request, self._clock())
+            suspects.record_answer(request, self._clock())
         return reply
 
     def ask(
@@ -353,7 +353,7 @@ class Delivery:
         finally:
             self._release(request)
         if self._suspects:
-            self._suspects.note_answer(request, self._clock())
+            self._suspects.record_answer(request, self._clock())
         return reply
 
     def settle(self, client: Client, request: Settle) -> Steps[Reply]:

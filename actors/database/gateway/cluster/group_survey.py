@@ -12,7 +12,7 @@ from msgspec import json
 
 from rayft.actors.base import limits
 from rayft.actors.database.gateway.cluster.caller import Caller
-from rayft.actors.database.gateway.cluster.publishing import patience_with
+from rayft.actors.database.gateway.cluster.publishing import timeout_for
 from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.groups.status import GroupStatus
 from rayft.actors.database.rpc.requests import ReadCatalog
@@ -72,10 +72,10 @@ async def database_sizes(group: Caller, databases: Iterable[int]) -> dict[int, i
 async def await_leader(group: Caller, seconds: float = 0.0) -> bool:
     """Wait for a group to have a leader, and return whether the group can serve its databases.
 
-    ``patience_with`` derives the timeout from ``seconds``.
+    ``timeout_for`` derives the timeout from ``seconds``.
     """
     view = group.view
-    deadline = view.clock() + patience_with(group, seconds)
+    deadline = view.clock() + timeout_for(group, seconds)
     while not view.serving_leader and view.clock() < deadline:
         await asyncio.sleep(_POLL_SECONDS)
     return view.is_serving

@@ -164,7 +164,7 @@ class Locator:
             if other is None:
                 return reply
             delivery = other
-            count = count + 1
+            count += 1
 
     def _remember(self, client: Client, name: str, group: int, version: int) -> Delivery:
         self._hints[_key(client, name)] = group, version

@@ -166,7 +166,7 @@ class MoveDriver:
             if piece.top:
                 return piece.top
             obstacle = "It changes faster than it can be copied"
-            if rounds.leaves_little(self._clock()):
+            if rounds.should_freeze(self._clock()):
                 freeze = Advance(move, MoveStage.FROZEN)
                 obstacle = (await self._repeat(move.source, freeze, _FREEZE_SECONDS)).obstacle
             if obstacle and self._clock() > deadline:

@@ -19,7 +19,7 @@ type RoundTrips = Mapping[int, Mapping[int, float]]
 # milliseconds apart, and regions at least this far.
 NEAR_MS = 10.0
 # Two long round trips may be the same way if they differ by less than this fraction.
-SAME_WAY_PART = 0.25
+SAME_WAY_FRACTION = 0.25
 # The number of zones of a policy that are looked at.
 POLICY_ZONES_MAX = 16
 
@@ -91,7 +91,7 @@ def origins(
     return [
         member
         for member, one_ms in distances_ms.items()
-        if one_ms and isclose(one_ms, client.round_trip_ms, rel_tol=SAME_WAY_PART)
+        if one_ms and isclose(one_ms, client.round_trip_ms, rel_tol=SAME_WAY_FRACTION)
     ] or here
 
 

@@ -62,7 +62,7 @@ async def change_groups(caller: Caller, change: GroupChange | GiveUpGroup | Move
     return not (await caller.in_group(FIRST_GROUP).write(request)).body
 
 
-def patience_with(group: Caller, seconds: float = 0.0) -> float:
+def timeout_for(group: Caller, seconds: float = 0.0) -> float:
     """The timeout for a group's answer: ``seconds`` minus the time that it has been leaderless."""
     seconds = seconds or AWAITED_SECONDS
     return max(seconds - group.view.leaderless_seconds, min(seconds, OTHER_SECONDS))
@@ -79,7 +79,7 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
     async def bring(group: int, catalog: Catalog) -> None:
         while True:
             with suppress(RayftError):
-                await _bring_up(caller, group, catalog)
+                await _update_copy(caller, group, catalog)
                 return
             await asyncio.sleep(_RETRY_SECONDS)
 
@@ -88,7 +88,7 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
     except FAILURES:
         problems = dict.fromkeys(awaited, "The first group has lost its leader.")
     else:
-        timeouts = {n: patience_with(caller.in_group(n), seconds) for n in awaited}
+        timeouts = {n: timeout_for(caller.in_group(n), seconds) for n in awaited}
         tries = {
             n: _problem_of(bring(n, catalog), timeouts.get(n, OTHER_SECONDS))
             for n in (group.number for group in catalog.additional_groups)
@@ -115,7 +115,7 @@ async def _problem_of(work: Awaitable[object], seconds: float) -> str:
     return ""
 
 
-async def _bring_up(caller: Caller, group: int, wanted: Catalog) -> GroupStatus:
+async def _update_copy(caller: Caller, group: int, wanted: Catalog) -> GroupStatus:
     """Copy the shared state to ``group`` until it has at least the catalog version ``wanted``."""
     first = caller.as_cluster(FIRST_GROUP)
     target = caller.as_cluster(group)
@@ -158,7 +158,7 @@ async def keep_publishing(caller: Caller, has_groups: Callable[[], bool] = lambd
             told[host] = news
 
     async def correct(group: GroupRecord, catalog: Catalog) -> None:
-        status = await _bring_up(caller, group.number, catalog)
+        status = await _update_copy(caller, group.number, catalog)
         if (correction := status.members.correction(group)) is not None:
             await change_groups(caller, correction)
 

@@ -114,7 +114,7 @@ class Readers(dict[int, ReaderPlace]):
             self._declined[key] = runs - 1
         return runs > 0
 
-    def note_move(self, opening: int) -> None:
+    def record_move(self, opening: int) -> None:
         """Record that a transaction had to move from a reader to the leader.
 
         ``opening`` is the result of ``opening_of`` for that transaction.
@@ -146,7 +146,7 @@ class Readers(dict[int, ReaderPlace]):
         is_alone = server is None or len(usable) >= READERS_ALONE_MIN
         return best if is_alone or (server and best.waiting <= server.waiting) else None
 
-    def note_answer(self, statement: Statement, seconds: float) -> None:
+    def record_answer(self, statement: Statement, seconds: float) -> None:
         """Classify a statement as long or short, from the ``seconds`` it ran in a query thread."""
         if seconds >= LONG_SECONDS:
             self._long[hash(statement.query)] = True

@@ -60,7 +60,7 @@ class Suspects(FIFOCache[int, tuple[Hashable, float]]):
         self.pop(key, None)
         self[key] = death, now
 
-    def note_answer(self, request: Request, now: float) -> None:
+    def record_answer(self, request: Request, now: float) -> None:
         """Clear an answered request's statement of suspicion. The table must not be empty."""
         oldest, (_, noted_at) = next(iter(self.items()))
         if now - noted_at >= REMEMBERED_SECONDS:

@@ -140,7 +140,7 @@ async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
     if isinstance(change, DropDatabase | CreateDatabase):
         request = requests.ShowBranches(parent=change.name)
         cluster = caller.as_cluster(FIRST_GROUP)
-        seconds = publishing.patience_with(await cluster.in_group_of(change.name))
+        seconds = publishing.timeout_for(await cluster.in_group_of(change.name))
         # Failures are ignored, or else the databases of a lost group could never be dropped.
         with suppress(*FAILURES):
             found = await asyncio.wait_for(cluster.read_about(change.name, request), seconds)

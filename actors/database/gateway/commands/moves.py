@@ -33,7 +33,7 @@ from rayft.actors.database.gateway.cluster.publishing import (
 )
 from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import Table
-from rayft.actors.database.moves.balance import planned
+from rayft.actors.database.moves.balance import plan_moves
 from rayft.actors.database.moves.queue import MOVES_MAX, AddMoves, SetDraining
 from rayft.actors.database.rpc import requests
 from rayft.bolt import status as codes
@@ -99,7 +99,7 @@ async def _reallocate(context: CommandContext, action: c.ReallocateDatabases) ->
     for group in (one for one in room if action.emptied in (None, one)):
         own = (number for number, record in records.items() if record.group == group)
         sizes |= await database_sizes(cluster.in_group(group), own)
-    targets = planned(records.values(), catalog, action.emptied, room, sizes)
+    targets = plan_moves(records.values(), catalog, action.emptied, room, sizes)
     if action.is_dry_run:
         return _table(records, targets)
     return await _execute(context.caller, records, targets)

@@ -51,7 +51,7 @@ class ReadAhead:
             rows = min(rows * scale, max(rows, limits.READ_AHEAD_ROWS_MAX))
         return Pull(cursor=cursor, rows=rows, bytes_max=min(scale * limits.REPLY_BYTES_MAX, share))
 
-    def note_nearby(self, seconds: float) -> None:
+    def record_nearby(self, seconds: float) -> None:
         """Adapt the replies of a server on this host to the time since the last request."""
         pace = self._pace
         pace.scale = min(2 * pace.scale, _SCALE_MAX) if seconds < _QUICK_SECONDS_MAX else 1

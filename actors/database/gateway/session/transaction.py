@@ -141,7 +141,7 @@ class GatewayTransaction:
             request = Run(transaction=self.begin.id, statement=statement)
             reply = yield from self._ask(request, self.server)
             if self._opening and not reply.unwritten and reply.status is not Status.FAILED:
-                self._delivery.readers.note_move(self._opening)
+                self._delivery.readers.record_move(self._opening)
                 self._opening = 0
             if reply.status is not Status.DECLINED:
                 return StatementResult(self._checked(reply), request.id, self.server)
@@ -280,7 +280,7 @@ class GatewayTransaction:
             request.index = reply.index
             request.number = reply.rows
             request.database = reply.database
-            delivery.readers.note_answer(request.statement, inf)
+            delivery.readers.record_answer(request.statement, inf)
             answer = yield from delivery.offer(self._client, request)
             reply = answer.reply if answer else (yield from self._ask_for_part(server, request))
         self.server = answer.server if answer else server
@@ -317,7 +317,7 @@ class GatewayTransaction:
         if (ahead := result.ahead) is None:
             ahead = result.ahead = ReadAhead(holds_rows=False)
         now = self._delivery.view.clock()
-        ahead.note_nearby(now - result.asked_at)
+        ahead.record_nearby(now - result.asked_at)
         result.asked_at = now
         return ahead.request(result.cursor, rows)
 

@@ -97,7 +97,7 @@ class Fetching:
                 if not (found.is_cut and count == len(found.blocks)):
                     if block_name(data := bytes(begun)) == name:
                         take(name, data)
-                    done = done + 1
+                    done += 1
                     begun = bytearray()
             if done == len(names) or not found.blocks:
                 return

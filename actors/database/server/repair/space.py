@@ -18,7 +18,7 @@ from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.graph.errors import GraphError
 
 # On a full disk, a file is rewritten if more than this fraction of it consists of unused blocks.
-DEAD_PART = 0.05
+DEAD_FRACTION = 0.05
 # The pause between two rounds of freeing space on a full disk, so that deletions can accumulate.
 PAUSE_SECONDS = 1.0
 # The timeout for a checkpoint to begin. None may be possible without a leader, or during a restore.
@@ -66,7 +66,7 @@ class Space:
         with suppress(GraphError), self.using_reserve():
             yield from self.checkpoint()
             live_bytes = self._blocks.base.size
-            yield from self.empty_files(DEAD_PART)
+            yield from self.empty_files(DEAD_FRACTION)
         self.close_old_files()
         # If the live data has shrunk, more was deleted during this round, so another one is due.
         self._freed_at = -1 if self._blocks.base.size < live_bytes else self._thread.saved_count
@@ -135,15 +135,15 @@ class Space:
         punched = yield from runner.in_thread(lambda: {n for n in files if punch(disk, files[n])})
         return clean | punched
 
-    def empty_files(self, dead_part: float, kept: Iterable[int] = ()) -> Job[frozenset[int]]:
-        """Empty the files whose dead fraction exceeds ``dead_part``.
+    def empty_files(self, dead_fraction: float, kept: Iterable[int] = ()) -> Job[frozenset[int]]:
+        """Empty the files whose dead fraction exceeds ``dead_fraction``.
 
         Returns the files that could not be emptied for lack of disk space.
         """
         blocks = self._blocks
         manifest = self._blocks.base.manifest
         sizes = manifest.lengths.items()
-        left = frozenset(n for n, size in sizes if size - manifest.used[n] > dead_part * size)
+        left = frozenset(n for n, size in sizes if size - manifest.used[n] > dead_fraction * size)
         left = left.difference(kept)
         while left and left != blocks.to_empty:
             blocks.to_empty = left

@@ -30,7 +30,7 @@ from rayft.actors.database.moves.protocol import (
     Step,
     Store,
     Transit,
-    advanced,
+    next_transit,
     stage_of,
 )
 from rayft.actors.database.moves.space import shortage, working_bytes
@@ -105,7 +105,7 @@ class Mover:
         step: Step = msgpack.decode(context.request_as(MoveStep).step, type=Step)
         transit = self._databases.transit
         stage = stage_of(transit, step.move)
-        if isinstance(step, Advance) and (after := advanced(transit, step)) is not None:
+        if isinstance(step, Advance) and (after := next_transit(transit, step)) is not None:
             self._advance(context, stage, after, is_checked=prepared is not None)
         elif isinstance(step, Fetch) and stage in (MoveStage.COPYING, MoveStage.FROZEN):
             self._fetch(context, step, stage)

@@ -135,7 +135,7 @@ def test_a_head_that_has_forgotten_a_node_is_of_no_use_to_it() -> None:
 )
 def test_which_tables_a_head_resumes(tmp_path, settings, report, resumes) -> None:
     assert HeadTables(tmp_path, settings).may_resume([report])  # those of 0.9.0 have no record
-    HeadTables(tmp_path, "same").note("ours", 40000, ["known"])
+    HeadTables(tmp_path, "same").record("ours", 40000, ["known"])
     assert HeadTables(tmp_path, settings).may_resume([report]) is resumes
 
 

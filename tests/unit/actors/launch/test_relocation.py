@@ -29,9 +29,9 @@ def directory(tmp_path):
 )
 def test_a_move_is_remembered_after_the_log_has_the_new_address(directory, own, has_moved):
     relocation = Relocation(directory, own)
-    relocation.record_recorded("")
+    relocation.record_address("")
     assert not relocation.has_moved
-    relocation.record_recorded(ORIGINALS[1])
+    relocation.record_address(ORIGINALS[1])
     remember_members(directory, {1: f"{own.host}:{own.rpc_port}"})
     assert Relocation(directory, own).has_moved == has_moved
 

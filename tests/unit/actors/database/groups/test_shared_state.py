@@ -20,7 +20,7 @@ from rayft.actors.database.databases.directory import (
     encode_page,
 )
 from rayft.actors.database.groups import changes as g
-from rayft.actors.database.groups.copies import difference, fitted
+from rayft.actors.database.groups.copies import adapted_delta, difference
 from rayft.actors.database.groups.status import awaiting_since
 from rayft.actors.database.rpc.requests import ReadCopy
 from rayft.actors.database.server.reclaimer import servers_on_host
@@ -75,7 +75,7 @@ class Group(Replica):
         return change if isinstance(change, DirectoryChange) else d.decide(change, directory, given)
 
     def take(self, copy):
-        if (own := fitted(copy, self.shared)) is not None:
+        if (own := adapted_delta(copy, self.shared)) is not None:
             self.commit(log.StateCopied(own, log.NOBODY))
 
     def follow_up(self, first):

@@ -7,8 +7,8 @@ import pytest
 from rayft.actors.database.databases.catalog import Catalog, GroupRecord, Move
 from rayft.actors.database.databases.directory import FIRST, DatabaseDirectory, DatabaseRecord
 from rayft.actors.database.databases.scoped_keys import scoped_key
-from rayft.actors.database.moves.balance import planned
-from rayft.actors.database.moves.protocol import Advance, MoveStage, Transit, advanced
+from rayft.actors.database.moves.balance import plan_moves
+from rayft.actors.database.moves.protocol import Advance, MoveStage, Transit, next_transit
 from rayft.actors.database.moves.queue import (
     AddMoves,
     EndMove,
@@ -46,7 +46,7 @@ def test_nothing_changes_a_decided_move_or_an_earlier_one():
     ends = MoveStage.LEFT, MoveStage.KEPT, MoveStage.SERVING, MoveStage.DISCARDED
     later = [Transit(Move(1, 0, 1, 1, id=6), stage) for stage in MoveStage]
     for transit, stage in product([*(Transit(MOVE, end) for end in ends), *later], MoveStage):
-        assert advanced(transit, Advance(MOVE, stage)) is None
+        assert next_transit(transit, Advance(MOVE, stage)) is None
 
 
 def test_a_group_has_one_move_at_a_time():
@@ -81,7 +81,7 @@ def test_a_lost_target_can_be_dropped_only_when_its_move_has_failed():
 )
 def test_a_plan_has_the_fewest_moves(places, changes, emptied, targets):
     directory = after(directory_of(places, 3), *changes)
-    assert planned(directory, directory.catalog, emptied) == targets
+    assert plan_moves(directory, directory.catalog, emptied) == targets
 
 
 @pytest.mark.parametrize("count", [3, 4])
@@ -115,6 +115,6 @@ def test_a_database_is_frozen_only_when_little_is_left(seconds, pieces, frozen_a
     for duration in seconds:
         for _ in range(pieces):
             rounds.add_piece()
-        decisions.append(rounds.leaves_little(duration))
+        decisions.append(rounds.should_freeze(duration))
         rounds.begin_next(0)
     assert next((n for n, freezes in enumerate(decisions, 1) if freezes), None) == frozen_after

@@ -13,7 +13,7 @@ from rayft.actors.database.rpc.bridge import (
     METHODS,
     BridgeServer,
     RemoteActor,
-    as_seen_from_afar,
+    as_seen_from_other_ray,
     bridge_secrets,
 )
 from rayft.actors.database.rpc.channels import Channels
@@ -79,7 +79,7 @@ def test_calls_reach_a_server_and_its_gateways(server):
     assert ask(RemoteActor(endpoint), "describe") == DESCRIBED
     assert ask(RemoteActor(endpoint, GATEWAY), "clients") == {1: "10.0.0.9:4711"}
 
-    ours = as_seen_from_afar([Introduction("server", 2, 9, object())], "tcp:10.0.0.2:17001")
+    ours = as_seen_from_other_ray([Introduction("server", 2, 9, object())], "tcp:10.0.0.2:17001")
     assert ask(RemoteActor(endpoint), "introduce", ours) is None
     (newcomers,) = next(arguments for method, arguments in own.heard if method == "introduce")
     assert newcomers[0].handle == RemoteActor("tcp:10.0.0.2:17001")

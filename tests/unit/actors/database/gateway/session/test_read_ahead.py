@@ -68,9 +68,9 @@ def test_rows_in_columns_are_not_read_ahead_but_their_replies_grow():
 def test_nearby_replies_are_large_only_while_they_are_taken_quickly():
     ahead = ReadAhead(holds_rows=False)
     for _ in range(9):
-        ahead.note_nearby(0.01)
+        ahead.record_nearby(0.01)
     assert ahead.request(7, -1).bytes_max > limits.REPLY_BYTES_MAX
-    ahead.note_nearby(1.0)
+    ahead.record_nearby(1.0)
     assert ahead.request(7, -1).bytes_max == limits.REPLY_BYTES_MAX
 
 
