@@ -249,7 +249,8 @@ class Coordinator:
             return
         sent = self._waiting.popleft()
         number = next(self._numbers)
-        sent.age_seconds, self._helpers[address].morsels[number] = self._poll.age_seconds, sent
+        sent.age_seconds = self._poll.age_seconds
+        self._helpers[address].morsels[number] = sent
         self._poll.send(MorselMessage(address, RunMorsel(self._poll.hold.read, number, task)))
 
     # --- collecting results ----------------------------------------------------------

@@ -30,7 +30,8 @@ class MorselThreads:
 
     def __init__(self, cores: int, new_pool: Callable[[int, str], Executor] = ThreadPool) -> None:
         self.count = min(cores, THREADS_MAX)
-        self._new_pool, self._pool = new_pool, new_pool(self.count, "morsel")
+        self._new_pool = new_pool
+        self._pool = new_pool(self.count, "morsel")
 
     def one(self) -> MorselThreads:
         """Return a separate pool with one thread, or with none if this pool has none."""

@@ -240,7 +240,8 @@ class _Gathering:
         middle = morsels[len(morsels) // 2]
         plan = self._operator.plan
         now = self._execution.budget.seconds
-        self._morsels, began = [middle] if trial.is_doubtful else morsels, now()
+        self._morsels = [middle] if trial.is_doubtful else morsels
+        began = now()
         outcome = self._await(middle, lambda: trial.watch(plan, len(morsels), now() - began))
         trial.judge(plan, len(morsels), outcome)
 

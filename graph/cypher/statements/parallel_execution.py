@@ -211,7 +211,8 @@ class ParallelExecution:
         run = ParallelRun(
             queue, limits, workers.thread_seconds, trial, self._seconds * (not is_asked)
         )
-        context.cache[ParallelRun], context.refuses_float_sums = run, not is_asked
+        context.cache[ParallelRun] = run
+        context.refuses_float_sums = not is_asked
         timer = _Timer(workers.thread_seconds, budget.seconds)
         used_bytes = budget.used_bytes
         profile = execution.profile

@@ -80,7 +80,9 @@ class SparseCells(TaggedCells):
     def copy(self, epoch: Epoch) -> SparseCells:
         twin = SparseCells.__new__(SparseCells)
         twin._share_heap(self)
-        twin.epoch, twin.chunks, twin.totals = epoch, forked_chunks(self.chunks), self.totals.copy()
+        twin.epoch = epoch
+        twin.chunks = forked_chunks(self.chunks)
+        twin.totals = self.totals.copy()
         twin._own_pages, twin._lists = set(), self._lists.copy()
         return twin
 

@@ -47,7 +47,8 @@ class ShuffledWorkers:
         if fate == "here":
             morsel.run(f"thread {self._random.randrange(2)}")
         elif fate == "sent":
-            task, seconds = morsel.task(), self.thread_seconds
+            task = morsel.task()
+            seconds = self.thread_seconds
             try:
                 morsel.finish("far", run_task(task, self.root, self.limits, seconds))
             except GraphError:

@@ -71,7 +71,8 @@ class SimulatedLauncher:
 
     def check_lease(self, committed_index: int) -> None:
         """Fail if readers would miss a commit now, even if their server is paused."""
-        posting, host = self._shared_log and self._shared_log.posting(), self._process.host
+        posting = self._shared_log and self._shared_log.posting()
+        host = self._process.host
         if not posting or posting.lease_until <= host.clock.seconds():
             return
         # Followers may have synced an entry before their leader. Nobody has acted on that commit.

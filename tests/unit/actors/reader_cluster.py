@@ -44,7 +44,8 @@ class LittleLauncher:
 
     def __init__(self, server: Server, *, has_shared_log: bool = True) -> None:
         self.started: list[LittleReader] = []
-        self._server, self._has_shared_log = server, has_shared_log
+        self._server = server
+        self._has_shared_log = has_shared_log
         server.launcher = self
 
     def new_shared_log(self) -> SharedLog | None:
@@ -218,7 +219,8 @@ class ReaderCluster(LittleCluster):
         has_shared_log: bool = True,
         **settings: Any,
     ) -> None:
-        self._cores, self._has_shared_log = cores, has_shared_log
+        self._cores = cores
+        self._has_shared_log = has_shared_log
         self.routers: dict[int, Router] = {}
         self.asked: list[Any] = []  # the requests that gateways have sent to servers
         self._loop = _Loop(self)

@@ -220,7 +220,8 @@ class _AutomatonSearch:
                 while reached.before is not None:
                     if reached.relationships is not None:
                         walk.append(reached.relationships.item(place))
-                    reached, place = reached.before, reached.places.item(place)
+                    place = reached.places.item(place)
+                    reached = reached.before
                 return walk
         return None
 

@@ -88,7 +88,8 @@ class MorselsCluster(ReaderCluster):
     def profiled(self, server, text=READ):
         """The rows of a read, and the number of morsels that each server has run."""
         reply = self.read(server, f"{ALL}PROFILE {text}")
-        plan, morsels = unpack(reply.tail[4:-2], 0, RESULTS)[0]["profile"], {}
+        plan = unpack(reply.tail[4:-2], 0, RESULTS)[0]["profile"]
+        morsels = {}
         while not plan["operatorType"].startswith("Gather"):
             plan = plan["children"][0]
         for worker, each in plan["args"]["Workers"].items():

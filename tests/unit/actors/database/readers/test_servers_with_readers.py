@@ -677,7 +677,8 @@ def test_the_readers_of_a_deposed_leader_show_nothing_stale(mode: dict[str, Any]
 def test_a_leader_takes_its_lease_off_the_shared_log_before_it_hands_over() -> None:
     cluster, leader = filled(3)
     in_reader(cluster, leader, COUNT)
-    shared_log, leases = leader.assembly.fleet._shared_log, []
+    shared_log = leader.assembly.fleet._shared_log
+    leases = []
     assert shared_log.posting().lease_until > cluster.now
     send = leader.send
     leader.send = lambda *message: [leases.append(shared_log.posting().lease_until), send(*message)]

@@ -378,7 +378,8 @@ def test_the_memory_of_queries_is_not_taken_for_data() -> None:
 
 def test_reservations_that_are_not_yet_resident_count() -> None:
     pool = limited_cluster().leader().machine.executor.memory
-    first, second = pool.open_reservation(None), pool.open_reservation(None)
+    first = pool.open_reservation(None)
+    second = pool.open_reservation(None)
     first.resize(50 * MIB)
     with pytest.raises(GraphError, match="all running queries share"):
         second.resize(50 * MIB)

@@ -20,7 +20,9 @@ def test_forks_behave_like_copies_of_a_dictionary(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(chunk_map, "_COPIED_MAX", 3)
     rng, pairs = Random(1), [({}, {})]
     for step in range(3_000):
-        (chunks, model), number, action = rng.choice(pairs), 13 * rng.randrange(20), rng.random()
+        (chunks, model) = rng.choice(pairs)
+        number = 13 * rng.randrange(20)
+        action = rng.random()
         if action < 0.1:
             pairs = [*pairs[-4:], (forked_chunks(chunks), model.copy())]
         elif action < 0.5:

@@ -29,7 +29,8 @@ STATE = "SHOW INDEXES YIELD name, state, populationPercent AS p WHERE name = 'i'
 @pytest.fixture
 def gate(monkeypatch: Any) -> Iterator[threading.Event]:
     """Filling goes on when it is set."""
-    found, members_of = threading.Event(), maintenance.members_of
+    found = threading.Event()
+    members_of = maintenance.members_of
 
     def held(root: Any, info: Any) -> Iterator[Any]:
         assert found.wait(10)

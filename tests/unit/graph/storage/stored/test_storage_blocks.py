@@ -308,7 +308,10 @@ def test_a_fork_with_a_few_changes_reads_the_flat_copy_of_its_parent() -> None:
 def test_a_search_waits_for_the_text_index_that_is_filled_after_opening(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    root, write_set, may_fill, fill = people(), WriteSet(), threading.Event(), maintenance._fill
+    root = people()
+    write_set = WriteSet()
+    may_fill = threading.Event()
+    fill = maintenance._fill
     write_set.create_index(IndexSpec("P", ("name",), "text", name="texts"))
     root.apply(write_set)
     monkeypatch.setattr(maintenance, "_fill", lambda *given: may_fill.wait(60) and fill(*given))

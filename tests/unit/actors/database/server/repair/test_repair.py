@@ -428,7 +428,9 @@ def test_a_damaged_search_index_without_any_copy_is_built_again(block: int, is_u
 
 
 def test_an_index_that_a_thread_has_filled_is_stored_without_a_write(monkeypatch) -> None:
-    cluster, may_fill, fill = Cluster(1), threading.Event(), index_maintenance._fill
+    cluster = Cluster(1)
+    may_fill = threading.Event()
+    fill = index_maintenance._fill
     (server,) = cluster.all
     for module in (index_maintenance, searches):
         monkeypatch.setattr(module, "FILL_ROWS_MAX", 5)
