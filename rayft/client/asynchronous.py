@@ -6,10 +6,10 @@ coroutine is cancelled, its statement is terminated before the cancellation prop
 (``interruption.py``).
 
 The number of concurrent queries and transactions is limited, so that a thousand coroutines do not
-need a thousand threads. A ``ConcurrencyLimit`` is also called a *lane*, and a slot in it a *turn*.
+need a thousand threads. Each call holds a slot of a ``ConcurrencyLimit`` while it runs.
 
 An open transaction must not queue behind the handle's other calls, because all of them may be
-waiting for its locks. So it has one lane for its own statements, and one for the other calls that
+waiting for its locks. So it has one limit for its own statements, and one for the other calls that
 its block awaits (``blocks.py``). Its statements still count towards the handle's limit, which
 keeps new transactions from piling up.
 """
@@ -43,7 +43,7 @@ NESTED_CALLS_MAX = 16
 RETRY_QUEUE_SECONDS_MAX = 3.0
 
 
-class _Turns:
+class _Slots:
     """A first-in, first-out semaphore for one ``ConcurrencyLimit`` on one event loop."""
 
     def __init__(self, calls_max: int) -> None:
@@ -62,11 +62,11 @@ class _Turns:
             raise timed_out("the call is still queued behind others of this handle") from None
 
     async def _wait(self) -> None:
-        self._waiting.append(turn := asyncio.get_running_loop().create_future())
+        self._waiting.append(waiter := asyncio.get_running_loop().create_future())
         try:
-            await turn
+            await waiter
         except asyncio.CancelledError:
-            if not turn.cancelled():
+            if not waiter.cancelled():
                 self.give()
             raise
 
@@ -80,9 +80,9 @@ class _Turns:
     def _admit(self) -> None:
         """Give the free slots to the tasks that have waited longest."""
         while self._waiting and self.calls < self._calls_max:
-            if not (turn := self._waiting.popleft()).cancelled():
+            if not (waiter := self._waiting.popleft()).cancelled():
                 self.calls += 1
-                turn.set_result(None)
+                waiter.set_result(None)
 
 
 class ConcurrencyLimit:
@@ -94,38 +94,38 @@ class ConcurrencyLimit:
         self.threads = threads
         self._calls_max = calls_max
         self._outer = outer
-        self._turns: WeakKeyDictionary[asyncio.AbstractEventLoop, _Turns] = WeakKeyDictionary()
+        self._slots: WeakKeyDictionary[asyncio.AbstractEventLoop, _Slots] = WeakKeyDictionary()
 
     @asynccontextmanager
-    async def turn(self, *, at_once: bool = False, due_at: float = inf) -> AsyncIterator[None]:
+    async def slot(self, *, at_once: bool = False, due_at: float = inf) -> AsyncIterator[None]:
         """Hold a slot during a ``with`` block. ``at_once`` exceeds the limit instead of waiting.
 
         Raises ``QueryError`` if no slot is free by the time ``due_at``.
         """
-        held = [self._turns_here()]
+        held = [self._slots_here()]
         if at_once:
             held[0].calls += 1
         else:
             await held[0].take(due_at)
         if self._outer is not None:
-            held.append(self._outer._turns_here())
+            held.append(self._outer._slots_here())
             held[1].calls += 1
         try:
             yield
         finally:
-            for turns in held:
-                turns.give()
+            for slots in held:
+                slots.give()
 
-    def _turns_here(self) -> _Turns:
+    def _slots_here(self) -> _Slots:
         loop = asyncio.get_running_loop()
-        return self._turns.get(loop) or self._turns.setdefault(loop, _Turns(self._calls_max))
+        return self._slots.get(loop) or self._slots.setdefault(loop, _Slots(self._calls_max))
 
-    async def aside[T](
+    async def in_thread[T](
         self, work: Callable[[], T], *, at_once: bool = False, due_at: float = inf
     ) -> T:
         """Run ``work`` in a thread and return its result, without blocking the event loop."""
         with context_of_call() as context:
-            async with self.turn(at_once=at_once, due_at=due_at):
+            async with self.slot(at_once=at_once, due_at=due_at):
                 return await _in_thread(self.threads, work, context)
 
     @asynccontextmanager
@@ -140,13 +140,13 @@ class ConcurrencyLimit:
 
         async def before_retry(pause: float) -> None:
             nonlocal is_first
-            async with self.turn(at_once=True):
+            async with self.slot(at_once=True):
                 await asyncio.sleep(pause)
                 if is_first:
                     is_first = False
                     with suppress(TimeoutError):
                         async with asyncio.timeout(RETRY_QUEUE_SECONDS_MAX):
-                            await held.enter_async_context(self._retrying.turn())
+                            await held.enter_async_context(self._retrying.slot())
 
         async with AsyncExitStack() as held:
             yield before_retry
@@ -160,31 +160,31 @@ class ConcurrencyLimit:
         return ConcurrencyLimit(self.threads, 1, self)
 
 
-class Aside:
+class WorkerThreads:
     """Runs one handle's blocking calls in its thread pool, within its limit on concurrent calls."""
 
     def __init__(self) -> None:
-        self._lane = ConcurrencyLimit(ThreadPool(), CALLS_MAX)
+        self._limit = ConcurrencyLimit(ThreadPool(), CALLS_MAX)
         self._of_blocks: WeakKeyDictionary[object, ConcurrencyLimit] = WeakKeyDictionary()
 
-    def lane(self) -> ConcurrencyLimit:
+    def current_limit(self) -> ConcurrencyLimit:
         """Return the limit that applies to the calling task's new queries and transactions."""
         if not (blocks := running_blocks()):
-            return self._lane
-        nested = ConcurrencyLimit(self._lane.threads, NESTED_CALLS_MAX)
+            return self._limit
+        nested = ConcurrencyLimit(self._limit.threads, NESTED_CALLS_MAX)
         return self._of_blocks.setdefault(blocks[-1].session, nested)
 
-    def separate_lane(self) -> ConcurrencyLimit:
+    def separate_limit(self) -> ConcurrencyLimit:
         """Create a limit of one call at a time that does not count towards the handle's limit."""
-        return ConcurrencyLimit(self._lane.threads, 1)
+        return ConcurrencyLimit(self._limit.threads, 1)
 
-    async def aside[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
+    async def in_thread[T](self, work: Callable[[], T], *, at_once: bool = False) -> T:
         """Run ``work`` in a thread and return its result, without blocking the event loop."""
-        return await self.lane().aside(work, at_once=at_once)
+        return await self.current_limit().in_thread(work, at_once=at_once)
 
     def close(self) -> None:
         """Shut down the thread pool, without waiting for running work."""
-        self._lane.threads.shutdown(wait=False)
+        self._limit.threads.shutdown(wait=False)
 
 
 def _awaitable[T](running: Future[T]) -> asyncio.Future[T]:
@@ -206,18 +206,18 @@ def _awaitable[T](running: Future[T]) -> asyncio.Future[T]:
 
 async def _in_thread[T](threads: ThreadPool, work: Callable[[], T], context: Context) -> T:
     """Run ``work`` in a thread. A cancellation stops its statement and reports the outcome."""
-    doing = CancellableWork()
+    cancellable = CancellableWork()
 
     def run() -> T:
-        WORK.set(doing)
+        WORK.set(cancellable)
         return work()
 
     running = threads.submit(context.run, run)
     try:
         return await _awaitable(running)
     except asyncio.CancelledError as cancellation:
-        doing.give_up()
-        if doing.may_have_written:
+        cancellable.cancel()
+        if cancellable.may_have_written:
             for note in await _outcome_notes(running):
                 cancellation.add_note(note)
         raise

@@ -22,7 +22,9 @@ _SECONDS_MIN: Final = 0.001  # a timeout of 0 would set no limit
 
 def awaitable[**P, T](
     method: Callable[P, T],
-    run: Callable[[Any, Callable[[], Any]], Any] = lambda owner, work: owner._aside.aside(work),
+    run: Callable[[Any, Callable[[], Any]], Any] = lambda owner, work: owner._threads.in_thread(
+        work
+    ),
 ) -> Callable[P, Coroutine[Any, Any, T]]:
     """Return the async version of ``method``. ``run`` executes each call in a thread."""
     name = method.__name__

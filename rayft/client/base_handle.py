@@ -16,7 +16,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Self
 
 from rayft.actors.base.bookmarks import number_of
-from rayft.client.asynchronous import Aside
+from rayft.client.asynchronous import WorkerThreads
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.feedback import with_feedback
 from rayft.client.handle_result import Result
@@ -29,7 +29,7 @@ class BaseHandle:
     """Runs statements and transactions in one database. ``Database`` adds all other methods."""
 
     _pool: ConnectionPool
-    _aside: Aside
+    _threads: WorkerThreads
     _runner: QueryRunner
     _owned: Callable[[], None] | None
     _default = ""  # the database that NEO4J_DATABASE has chosen, if the caller has named none
@@ -47,9 +47,9 @@ class BaseHandle:
         """Create a handle on a connection pool. ``owned`` is called when the handle is closed."""
         self = cls()
         self._pool = pool
-        self._aside = Aside()
+        self._threads = WorkerThreads()
         self._default = default if name is None else ""
-        self._runner = QueryRunner(pool, self._aside, self._default or name)
+        self._runner = QueryRunner(pool, self._threads, self._default or name)
         pool.handle = weakref.ref(self)
         self._owned = owned  # releases the servers that were started for this handle
         return self
@@ -75,12 +75,14 @@ class BaseHandle:
         self.check_open()
         other = kind()
         other._pool = self._pool
-        other._aside = self._aside
+        other._threads = self._threads
         other._origin = self._origin or self
         user = self._runner.impersonated
         metadata = self._runner.metadata
         kind_of_runner = type(self._runner)
-        other._runner = kind_of_runner(self._pool, self._aside, checked_name(name), user, metadata)
+        other._runner = kind_of_runner(
+            self._pool, self._threads, checked_name(name), user, metadata
+        )
         other._runner.family = self._runner.family
         return other
 
@@ -194,7 +196,7 @@ class BaseHandle:
         if self._origin is not None:
             return
         self._pool.close()
-        self._aside.close()
+        self._threads.close()
         owned = self._owned
         self._owned = None
         if owned is not None:

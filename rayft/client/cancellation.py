@@ -3,7 +3,7 @@
 ``asynchronous.py`` creates a ``CancellableWork`` for each awaited call, and stores it in the
 context variable ``WORK``. Before the worker thread sends a request, it registers its connection
 with ``attach``. On cancellation, the event loop closes the sending side of that connection. The
-gateway then cancels the statement, and the thread wakes up and raises ``GivenUp``.
+gateway then cancels the statement, and the thread wakes up and raises ``CallCancelled``.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from contextvars import ContextVar
 from rayft.client.bolt_connection import BoltConnection
 
 
-class GivenUp(BaseException):
+class CallCancelled(BaseException):
     """Raised in a worker thread whose coroutine was cancelled, like ``KeyboardInterrupt``."""
 
 
@@ -22,17 +22,17 @@ class CancellableWork:
     """Blocking work that a coroutine waits for, and may cancel. Thread-safe."""
 
     def __init__(self) -> None:
-        self.given_up = False
+        self.is_cancelled = False
         self.may_have_written = False  # if set, a cancelled coroutine waits for the outcome
         self._connection: BoltConnection | None = None
         # The lock is reentrant, because a result's finalizer may run in the thread that holds it.
         self._lock = threading.RLock()
 
     def attach(self, connection: BoltConnection | None, *, writes: bool) -> None:
-        """Register a request's connection for cancellation before sending. Raises ``GivenUp``."""
+        """Register a connection before a request is sent on it. Raises ``CallCancelled``."""
         with self._lock:
-            if self.given_up:
-                raise GivenUp
+            if self.is_cancelled:
+                raise CallCancelled
             self._connection = connection
             self.may_have_written |= writes
 
@@ -42,10 +42,10 @@ class CancellableWork:
             if self._connection is connection:
                 self._connection = None
 
-    def give_up(self) -> None:
+    def cancel(self) -> None:
         """Cancel the running request, which wakes the worker thread, and refuse further ones."""
         with self._lock:
-            self.given_up = True
+            self.is_cancelled = True
             if self._connection is not None:
                 self._connection.hang_up()
 
@@ -65,7 +65,7 @@ def detach(connection: BoltConnection) -> None:
         work.detach(connection)
 
 
-def check_not_given_up() -> None:
-    """Raise ``GivenUp`` if the coroutine that waits for this thread was cancelled."""
-    if (work := WORK.get()) is not None and work.given_up:
-        raise GivenUp
+def check_not_cancelled() -> None:
+    """Raise ``CallCancelled`` if the coroutine that waits for this thread was cancelled."""
+    if (work := WORK.get()) is not None and work.is_cancelled:
+        raise CallCancelled

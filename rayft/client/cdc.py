@@ -140,9 +140,9 @@ class Changes:
     async def __aiter__(self) -> AsyncIterator[Record]:
         self._begin_loop()
         # The loop waits nearly all the time, so it must not take a slot of the handle's queries.
-        lane = self._db._aside.separate_lane()
+        limit = self._db._threads.separate_limit()
         while not self._closed.is_set():
-            for record in self._hand_out(await lane.aside(self._fetch_with_retries)):
+            for record in self._hand_out(await limit.in_thread(self._fetch_with_retries)):
                 yield record
             if self._is_at_end():
                 return

@@ -207,7 +207,7 @@ class ConnectionPool:
                     if time.monotonic() >= due_at:
                         break
                 except Refused as error:
-                    if not _may_pass(error, endpoint):
+                    if not _is_transient(error, endpoint):
                         raise refused(error, endpoint) from None
                     reasons.append(f"{endpoint}: {error}")
                 else:
@@ -316,7 +316,7 @@ def _gateways(table: dict[str, Any], roles: Sequence[str], like: Endpoint) -> tu
     return tuple(Endpoint(*parse_address(one), like.token, like.encryption) for one in addresses)
 
 
-def _may_pass(error: Refused, endpoint: Endpoint) -> bool:
+def _is_transient(error: Refused, endpoint: Endpoint) -> bool:
     """Whether a rejected login may succeed later, or at another gateway."""
     secret = endpoint.token.get("scheme") == "rayft"  # a gateway's secret changes at each start
     return secret or error.code.startswith("Neo.TransientError.")

@@ -132,7 +132,7 @@ class Record(Sequence[Any]):
 class ThreadRunner(Protocol):
     """Runs blocking work in a thread, so that a coroutine can await it."""
 
-    async def aside[T](self, work: Callable[[], T]) -> T: ...
+    async def in_thread[T](self, work: Callable[[], T]) -> T: ...
 
 
 class RowStream:
@@ -621,12 +621,12 @@ class Result:
             yield unread.popleft()
 
     async def _afetch(self) -> bool:
-        return bool(self._unread) or await self._runner.aside(self._fetch)
+        return bool(self._unread) or await self._runner.in_thread(self._fetch)
 
     async def _read_rest[T](self, read: Callable[[], T]) -> T:
         """Run ``read`` in a thread. If that is cancelled, the rows that it has taken are lost."""
         try:
-            return await self._runner.aside(read)
+            return await self._runner.in_thread(read)
         except asyncio.CancelledError:
             self._abandon()
             raise

@@ -78,17 +78,17 @@ class JobHandle:
         return retried(
             lambda: self._rows(self._runner.run(text, parameters, options)),
             PATIENCE_SECONDS,
-            may_pass,
+            is_transient,
         )
 
     def write(self, text: str, parameters: dict[str, Any]) -> dict[str, Any]:
         """Run a write with a new idempotency key, and return its summary."""
-        options = QueryOptions(transaction_id=self._runner.new_name())
+        options = QueryOptions(transaction_id=self._runner.new_key())
         self._begin(is_batch=True)
         return retried(
             lambda: self._runner.run(text, parameters, options).consume(),
             PATIENCE_SECONDS,
-            may_pass,
+            is_transient,
         )
 
     def run_once(self, text: str) -> None:
@@ -104,13 +104,13 @@ class JobHandle:
                 work(lambda *statement: self._note(transaction._run(*statement).consume()))
 
         self._begin(is_batch=True)
-        retried(attempt, PATIENCE_SECONDS, may_pass)
+        retried(attempt, PATIENCE_SECONDS, is_transient)
 
     def _begin(self, *, is_batch: bool) -> None:
         """Record that the job may write. Refuse a new batch if its coroutine was cancelled."""
         if self._work is not None:
             self._work.may_have_written = True
-            if is_batch and self._work.given_up:
+            if is_batch and self._work.is_cancelled:
                 raise RayftError("the coroutine was cancelled; earlier batches stay committed")
 
     def _rows(self, result: Result) -> list[list[Any]]:
@@ -127,7 +127,7 @@ class JobHandle:
                 self.warnings.append(line)
 
 
-def may_pass(error: QueryError | NotReachable) -> bool:
+def is_transient(error: QueryError | NotReachable) -> bool:
     """Whether an error is a transient failure of the cluster, and not a fault of the statement."""
     return isinstance(error, NotReachable) or error.retryable or error.outcome == "unknown"
 

@@ -38,7 +38,7 @@ from rayft.client.bolt_connection import (
     Endpoint,
     Refused,
 )
-from rayft.client.cancellation import check_not_given_up
+from rayft.client.cancellation import check_not_cancelled
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import Fixed, Place, refused, secret_endpoint, token_of
 from rayft.client.errors import NotReachable
@@ -286,7 +286,7 @@ class OpenedPool(DirectoryPool):
                 lacks_room = getattr(error.__cause__, "errno", 0) == errno.EMFILE
                 if not lacks_room or time.monotonic() >= deadline:
                     raise NotReachable(f"{self.root} does not answer: {error}") from None
-            check_not_given_up()
+            check_not_cancelled()
             time.sleep(ROOM_POLL_SECONDS)
 
     def check_open(self) -> None:

@@ -29,10 +29,10 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.execution.query_settings import READ_LEVELS
 from rayft.actors.database.statements.classification import calls_gds, classify, use_clauses
 from rayft.bolt import status as codes
-from rayft.client.asynchronous import Aside
+from rayft.client.asynchronous import WorkerThreads
 from rayft.client.blocks import refusal, refused_read, refused_write, running_blocks
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Overdue, Refused
-from rayft.client.cancellation import attach, check_not_given_up, detach
+from rayft.client.cancellation import attach, check_not_cancelled, detach
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.deadlines import deadline_after
 from rayft.client.errors import NotReachable, QueryError, timed_out
@@ -114,7 +114,7 @@ class QueryRunner:
     def __init__(
         self,
         pool: ConnectionPool,
-        asynchronous: Aside,
+        asynchronous: WorkerThreads,
         database: str | None = None,
         impersonated: str = "",
         metadata: Mapping[str, Any] | None = None,
@@ -169,7 +169,7 @@ class QueryRunner:
         """Run a statement as ``run`` does, in a thread."""
         options = options.started()
         work = partial(self.run, text, parameters, options)
-        return await self.asynchronous.lane().aside(work, due_at=options.due_at)
+        return await self.asynchronous.current_limit().in_thread(work, due_at=options.due_at)
 
     def independent(self) -> QueryRunner:
         """Return a runner whose statements are not checked by the blocks of this one."""
@@ -256,7 +256,7 @@ class QueryRunner:
         own_key = ""
         if not (may_resend or is_command) and takes_key(text, command):
             may_resend = True
-            own_key = self.new_name()
+            own_key = self.new_key()
             options = options._replace(transaction_id=own_key)
         deadline = reconnect_deadline(options)
         since = self.bookmark
@@ -280,7 +280,7 @@ class QueryRunner:
                 try:
                     result = self._run_on(connection, text, values, options)
                 except ConnectionLost as error:
-                    check_not_given_up()
+                    check_not_cancelled()
                     sent = sent or error.sent
                     if not self.drop(connection, error) or (sent and not may_resend):
                         raise _unanswered(text, options, error) from None
@@ -345,7 +345,7 @@ class QueryRunner:
 
         ``own_key`` is the idempotency key that the handle generated for the write, or empty.
         """
-        key = own_key or self.new_name()
+        key = own_key or self.new_key()
         return end_write(self.pool, connection, self.scope, key, since, has_key=bool(own_key))
 
     def drop(self, connection: BoltConnection, error: ConnectionLost) -> bool:
@@ -430,7 +430,7 @@ class QueryRunner:
             extra["tx_timeout"] = timeout_ms
         return extra
 
-    def new_name(self) -> str:
+    def new_key(self) -> str:
         """Generate an idempotency key, for a write whose caller has not supplied one."""
         if self._process != os.getpid():  # a forked process needs its own prefix
             self._prefix = f"handle-{secrets.token_hex(8)}-"

@@ -17,18 +17,18 @@ RETRY_SECONDS_MAX = 30.0  # how long a transaction is retried after retryable er
 def retried[T](
     attempt: Callable[[], T],
     seconds: float = RETRY_SECONDS_MAX,
-    may_pass: Callable[[QueryError], bool] = attrgetter("retryable"),
+    is_transient: Callable[[QueryError], bool] = attrgetter("retryable"),
 ) -> T:
     """Call ``attempt`` until it returns, for up to ``seconds``.
 
-    A ``QueryError`` is raised at once unless ``may_pass`` says that it is transient.
+    A ``QueryError`` is raised at once unless ``is_transient`` returns true for it.
     """
     pauses = retry_pauses(time.monotonic() + seconds)
     while True:
         try:
             return attempt()
         except QueryError as error:
-            if not may_pass(error) or (pause := next(pauses, None)) is None:
+            if not is_transient(error) or (pause := next(pauses, None)) is None:
                 raise
         time.sleep(pause)
 

@@ -47,7 +47,7 @@ from rayft.actors.launch.in_process.directory_sharing import (
 )
 from rayft.actors.launch.in_process.stored_settings import STORED
 from rayft.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint
-from rayft.client.cancellation import check_not_given_up
+from rayft.client.cancellation import check_not_cancelled
 from rayft.client.discovery import Place
 from rayft.client.errors import NotReachable
 from rayft.client.guest_port import GuestPort
@@ -182,7 +182,7 @@ class SharedPool(DirectoryPool):
                 f"{root} holds no database. Check the path, or leave read_only out to make one."
             )
         if (older := announcement(root)) is not None and older.gives_way and is_served(root):
-            start_server(root, _known(older.settings), older.idle_seconds, check_not_given_up)
+            start_server(root, _known(older.settings), older.idle_seconds, check_not_cancelled)
         connection = self._connect(time.monotonic() + OPEN_SECONDS_MAX)
         self.place = replace(self.place, identity=_identity(root))
         self.give(connection)
@@ -273,7 +273,7 @@ class SharedPool(DirectoryPool):
     def _check_waiting(self, due_at: float = inf) -> None:
         """Raise if there is no point in waiting for the server any longer."""
         self.check_open()
-        check_not_given_up()
+        check_not_cancelled()
         if process := _suspended_server(self.root, due_at):
             raise NotReachable(
                 f"Process {process} serves {self.root}, and is suspended, as by Ctrl-Z. Nothing "

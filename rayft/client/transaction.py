@@ -66,7 +66,7 @@ class Transaction:
     _has_ended = False
     _is_in_with = False
     _is_managed = False  # whether ``execute_write`` or a method like it ends the transaction
-    _lane: ConcurrencyLimit  # runs this transaction's awaited calls one at a time
+    _limit: ConcurrencyLimit  # runs this transaction's awaited calls one at a time
     _block: Block | None = None
 
     @classmethod
@@ -75,7 +75,7 @@ class Transaction:
         self._runner = runner
         self._options = options
         self._lock = threading.Lock()
-        self._lane = runner.asynchronous.lane().for_transaction()
+        self._limit = runner.asynchronous.current_limit().for_transaction()
         return self
 
     @with_feedback
@@ -241,7 +241,7 @@ class Transaction:
             self._runner.check_read("A second transaction", options)
         else:
             self._runner.check_write("A second transaction")
-        session = TransactionSession(self._runner, options, self._lane, due_at)
+        session = TransactionSession(self._runner, options, self._limit, due_at)
         session.needs_commit = True
         return session
 
@@ -301,14 +301,14 @@ class Transaction:
     ) -> Result:
         """Run a query as ``query`` does, without blocking the event loop."""
         values, options = _parameters_and_options(text, parameters or {}, more)
-        return await self._aside(partial(self._run, text, values, options), options.due_at)
+        return await self._in_thread(partial(self._run, text, values, options), options.due_at)
 
-    async def _aside[T](self, work: Callable[[], T], due_at: float = inf) -> T:
+    async def _in_thread[T](self, work: Callable[[], T], due_at: float = inf) -> T:
         """Run ``work`` in a thread. A cancellation or a timeout rolls the transaction back."""
         try:
             if self._session is None and not self._has_ended:
                 await self._wait_for_admission(due_at)
-            return await self._lane.aside(work, due_at=due_at)
+            return await self._limit.in_thread(work, due_at=due_at)
         except asyncio.CancelledError as cancellation:
             if not self._has_ended:
                 cancellation.add_note(ROLLED_BACK)
@@ -325,26 +325,26 @@ class Transaction:
         A managed transaction has already waited, and is admitted at once.
         """
         self._options = self._options.started()
-        lane = self._runner.asynchronous.lane()
-        async with lane.turn(at_once=self._is_managed, due_at=min(due_at, self._options.due_at)):
+        limit = self._runner.asynchronous.current_limit()
+        async with limit.slot(at_once=self._is_managed, due_at=min(due_at, self._options.due_at)):
             pass
 
-    arun_script = awaitable(run_script, _aside)
-    awrite = awaitable(write, _aside)
-    aschema = awaitable(schema, _aside)
-    asubgraph = awaitable_with_timeout(subgraph, _aside)
-    acommit = awaitable(commit, _aside)
-    arollback = awaitable(rollback, _aside)
+    arun_script = awaitable(run_script, _in_thread)
+    awrite = awaitable(write, _in_thread)
+    aschema = awaitable(schema, _in_thread)
+    asubgraph = awaitable_with_timeout(subgraph, _in_thread)
+    acommit = awaitable(commit, _in_thread)
+    arollback = awaitable(rollback, _in_thread)
 
     async def __aenter__(self) -> Transaction:
         self._prepare_with()
-        self._enter_body(await self._aside(self._begin))
+        self._enter_body(await self._in_thread(self._begin))
         return self
 
     async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
         self._is_in_with = False
         self._leave_body()  # before the first wait, in which the body's new tasks may start
-        await self._aside(partial(self._end, commit=kind is None))
+        await self._in_thread(partial(self._end, commit=kind is None))
 
 
 def _parameters_and_options(

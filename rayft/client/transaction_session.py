@@ -21,7 +21,7 @@ from rayft.actors.database.statements.classification import classify, use_clause
 from rayft.bolt import status as codes
 from rayft.client.blocks import refusal
 from rayft.client.bolt_connection import GRACE_SECONDS, ConnectionLost, Overdue, Refused
-from rayft.client.cancellation import attach, check_not_given_up, detach
+from rayft.client.cancellation import attach, check_not_cancelled, detach
 from rayft.client.errors import NotReachable, QueryError, timed_out
 from rayft.client.handle_result import FIRST_ROWS, Result, RowStream, ThreadRunner
 from rayft.client.interruption import ROLLED_BACK
@@ -65,17 +65,17 @@ class TransactionSession:
         self,
         runner: QueryRunner,
         options: QueryOptions,
-        lane: ThreadRunner | None = None,
+        threads: ThreadRunner | None = None,
         due_at: float = inf,
     ) -> None:
-        """Begin the transaction. ``lane`` runs the blocking reads of its results for coroutines.
+        """Begin the transaction. ``threads`` runs the blocking reads of its results for coroutines.
 
         ``due_at`` is the deadline of a statement that waits for the transaction to begin. Raises
         ``QueryError`` or ``NotReachable``, and then nothing was done.
         """
         self._process = os.getpid()
         self._runner = runner
-        self._lane = lane or runner.asynchronous
+        self._threads = threads or runner.asynchronous
         self._lock = threading.RLock()
         self.database = runner.database
         self.only_reads = options.only_reads
@@ -85,7 +85,7 @@ class TransactionSession:
         self.written_database = ""  # the name that the server has given for the writes, if any
         self._has_written = False  # as the summaries of the complete results tell
         self._since = runner.bookmark
-        self._name = options.transaction_id or runner.new_name()
+        self._name = options.transaction_id or runner.new_key()
         self._own_key = "" if options.transaction_id else self._name
         self._open: dict[RowStream, str] = {}  # results that had rows left, and their statements
         self._reading: list[RowStream] = []  # those of them whose statements must not write
@@ -112,7 +112,7 @@ class TransactionSession:
                 return
             except ConnectionLost as error:
                 may_try_again = runner.drop(connection, error)
-                check_not_given_up()
+                check_not_cancelled()
                 if isinstance(error, Overdue):
                     raise timed_out("the database has not answered") from None
                 if not may_try_again:
@@ -245,7 +245,7 @@ class TransactionSession:
         if only_reads:
             self._reading.append(rows)
         self._check_reading()
-        return Result._made(head["fields"], rows, self._lane, self._fail, self._lock)
+        return Result._made(head["fields"], rows, self._threads, self._fail, self._lock)
 
     def _check_reading(self) -> None:
         """Roll back if a statement that may only read has written. Its summary tells that."""
@@ -331,7 +331,7 @@ class TransactionSession:
             for rows in self._open:
                 rows.discard()
         except ConnectionLost as error:
-            check_not_given_up()
+            check_not_cancelled()
             self._runner.drop(self._connection, error)
             raise _not_committed(error) from None
         self._check_reading()
@@ -339,7 +339,7 @@ class TransactionSession:
             self._connection.commit()
             self._runner.saw(self._connection.succeeded())
         except ConnectionLost as error:
-            check_not_given_up()
+            check_not_cancelled()
             may_ask = self._runner.drop(self._connection, error)
             if not (error.sent and self._may_have_written()):
                 raise _not_committed(error) from None

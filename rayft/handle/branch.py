@@ -18,7 +18,7 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.databases.positions import split_position
 from rayft.bolt import status as codes
-from rayft.client.asynchronous import Aside
+from rayft.client.asynchronous import WorkerThreads
 from rayft.client.awaitable_methods import awaitable
 from rayft.client.errors import MergeConflictError, QueryError
 from rayft.client.handle_result import Record, Result
@@ -56,7 +56,7 @@ class Review:
 class BranchMethods:
     """The base class that implements the branch operations of ``Branch``."""
 
-    _aside: Aside
+    _threads: WorkerThreads
     _parent: str
     _branch: str
     _expires_at: datetime | None = None
@@ -172,7 +172,7 @@ class BranchMethods:
         return self
 
     async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
-        await self._aside.aside(lambda: self.__exit__(kind, error, trace))
+        await self._threads.in_thread(lambda: self.__exit__(kind, error, trace))
 
     @property
     def _handle(self) -> Database:

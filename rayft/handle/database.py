@@ -798,14 +798,14 @@ class Database(
         return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=True)
 
     async def _aexecute(self, work: Callable[[Transaction], Any], *, read: bool) -> Any:
-        lane = self._aside.lane()
-        async with lane.turn():  # the retry deadline starts only after the wait for a slot
+        limit = self._threads.current_limit()
+        async with limit.slot():  # the retry deadline starts only after the wait for a slot
             pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
-        async with lane.retries() as before_retry:
+        async with limit.retries() as before_retry:
             while True:
                 try:
                     async with self._managed(read=read) as tx:
-                        returned = await tx._aside(partial(work, tx))
+                        returned = await tx._in_thread(partial(work, tx))
                         while inspect.iscoroutine(returned):
                             returned = await returned
                         tx._check_has_run(returned)
@@ -835,7 +835,7 @@ class Database(
 
     async def aclose(self) -> None:
         """Close the handle as ``close`` does, without blocking the event loop."""
-        await self._aside.aside(self.close, at_once=True)
+        await self._threads.in_thread(self.close, at_once=True)
 
     async def __aenter__(self) -> Self:
         return self

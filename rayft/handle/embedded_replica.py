@@ -142,7 +142,7 @@ def _handle[R: ReplicaMethods](
     source = pool.shared.follower.source
     replica = kind._made(pool, source.database)
     replica._runner = runner.ReplicaRunner(
-        pool, replica._aside, source.database, source.impersonated, metadata
+        pool, replica._threads, source.database, source.impersonated, metadata
     )
     return replica
 

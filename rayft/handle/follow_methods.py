@@ -10,7 +10,7 @@ import os
 from typing import TYPE_CHECKING, Any, cast
 
 from rayft._lazy_modules import LazyModule
-from rayft.client.asynchronous import Aside
+from rayft.client.asynchronous import WorkerThreads
 from rayft.client.awaitable_methods import awaitable
 from rayft.transfer.follow.status import FollowStatus
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX
@@ -33,12 +33,12 @@ class Follower:
     """
 
     _thread: FollowThread
-    _aside: Aside
+    _threads: WorkerThreads
 
     @classmethod
-    def _made(cls, thread: FollowThread, aside: Aside) -> Follower:
+    def _made(cls, thread: FollowThread, threads: WorkerThreads) -> Follower:
         self = cls()
-        self._thread, self._aside = thread, aside
+        self._thread, self._threads = thread, threads
         return self
 
     def status(self) -> FollowStatus:
@@ -85,7 +85,7 @@ class Follower:
 class FollowMethods:
     """The mixin of ``Database`` with ``follow``, ``unfollow`` and ``wait_for_lsn``."""
 
-    _aside: Aside
+    _threads: WorkerThreads
 
     def follow(
         self,
@@ -127,7 +127,7 @@ class FollowMethods:
         thread = following.start_following(
             cast("Database", self), source, slot, options, guards, connect_timeout
         )
-        return Follower._made(thread, self._aside)
+        return Follower._made(thread, self._threads)
 
     def unfollow(
         self,

@@ -5,7 +5,7 @@ from itertools import accumulate
 from typing import TYPE_CHECKING, Final
 
 from rayft.client.errors import NotReachable, QueryError
-from rayft.client.job_handle import JobHandle, may_pass
+from rayft.client.job_handle import JobHandle, is_transient
 from rayft.graph.errors import ErrorText
 from rayft.option_spelling import either
 from rayft.transfer.entities import FileProblem
@@ -70,7 +70,7 @@ def first_reason(error: Exception) -> str:
 
 def failure_text(error: QueryError | NotReachable) -> str:
     """The message of an error, whose own outcome is only that of the import's last statement."""
-    if not may_pass(error):
+    if not is_transient(error):
         return str(error)
     reason = ErrorText.from_error(error).reason
     return f"{reason}. The import stopped, and its rows so far stay. Run it again to continue"

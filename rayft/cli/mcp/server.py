@@ -41,7 +41,7 @@ def mcp_server(tools: AgentTools, *, writes: bool, warning: str = "") -> MCPServ
         is_first = False
         try:
             # In the handle's own threads, a call that the client cancels stops its query.
-            return await tools.db._aside.aside(lambda: tools.answer(lambda: lead + tool()))
+            return await tools.db._threads.in_thread(lambda: tools.answer(lambda: lead + tool()))
         except RayftError as error:
             is_write = isinstance(error, QueryError) and error.code == codes.STATEMENT_ACCESS_MODE
             hint = f" {access}" if is_write else ""

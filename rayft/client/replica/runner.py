@@ -12,7 +12,7 @@ from rayft.actors.base.clock import server_clock
 from rayft.actors.database.execution.query_settings import READ_LEVELS
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
 from rayft.client.blocks import running_blocks
-from rayft.client.cancellation import WORK, check_not_given_up
+from rayft.client.cancellation import WORK, check_not_cancelled
 from rayft.client.display.summaries import with_notifications
 from rayft.client.handle_result import HeldRows, Result
 from rayft.client.query_runner import QueryOptions, QueryRunner
@@ -75,7 +75,7 @@ class ReplicaRunner(QueryRunner):
             began = server_clock()
             if (result := self._read(shared, text, parameters, options, began)) is not None:
                 return result
-            check_not_given_up()
+            check_not_cancelled()
             options = self._for_cluster(shared, options)
         try:
             result = super()._run(text, parameters, options, command)
@@ -237,7 +237,7 @@ def _cancellation(options: QueryOptions) -> Callable[[], bool] | None:
     work = WORK.get()
     if work is None and options.due_at == inf:
         return None
-    return lambda: time.monotonic() >= options.due_at or (work is not None and work.given_up)
+    return lambda: time.monotonic() >= options.due_at or (work is not None and work.is_cancelled)
 
 
 def _summary(found: LocalResult, copy: Copy) -> dict[str, Any]:

@@ -21,7 +21,7 @@ from rayft.actors.database.rpc.replica_messages import (
     LogPosition,
 )
 from rayft.bolt import status as codes
-from rayft.client.asynchronous import Aside
+from rayft.client.asynchronous import WorkerThreads
 from rayft.client.commit_feed import ANSWER_SECONDS_MAX
 from rayft.client.connection_pool import ConnectionPool
 from rayft.client.errors import QueryError
@@ -59,7 +59,7 @@ class Source:
         return BorrowedPool(self.pool, SeenStates(follows_results=False))
 
     def _new_runner(self, pool: BorrowedPool) -> QueryRunner:
-        return QueryRunner(pool, Aside(), self.database, self.impersonated)
+        return QueryRunner(pool, WorkerThreads(), self.database, self.impersonated)
 
     def commits(
         self, position: LogPosition | None, wait_seconds: float, staleness_seconds: float

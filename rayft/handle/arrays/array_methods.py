@@ -85,6 +85,7 @@ class ArrayMethods:
         return dataset
 
     asubgraph = awaitable_with_timeout(
-        subgraph, lambda db, work, due_at: db._aside.lane().aside(work, due_at=due_at)
+        subgraph,
+        lambda db, work, due_at: db._threads.current_limit().in_thread(work, due_at=due_at),
     )
     aread_arrays = awaitable(read_arrays)

@@ -166,7 +166,7 @@ class SamplerMethods:
         self.__exit__(None, None, None)
 
     async def _in_thread(self, work: Callable[[], Any]) -> Any:
-        return await self.database._aside.aside(work)
+        return await self.database._threads.in_thread(work)
 
     anode_ids = awaitable(node_ids, _in_thread)
     asample = awaitable(sample, _in_thread)
@@ -199,7 +199,7 @@ class SamplerMethods:
         return self
 
     async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
-        await self.database._aside.aside(lambda: self.__exit__(kind, error, trace))
+        await self.database._threads.in_thread(lambda: self.__exit__(kind, error, trace))
 
     def __getstate__(self) -> dict[str, Any]:
         return {**vars(self), "_branch": None}

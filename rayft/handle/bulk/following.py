@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, Final
 
-from rayft.client.cancellation import check_not_given_up
+from rayft.client.cancellation import check_not_cancelled
 from rayft.client.job_handle import JobHandle
 from rayft.frames.frame import FrameError
 from rayft.handle.bulk.file_import import follow_request, public_errors
@@ -58,7 +58,7 @@ class FollowThread:
         self._thread.start()
         try:
             while not self.job.progress.has_begun.wait(_POLL_SECONDS):
-                check_not_given_up()
+                check_not_cancelled()
         except BaseException:
             self.job.stop()
             raise
@@ -75,7 +75,7 @@ class FollowThread:
 
     def catch_up(self, timeout: float) -> int:
         def check() -> None:
-            check_not_given_up()
+            check_not_cancelled()
             if self.job.progress.status().state == "stopped":
                 self.stop()
                 raise FrameError("the subscriber has stopped. Call follow again to continue")
@@ -140,7 +140,7 @@ def wait_for_lsn(db: Database, lsn: str, slot: str, timeout: float) -> int:
     except ValueError:
         raise FrameError(f"lsn must be a position such as '0/16B3748', not {lsn!r}") from None
     try:
-        stored = wait_for_position(db, position, slot, timeout, check_not_given_up)
+        stored = wait_for_position(db, position, slot, timeout, check_not_cancelled)
     except FileProblem as problem:
         raise FrameError(str(problem)) from None
     return _warn_of_dead_letters(stored)

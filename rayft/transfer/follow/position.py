@@ -14,7 +14,7 @@ from uuid import uuid4
 
 from rayft.bolt import status as codes
 from rayft.client.errors import NotReachable, QueryError
-from rayft.client.job_handle import JobHandle, may_pass
+from rayft.client.job_handle import JobHandle, is_transient
 from rayft.graph.cypher.syntax.literals import shown
 from rayft.graph.errors import code_of
 from rayft.option_spelling import either, option
@@ -214,6 +214,6 @@ def transient_failures() -> Iterator[None]:
     try:
         yield
     except (NotReachable, QueryError) as error:
-        if not (may_pass(error) or code_of(error) == codes.TRANSACTION_TIMED_OUT):
+        if not (is_transient(error) or code_of(error) == codes.TRANSACTION_TIMED_OUT):
             raise
         raise Interrupted(f"the graph: {error}") from None

@@ -162,7 +162,7 @@ def test_the_wait_for_a_turn_counts(db):
             pass
 
     async def work():
-        ahead = asyncio.create_task(db._aside.aside(go_on.wait))
+        ahead = asyncio.create_task(db._threads.in_thread(go_on.wait))
         await asyncio.sleep(0)
         calls = (
             db.aquery("CREATE ()", timeout=0.05),

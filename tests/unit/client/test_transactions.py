@@ -179,7 +179,7 @@ def test_a_call_that_is_still_queued_when_the_body_ends_is_refused(db, monkeypat
 
     async def work():
         async with db.transaction():
-            ahead = asyncio.create_task(db._aside.aside(go_on.wait))
+            ahead = asyncio.create_task(db._threads.in_thread(go_on.wait))
             queued = asyncio.create_task(db.aquery(CREATE, name="lost"))
             await asyncio.sleep(0)
         go_on.set()
