@@ -55,6 +55,7 @@ class FileImport(ExitStack):
         self._options = options
         self._output = output
         self._is_upload = is_upload
+        self.has_recalled_answers = False  # whether an earlier load's answers apply again
         self._answers: list[Choice] = []
 
     def plan(self, locations: Sequence[Location]) -> ImportPlan | None:
@@ -168,6 +169,7 @@ class FileImport(ExitStack):
             files, recalled = open_with_records(self._target, options.tables, open_files)
             self._options = replace(options, tables=with_answers(options.tables, recalled))
             if recalled:
+                self.has_recalled_answers = True
                 self._output.note(
                     f"note: as in the last import of this source: {spelled(recalled)}"
                 )

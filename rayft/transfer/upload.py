@@ -160,12 +160,16 @@ def _planned(
 def _preview(target: JobHandle, path: Path, options: ImportOptions) -> dict[str, Any]:
     """Describe the import. If the graph has such data, also say what a refresh would change."""
     options = replace(options, dry_run=True)
-    with _planned(target, path, options) as (_, plan):
+    with _planned(target, path, options) as (job, plan):
         preview = plan_as_json(plan)
+        if job.has_recalled_answers:
+            preview["notes"].append("The answers from the last import of these files apply again.")
         if not any(_is_in_graph(target, table.mapping) for table in plan.tables):
             return preview
-    # The refresh itself asks before it removes too much, or leaves relationships out.
-    counting = replace(options, refresh=True, max_removed=1.0, skip_missing_nodes=True)
+    # The refresh itself asks before it goes beyond these counts, or removes too much.
+    counting = replace(
+        options, refresh=True, max_removed=1.0, skip_missing_nodes=True, unclaimed="leave"
+    )
     try:
         with _planned(target, path, counting) as (job, plan):
             preview["changes"] = changes_as_json(job.refresh(plan))

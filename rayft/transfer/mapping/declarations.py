@@ -178,7 +178,7 @@ class Declarations:
 
     def keep_columns(self, draft: MappingDraft) -> None:
         """Store the columns of foreign keys by which others find a node, or that its label has."""
-        label = "".join(draft.labels[:1])
+        label = draft.first_label
         columns = draft.profile.columns
         used = [one for d in self._drafts for one in (*d.ends, *d.references.values())]
         wanted = {name for one in used if one.label == label for name in one.key}

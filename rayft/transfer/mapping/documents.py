@@ -15,7 +15,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.option_spelling import Option
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.drafts import MappingDraft
-from rayft.transfer.mapping.evidence import Evidence, TargetVerdict, judge_foreign_key
+from rayft.transfer.mapping.evidence import Evidence, TargetDecision, judge_foreign_key
 from rayft.transfer.mapping.model import Reference
 from rayft.transfer.mapping.names import NameMatch
 from rayft.transfer.mapping.options import (
@@ -90,7 +90,7 @@ class Documents:
     def _targets(self) -> list[Target]:
         found: dict[tuple[str, str], Target] = {}
         for draft, name in self._unique_columns:
-            key = "".join(draft.labels[:1]), draft.profile.columns[name].name
+            key = draft.first_label, draft.profile.columns[name].name
             old = found.get(key, Target(*key, draft.subject))
             found[key] = replace(old, columns=(*old.columns, (draft.profile, name)))
         return [target for target in found.values() if target.label and target.property]
@@ -116,7 +116,7 @@ class Documents:
             for draft, name in self._pool_members(key):
                 if draft.kind == NODES and draft.key in ((), (name,)):
                     draft.key = (name,)
-                    draft.space = moved["".join(draft.labels[:1]), (key,)] = space
+                    draft.space = moved[draft.first_label, (key,)] = space
 
         def in_pool(one: Reference) -> Reference:
             return replace(one, space=moved.get((one.label, one.key), one.space))
@@ -143,7 +143,7 @@ class Documents:
                 found = [t for t in found if {*t.columns}.isdisjoint(pool.columns)] + [pool]
         return found
 
-    def parent(self, draft: MappingDraft) -> tuple[TargetVerdict, str]:
+    def parent(self, draft: MappingDraft) -> tuple[TargetDecision, str]:
         """The nodes that nested objects were in, and the type of the relationship to them."""
         table = draft.profile.table
         assert isinstance(table, JsonTable) and table.nesting
@@ -159,9 +159,9 @@ class Documents:
         target = owners[0] if len(owners) == 1 else self.pool(key) if owners else None
         kind = names.reference_type("", ("parent",) if name == table.family else names.words(name))
         if target and evidence.share(target) == 1:
-            return TargetVerdict(target), kind
+            return TargetDecision(target), kind
         doubt = "some of its objects were in rows that are no nodes"
-        return TargetVerdict(None, (target,) if target else (), doubt), kind
+        return TargetDecision(None, (target,) if target else (), doubt), kind
 
     def _end(self, draft: MappingDraft, column: str) -> _End | None:
         """Find the nodes of other tables that a column of text names."""
@@ -223,8 +223,8 @@ class Documents:
         evidence = self._of_members(draft, column)
         known = {str(target) for target in self._targets}
         targets = [*self._targets, *(target for target in keys if str(target) not in known)]
-        verdict = judge_foreign_key(evidence, self.with_pools(evidence, targets))
-        return (verdict.target,) if verdict.target else verdict.candidates
+        decision = judge_foreign_key(evidence, self.with_pools(evidence, targets))
+        return (decision.target,) if decision.target else decision.candidates
 
     def _split_flags(self, draft: MappingDraft) -> Flags:
         """The flag that splits a table, if its objects have other members by a column's value."""

@@ -2,12 +2,14 @@
 
 from collections.abc import Container, Iterable
 from dataclasses import dataclass, field, replace
+from enum import IntEnum
 from typing import Final
 
 import numpy as np
 
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.model import Reference, TableMapping
+from rayft.transfer.mapping.names import NameMatch
 from rayft.transfer.mapping.options import RELATIONSHIPS, NamedTable, flagged_columns
 from rayft.transfer.mapping.profiles import TableProfile
 from rayft.transfer.sources.catalog import Precedent
@@ -18,6 +20,16 @@ _KEY_TYPES: Final = ("string", "long", "uuid", NATIVE)
 _OWN_IDS: Final = (("id",), ("pk",))
 _COUNTERS: Final = (("no",), ("nr",), ("num",), ("number",), ("nummer",), ("#",))
 KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), ("slug",))
+
+
+class _IdRank(IntEnum):
+    """The reasons why a column may be its table's id, the strongest first."""
+
+    PLAIN_ID = 0  # id
+    NAMES_TABLE = 1  # customer_id, in the table of customers
+    OTHER_ID_WORD = 2  # code
+    FIRST_COLUMN = 3  # any other name of an id, if it comes first and names no other table
+    KNOWN_KEY_NAME = 4  # sku
 
 
 @dataclass(eq=False)
@@ -60,6 +72,11 @@ class MappingDraft:
         return (self.label or self.label_for(self.subject),)
 
     @property
+    def first_label(self) -> str:
+        """The label by which the table's nodes are found, or "" if its rows give their own."""
+        return self.labels[0] if self.labels else ""
+
+    @property
     def full_name(self) -> str:
         """The text from which the words of the subject come."""
         table = self.profile.table
@@ -72,7 +89,8 @@ class MappingDraft:
     @property
     def plain_columns(self) -> list[str]:
         """The columns that are properties, unless they turn out to be references."""
-        columns, numbers = self.profile.columns, self.profile.row_numbers
+        columns = self.profile.columns
+        numbers = self.profile.row_numbers
         return [name for name, column in columns.items() if not column.role and name not in numbers]
 
     @property
@@ -109,17 +127,27 @@ class MappingDraft:
         ranked = []
         for place, name in enumerate(self.id_columns):
             own = names.likeness(name, self.subject)
-            other = max((names.likeness(name, draft.subject) for draft in others), default=0)
+            other = max(
+                (names.likeness(name, draft.subject) for draft in others), default=NameMatch.NONE
+            )
             if any(draft._claim(name) > self._claim(name) for draft in others):
-                other = max(other, 1)
+                other = max(other, NameMatch.PARTIAL)
             if not names.is_id_like(name):
-                rank = 4 if names.words(name) in KEY_NAMES and not other else None
+                rank = (
+                    _IdRank.KNOWN_KEY_NAME if names.words(name) in KEY_NAMES and not other else None
+                )
             elif not names.stem(name):
-                rank = 0 if names.words(name) in _OWN_IDS else 2
-            elif own == 3 or (own == 1 and other <= 1 and place == 0):
-                rank = 1
+                rank = _IdRank.PLAIN_ID if names.words(name) in _OWN_IDS else _IdRank.OTHER_ID_WORD
+            elif own == NameMatch.EXACT or (
+                own == NameMatch.PARTIAL and other <= own and place == 0
+            ):
+                rank = _IdRank.NAMES_TABLE
             else:
-                rank = 3 if place == 0 and not other and not names.is_role(name) else None
+                rank = (
+                    _IdRank.FIRST_COLUMN
+                    if place == 0 and not other and not names.is_role(name)
+                    else None
+                )
             if rank is not None and name != self.parent_column:
                 ranked.append((rank, place, name))
         return [name for _, _, name in sorted(ranked)]
@@ -139,7 +167,8 @@ class MappingDraft:
         if self.key or self.key_is_given or first not in self.id_columns:
             return ""
         is_foreign = any(
-            names.likeness(first, other.subject) > 1 or other._claim(first) > self._claim(first)
+            names.likeness(first, other.subject) >= NameMatch.SUFFIX
+            or other._claim(first) > self._claim(first)
             for other in others
         )
         is_text = not all(map(str.isdigit, self.profile.samples[first]))
@@ -151,7 +180,8 @@ class MappingDraft:
 
         The scores are tuples, for comparison between tables.
         """
-        own, table = self.column_like(column), self.profile.table
+        own = self.column_like(column)
+        table = self.profile.table
         if not own or self.profile.is_neo4j:
             return ()
         place = self.plain_columns.index(own)

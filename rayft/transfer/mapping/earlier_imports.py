@@ -65,13 +65,15 @@ def recognize_tables(
             support[affix] += _SHARING_TABLES_MIN if is_certain else 1
 
     def rank(match: _Match) -> tuple[float, ...]:
-        relation, (subject, _, is_full) = match.relation, match.spelling
+        relation = match.relation
+        (subject, _, is_full) = match.spelling
         is_whole_name = subject == names.words(relation.name)
         return match.fit, is_full, subject == usual.get(relation), len(subject), is_whole_name
 
     taken = {label for labels in recorded.values() for label in labels}
     for match in sorted(matches, key=rank, reverse=True):
-        relation, spelling = match.relation, match.spelling
+        relation = match.relation
+        spelling = match.spelling
         is_shared = all(support[affix] >= _SHARING_TABLES_MIN for affix in spelling.affixes)
         if not (is_shared or spelling.subject == usual.get(relation)):
             continue

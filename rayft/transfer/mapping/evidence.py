@@ -75,7 +75,7 @@ _GENERIC: Final = frozenset({(), ("name",), ("title",), ("type",), ("email",), (
 
 
 @dataclass(frozen=True, slots=True)
-class TargetVerdict:
+class TargetDecision:
     """The target that a column refers to, or the candidates if that is undecided."""
 
     target: Target | None = None
@@ -441,21 +441,21 @@ class Evidence:
         return -1 if max(shares) <= _DIFFERENT_SHARE_MAX else 0
 
 
-def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
+def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetDecision:
     """Decide whether a column is a foreign key, and to which of ``targets`` it refers."""
     if not len(evidence.values) or (names.is_amount(evidence.name) and not evidence.is_text):
-        return TargetVerdict()
+        return TargetDecision()
     fitting = [target for target in targets if evidence.fits(target)]
     rank = max(map(evidence.rank, fitting), default=0)
     named = [target for target in targets if evidence.is_named_key(target)]
     if named and rank < NameMatch.EXACT:
         # The values of a large table are known only in part, so there the name decides.
         if len(named) == 1 and not all(profile.is_whole for profile, _ in named[0].columns):
-            return TargetVerdict(named[0])
+            return TargetDecision(named[0])
         if others := tuple(other for key in named for other in evidence.other_ids(key)):
-            return TargetVerdict(None, others, _NO_KEY)
+            return TargetDecision(None, others, _NO_KEY)
         some = tuple(target for target in named if evidence.share(target) > 0)
-        return TargetVerdict(None, some, "few of its values fit")
+        return TargetDecision(None, some, "few of its values fit")
     candidates = _best([target for target in fitting if evidence.rank(target) == rank], evidence)
     weights = {target: evidence.weight(target) for target in candidates}
     candidates.sort(key=lambda target: -weights[target])
@@ -464,21 +464,21 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVe
     best = candidates[0]
     is_clear = len(candidates) == 1 or weights[best] >= weights[candidates[1]] + _MARGIN
     if is_clear and weights[best] + evidence.spread(best) >= STRONG:
-        return TargetVerdict(best)
+        return TargetDecision(best)
     is_telling = rank >= NameMatch.SUFFIX or (evidence.has_members and evidence.is_own(best))
     possible = tuple(one for one in candidates if is_telling or evidence.is_worth_offering(one))
     if rank == 0 and len(possible) > 1:
         totals = {one: weights[one] + evidence.spread(one) for one in possible}
         possible = tuple(one for one in possible if totals[one] > max(totals.values()) - _OFFERED)
-    if not possible and (verdict := _non_key_candidates(evidence, targets)).candidates:
-        return verdict
+    if not possible and (decision := _non_key_candidates(evidence, targets)).candidates:
+        return decision
     if evidence.own_key_weight(best) < 0:
-        return TargetVerdict(None, possible, "it may be an id of its own table's rows")
+        return TargetDecision(None, possible, "it may be an id of its own table's rows")
     doubt = "its values may fit by chance" if is_clear else "its values fit several keys"
-    return TargetVerdict(None, possible, doubt)
+    return TargetDecision(None, possible, doubt)
 
 
-def _non_key_candidates(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
+def _non_key_candidates(evidence: Evidence, targets: Sequence[Target]) -> TargetDecision:
     """Return the unique columns other than keys that the column's name or values suggest."""
     found = {str(target): target for target in targets if evidence.is_namesake(target)}
     for key in targets:
@@ -487,10 +487,10 @@ def _non_key_candidates(evidence: Evidence, targets: Sequence[Target]) -> Target
             for other in evidence.other_ids(key):
                 if is_named or evidence.is_rare_fit(other):
                     found.setdefault(str(other), other)
-    return TargetVerdict(None, tuple(found.values()), _NO_KEY if found else "")
+    return TargetDecision(None, tuple(found.values()), _NO_KEY if found else "")
 
 
-def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
+def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetDecision:
     """Decide which nodes a relationship's start or end column refers to.
 
     An end must refer to something, so the only target that fits needs no further evidence.
@@ -498,7 +498,7 @@ def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
     keys = [target for target in targets if target.is_key or target.is_second_id]
     named = [target for target in keys if evidence.naming(target) >= NameMatch.SUFFIX]
     if len(named) == 1 and (evidence.share(named[0]) > 0 or not len(evidence.values)):
-        return TargetVerdict(named[0])
+        return TargetDecision(named[0])
     fitting = _best([target for target in keys if evidence.share(target) > 0], evidence)
     fitting = fitting or _best([t for t in targets if evidence.share(t) >= _FIT_MIN], evidence)
     is_role = names.is_role(evidence.name)
@@ -506,8 +506,8 @@ def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
     people = [t for t in fitting if is_role and names.fills_role(evidence.name, t.subject)]
     for some in (fitting, people, imported):
         if len(some) == 1:
-            return TargetVerdict(some[0])
-    return TargetVerdict(candidates=tuple(fitting or named))
+            return TargetDecision(some[0])
+    return TargetDecision(candidates=tuple(fitting or named))
 
 
 def _best(targets: Sequence[Target], evidence: Evidence) -> list[Target]:

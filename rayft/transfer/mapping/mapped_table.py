@@ -228,7 +228,8 @@ class MappedTable:
         self, rows: _RowConverter, reference: Reference, keys: list[Keys]
     ) -> Batch:
         """Build a foreign key's batch. ``keys`` has the rows' own ids, then the referenced ids."""
-        mapping, own_end = self.mapping, int(reference.reverse)
+        mapping = self.mapping
+        own_end = int(reference.reverse)
         fallbacks = self.fallback_properties(reference)
         values = {key: rows.vector(name) for key, name in self.stored_fallbacks(reference).items()}
         batch = rows.batch(
@@ -321,7 +322,8 @@ class _RowConverter:
         self._wrong.setdefault(row, reason)
 
     def refused(self) -> list[Skipped]:
-        lines, wrong = self._block.lines, sorted(self._wrong.items())
+        lines = self._block.lines
+        wrong = sorted(self._wrong.items())
         return [Skipped(Origin(self._file, lines.item(row)), reason) for row, reason in wrong]
 
     def misfits(
@@ -330,7 +332,8 @@ class _RowConverter:
         """Report rows whose properties for a referenced node conflict, or come without an id."""
         named = ", ".join(reference.properties)
         for row, cells in enumerate(zip(*map(self.cells, reference.properties), strict=True)):
-            key, hashed = keys.text(row), hash(repr(cells))
+            key = keys.text(row)
+            hashed = hash(repr(cells))
             if row not in self._wrong and seen.setdefault((keys.space, key), hashed) != hashed:
                 self.refuse(row, f"an earlier row has other values of {named} for the id {key!r}")
         found = self.refused()

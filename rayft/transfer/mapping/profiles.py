@@ -139,13 +139,17 @@ class TableProfile:
     def row_numbers(self) -> list[str]:
         """The row-number columns that pandas or R added. They match any integer key by chance."""
         found = []
-        for name in () if self.is_neo4j or self.table.is_declared else self.table.header[:3]:
-            column, samples = self.columns[name], self.samples[name]
-            lacks_name = name == column.name and is_unnamed(name)
-            is_count = bool(samples) and samples == list(map(str, range(len(samples))))
-            is_index = column.name in _INDEX_NAMES and is_count and self.distinct_share(name) == 1
-            if is_index or (lacks_name and samples and all(map(str.isdigit, samples))):
-                found.append(name)
+        if not (self.is_neo4j or self.table.is_declared):
+            for name in self.table.header[:3]:
+                column = self.columns[name]
+                samples = self.samples[name]
+                lacks_name = name == column.name and is_unnamed(name)
+                is_count = bool(samples) and samples == list(map(str, range(len(samples))))
+                is_index = (
+                    column.name in _INDEX_NAMES and is_count and self.distinct_share(name) == 1
+                )
+                if is_index or (lacks_name and samples and all(map(str.isdigit, samples))):
+                    found.append(name)
         return found
 
     def with_role(self, role: str) -> tuple[str, ...]:
@@ -166,7 +170,8 @@ class TableProfile:
         """Return the sorted hashes of a column's distinct values, or of their combinations."""
         if names in self._values:
             return self._values[names]
-        mixed, filled = np.zeros(1, np.int64), np.ones(1, np.bool_)
+        mixed = np.zeros(1, np.int64)
+        filled = np.ones(1, np.bool_)
         for name in names:
             mixed = mixed * 1_000_003 + self._hashes[name]
             filled = filled & (self._hashes[name] != MISSING)
@@ -212,7 +217,8 @@ class TableProfile:
     def determines(self, name: str, other: str) -> bool:
         """Whether the column ``name`` functionally determines the column ``other``."""
         for stop in (_SAMPLE_ROWS, None):  # most columns fail within the first rows
-            ids, cells = self._hashes[name][:stop], self._hashes[other][:stop]
+            ids = self._hashes[name][:stop]
+            cells = self._hashes[other][:stop]
             has_orphans = ((ids == MISSING) & (cells != MISSING)).any()
             if has_orphans or len(distinct(ids * 1_000_003 + cells)) > len(distinct(ids)):
                 return False
@@ -244,7 +250,8 @@ class TableProfile:
                     guesses[name].see(block.lines, cells)
                 if self.is_whole:
                     self._hash(name, cells, nulls or NULL_MARKS - {"NA", "None"})
-        self.table.row_count, self.table.is_counted = rows, True
+        self.table.row_count = rows
+        self.table.is_counted = True
         self._settled = {
             way for g in guesses.values() if len(g.conventions) == 1 for way in g.conventions
         }

@@ -25,13 +25,14 @@ from rayft.transfer.mapping.documents import Documents, type_column
 from rayft.transfer.mapping.drafts import MappingDraft
 from rayft.transfer.mapping.evidence import (
     Evidence,
-    TargetVerdict,
+    TargetDecision,
     judge_end,
     judge_foreign_key,
 )
 from rayft.transfer.mapping.extraction import extract_nodes
 from rayft.transfer.mapping.graph_types import GraphTypes
 from rayft.transfer.mapping.model import Reference, TableMapping
+from rayft.transfer.mapping.names import NameMatch
 from rayft.transfer.mapping.options import (
     NODES,
     RELATIONSHIPS,
@@ -57,7 +58,7 @@ from rayft.transfer.tables.workbook_tables import JoinedSheets
 _IMPLIED_LABEL: Final = "Node"
 _IMPLIED_KEY: Final = "id"
 _DECIMAL_TYPES: Final = {"string": "keep all digits, as text", "double": "round them"}
-_WAYS: Final = {
+_CONVENTION_CHOICES: Final = {
     "decimal": {
         ",": "the comma is the decimal separator",
         ".": "the point is the decimal separator",
@@ -208,7 +209,8 @@ class _Proposer:
         self._documents = Documents(self._drafts, options, self._evidence)
 
     def run(self) -> Proposal:
-        proposal, drafts = self._proposal, self._drafts
+        proposal = self._proposal
+        drafts = self._drafts
         for draft in drafts:
             self._set_kind(draft)
             self._adopt_own_types(draft)
@@ -260,7 +262,8 @@ class _Proposer:
         self._share_keys()
         for draft in drafts:
             self._judge_key(draft)
-        later, proposal.questions = proposal.questions, []
+        later = proposal.questions
+        proposal.questions = []
         # Questions about columns come first, because their answers may settle the other questions.
         for draft in drafts:
             self._ask_about_header(draft)
@@ -344,7 +347,8 @@ class _Proposer:
     # ----------------------------------------------------------------- columns and keys
 
     def _set_kind(self, draft: MappingDraft) -> None:
-        profile, options = draft.profile, self._options
+        profile = draft.profile
+        options = self._options
         has_flags = draft.flagged(options.start) and draft.flagged(options.end)
         has_roles = profile.with_role("START_ID") or profile.with_role("END_ID")
         has_ends = has_flags or has_roles or profile.table.ends
@@ -364,7 +368,8 @@ class _Proposer:
         """Give columns the types that they have in the graph, under the table's label or type."""
         if self._types is None:
             return
-        profile, owner = draft.profile, "".join(draft.labels[:1])
+        profile = draft.profile
+        owner = draft.first_label
         of_nodes = draft.kind == NODES or (not draft.kind and owner in self._types.labels)
         if draft.type_column:
             known = self._types.relationship_types
@@ -381,7 +386,8 @@ class _Proposer:
             return
         if draft.kind == RELATIONSHIPS:  # the kind may have been unknown in the first pass
             self._adopt_own_types(draft)
-        profile, own = draft.profile, "".join(draft.labels[:1])
+        profile = draft.profile
+        own = draft.first_label
         for one in (*draft.ends, *draft.references.values()):
             if one.many:
                 continue
@@ -428,7 +434,7 @@ class _Proposer:
         """
         profile = draft.profile
         table = profile.table
-        label = "".join(draft.labels[:1])
+        label = draft.first_label
         key = label, tuple(profile.columns[name].name for name in draft.key)
         rules = self._types.constraints if self._types and draft.kind == NODES else ()
         is_constrained = any(c.is_unique and (c.owner, c.properties) == key for c in rules)
@@ -517,7 +523,8 @@ class _Proposer:
             self._proposal.questions.append(Question(text, (choice,)))
 
     def _ask_about_columns(self, draft: MappingDraft) -> None:
-        profile, table = draft.profile, draft.profile.table.name
+        profile = draft.profile
+        table = draft.profile.table.name
         for name, reason in profile.unstorable.items():
             answers = {}
             source = profile.table
@@ -530,8 +537,8 @@ class _Proposer:
             # --decimal and --dates would also answer for the other tables.
             is_alone = self._has_one_table
             choices = {
-                meaning: [(flag, way) if is_alone else ("convention", f"{table}={way}")]
-                for way, meaning in _WAYS[flag].items()
+                meaning: [(flag, value) if is_alone else ("convention", f"{table}={value}")]
+                for value, meaning in _CONVENTION_CHOICES[flag].items()
             }
             choices["it is text"] = [("column", f"{table}.{name}={name}:string")]
             self._ask(draft, f"what does {guessed.example} in the column {name!r} mean?", choices)
@@ -544,7 +551,8 @@ class _Proposer:
             self._ask(draft, f"a Float would round {example} in the column {name!r}", choices)
 
     def _set_key(self, draft: MappingDraft) -> None:
-        profile, table = draft.profile, draft.profile.table
+        profile = draft.profile
+        table = draft.profile.table
         draft.key = profile.with_role("ID")
         if draft.key:
             draft.space = next(filter(None, (profile.columns[n].space for n in draft.key)), "")
@@ -567,7 +575,11 @@ class _Proposer:
             return
         ids = draft.own_ids(self._others(draft))
         unique = [name for name in ids if profile.distinct_share(name) == 1]
-        clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
+        clear = [
+            n
+            for n in ids[:1]
+            if not names.stem(n) or names.likeness(n, draft.subject) == NameMatch.EXACT
+        ]
         if self._declared.is_complete(draft):
             draft.key = tuple(name for name in clear if name in unique)
         elif of_sheets := self._key_within_sheets(draft, clear, are_unique=clear == unique[:1]):
@@ -592,7 +604,7 @@ class _Proposer:
         key = (table.sheet_column, *ids) if isinstance(table, JoinedSheets) and ids else ()
         if not key or draft.profile.distinct_share(*key) < 1:
             return ()
-        stored = ("".join(draft.labels[:1]), tuple(draft.profile.columns[n].name for n in key))
+        stored = (draft.first_label, tuple(draft.profile.columns[n].name for n in key))
         constraints = self._types.constraints if self._types else ()
         is_stored = any(c.is_unique and (c.owner, c.properties) == stored for c in constraints)
         return key if is_stored or not are_unique else ()
@@ -643,7 +655,8 @@ class _Proposer:
 
     def _complete_key(self, draft: MappingDraft) -> None:
         """Choose a key for a table without an id: a referenced column, or a combination."""
-        profile, label = draft.profile, "".join(draft.labels[:1])
+        profile = draft.profile
+        label = draft.first_label
         used = [r for d in self._drafts for r in (*d.ends, *d.references.values())]
         wanted = {r.key for r in used if r.label == label}
         columns = (*draft.id_columns, *profile.row_numbers)
@@ -658,7 +671,8 @@ class _Proposer:
     def _table_targets(self) -> list[Target]:
         found: dict[tuple[str, str, str | None], Target] = {}
         for draft in (draft for draft in self._drafts if draft.kind != RELATIONSHIPS):
-            profile, label = draft.profile, "".join(draft.labels[:1])
+            profile = draft.profile
+            label = draft.first_label
             others = [] if profile.is_neo4j else draft.id_columns
             unique = [name for name in others if profile.distinct_share(name) == 1]
             texts = [n for n in unique if not all(map(str.isdigit, profile.samples[n]))]
@@ -673,7 +687,8 @@ class _Proposer:
             natural = "" if is_complete else draft.natural_key(self._others(draft))
             for name in dict.fromkeys([*draft.key[: len(draft.key) == 1], *unique]):
                 is_key = draft.key == (name,) or name == natural
-                space, stored = draft.space if is_key else None, profile.columns[name].name
+                space = draft.space if is_key else None
+                stored = profile.columns[name].name
                 is_number = not is_key and name in profile.row_numbers
                 new = Target(label, stored, draft.subject, (), space, is_key, is_number)
                 old = found.get((label, stored, space), new)
@@ -748,34 +763,34 @@ class _Proposer:
                     self._link_to_parent(draft)
                 continue
             evidence = self._evidence(draft, column)
-            verdict = judge_foreign_key(evidence, self._allowed_targets(draft, evidence, is_key))
-            is_open = not (verdict.target or draft.precedent or column in flagged)
+            decision = judge_foreign_key(evidence, self._allowed_targets(draft, evidence, is_key))
+            is_open = not (decision.target or draft.precedent or column in flagged)
             if self._refreshes and is_open and not table.record:
-                verdict = self._as_in_graph(draft, column, verdict)
-            draft.has_own_id |= any(evidence.is_own_id(one) for one in verdict.candidates)
+                decision = self._as_in_graph(draft, column, decision)
+            draft.has_own_id |= any(evidence.is_own_id(one) for one in decision.candidates)
             if column not in flagged:
-                self._follow_verdict(draft, column, verdict, is_key)
+                self._apply_decision(draft, column, decision, is_key)
         order = {name: place for place, name in enumerate(table.header)}
         places = sorted(draft.references, key=lambda name: order.get(name, len(order)))
         draft.references = {name: draft.references[name] for name in places}
 
     def _link_to_parent(self, draft: MappingDraft) -> None:
         column = draft.parent_column
-        verdict, kind = self._documents.parent(draft)
-        if verdict.target:
-            draft.references[column] = verdict.target.reference(column, kind)
-        elif verdict.candidates:
-            self._follow_verdict(draft, column, verdict, is_key=True)
+        decision, kind = self._documents.parent(draft)
+        if decision.target:
+            draft.references[column] = decision.target.reference(column, kind)
+        elif decision.candidates:
+            self._apply_decision(draft, column, decision, is_key=True)
 
     def _as_in_graph(
-        self, draft: MappingDraft, column: str, verdict: TargetVerdict
-    ) -> TargetVerdict:
+        self, draft: MappingDraft, column: str, decision: TargetDecision
+    ) -> TargetDecision:
         """Settle a doubt as an import without a record has, so that its links stay up to date."""
         as_end = names.type_of_table(draft.profile.table.name, draft.subject)
         is_label = draft.labels[0] in self._graph.properties
         linked = [
             target
-            for target in verdict.candidates
+            for target in decision.candidates
             if self._graph.has_link(
                 draft.labels[0] if is_label else "",
                 self._spelled(names.reference_type(column, target.subject), target.label)
@@ -785,7 +800,7 @@ class _Proposer:
             )
             if is_label or names.likeness(column, target.subject)
         ]
-        return TargetVerdict(linked[0]) if len(linked) == 1 else verdict
+        return TargetDecision(linked[0]) if len(linked) == 1 else decision
 
     def _find_composite_references(self) -> None:
         """Infer composite foreign keys for tables that have no declared foreign keys."""
@@ -797,8 +812,10 @@ class _Proposer:
             others = (owner for owner in drafts if owner.subject != draft.subject)
             keys = [(owner, key) for owner in others if (key := owner.composite_key_in(draft))]
             for owner, key in keys:
-                rivals = [one for one, its in keys if its == key and one.subject != owner.subject]
-                if not rivals or {*names.stem(key[-1])} & {*owner.subject}:
+                competitors = [
+                    one for one, its in keys if its == key and one.subject != owner.subject
+                ]
+                if not competitors or {*names.stem(key[-1])} & {*owner.subject}:
                     found.append((draft, owner, key))
         for draft, owner, key in found:
             columns = tuple(map(draft.column_like, key))
@@ -814,7 +831,7 @@ class _Proposer:
 
     def _has_id_of(self, draft: MappingDraft, target: Target) -> bool:
         ids = (name for name in draft.id_columns if names.is_id_like(name))
-        return any(names.likeness(name, target.subject) == 3 for name in ids) and any(
+        return any(names.likeness(name, target.subject) == NameMatch.EXACT for name in ids) and any(
             one.label == target.label for one in draft.references.values()
         )
 
@@ -824,10 +841,12 @@ class _Proposer:
         targets = self._table_targets if draft.precedent else self._targets
         is_declared = draft.profile.table.foreign_keys is not None
         if is_key or (is_declared and self._declared.have_foreign_keys):
-            targets = [t for t in targets if t.is_key and evidence.naming(t) == 3]
+            targets = [t for t in targets if t.is_key and evidence.naming(t) == NameMatch.EXACT]
         # A table's own key is a foreign key only if it is named after the target table.
         if is_key:
-            targets = [t for t in targets if names.likeness(evidence.column, t.subject) == 3]
+            targets = [
+                t for t in targets if names.likeness(evidence.column, t.subject) == NameMatch.EXACT
+            ]
         # An adjacency list refers to its nodes, and not the other way.
         for owner, ((_, nodes), _) in self._documents.adjacency_lists.items():
             if evidence.is_own(nodes):
@@ -836,11 +855,11 @@ class _Proposer:
             targets = self._documents.with_pools(evidence, targets)
         return with_second_ids(evidence, targets, self._graph)
 
-    def _follow_verdict(
-        self, draft: MappingDraft, column: str, verdict: TargetVerdict, is_key: bool
+    def _apply_decision(
+        self, draft: MappingDraft, column: str, decision: TargetDecision, is_key: bool
     ) -> None:
         """Link a column, or leave it a property and tell the user how to link it."""
-        if target := verdict.target:
+        if target := decision.target:
             reference = target.reference(column, names.reference_type(column, target.subject))
             # Skip a reference to a non-key column, such as a name, if the table also refers to
             # that target by id.
@@ -859,18 +878,20 @@ class _Proposer:
         if draft.has_lists(column) or self._documents.split_flags(draft):
             return
         name = f"{draft.profile.table.name}.{column}"
-        links = {f"link it to {target}": str(target) for target in verdict.candidates}
+        links = {f"link it to {target}": str(target) for target in decision.candidates}
         label = names.label_of_column(column) if names.stem(column) else ""
         is_pointer = names.is_pointer(column) and not is_key
         has_nodes = label in self._graph.properties or any(label in d.labels for d in self._drafts)
-        is_open = all(target.is_key for target in verdict.candidates) and not names.measures(column)
-        if verdict.doubt and is_pointer and not self._declared.is_complete(draft):
+        is_open = all(target.is_key for target in decision.candidates) and not names.measures(
+            column
+        )
+        if decision.doubt and is_pointer and not self._declared.is_complete(draft):
             draft.doubts.add(column)
         # Values that fit a key by chance may as well name things of which there is no table.
-        if verdict.doubt and is_open and is_pointer and label and not has_nodes:
+        if decision.doubt and is_open and is_pointer and label and not has_nodes:
             links[f"link it to new nodes :{label}"] = label
-        if verdict.candidates and self._declared.is_complete(draft):  # its catalog has answered
-            flag = Choice("", (("reference", f"{name}={verdict.candidates[0]}"),))
+        if decision.candidates and self._declared.is_complete(draft):  # its catalog has answered
+            flag = Choice("", (("reference", f"{name}={decision.candidates[0]}"),))
             draft.profile.notes.append(
                 f"{column!r} is not declared as a foreign key, and stays a property; {flag} "
                 "links it"
@@ -879,11 +900,13 @@ class _Proposer:
             draft.doubts.add(column)
             choices = {text: [("reference", f"{name}={to}")] for text, to in links.items()}
             choices["keep it as a property"] = [("reference", f"{name}=none")]
-            text = f"{column!r} is not linked, because {verdict.doubt}."
+            text = f"{column!r} is not linked, because {decision.doubt}."
             self._ask(draft, text, choices, is_optional=True)
         elif is_pointer and self._others(draft) and not self._documents.relationship_flags(draft):
             # Unique values are rather a further id of the rows than a reference that has failed.
-            names_table = any(names.likeness(column, d.subject) > 1 for d in self._others(draft))
+            names_table = any(
+                names.likeness(column, d.subject) >= NameMatch.SUFFIX for d in self._others(draft)
+            )
             if names_table or draft.profile.has_repeats(column):
                 draft.profile.notes.append(f"{column!r} matches no key, and stays a property")
 
@@ -901,7 +924,8 @@ class _Proposer:
         is_plain = all(len(set(names.stem(name)) - {"node"}) == 1 for name in pair)
         is_span = names.stem(pair[0]) == ("start",) and not names.is_id_like(pair[0])
         if has_edges_name or (is_plain and not is_span and not draft.key):
-            draft.kind, draft.key = RELATIONSHIPS, ()
+            draft.kind = RELATIONSHIPS
+            draft.key = ()
         elif is_plain and not is_span:
             name = draft.profile.table.name
             flags = ("from", f"{name}.{pair[0]}"), ("to", f"{name}.{pair[1]}")
@@ -909,7 +933,8 @@ class _Proposer:
             self._proposal.offers.append(Choice(meaning, flags))
 
     def _set_ends(self, draft: MappingDraft) -> None:
-        profile, options = draft.profile, self._options
+        profile = draft.profile
+        options = self._options
         declared = profile.table.ends
         pair: Sequence[str] = [end.columns[0] for end in declared]
         pair = pair or names.edge_columns(draft.id_columns) or ()
@@ -1008,7 +1033,8 @@ class _Proposer:
         """The reference to one end of a table's relationships; ``None`` if the
         user must be asked.
         """
-        profile, create = draft.profile, self._options.create_nodes
+        profile = draft.profile
+        create = self._options.create_nodes
         column = profile.columns[columns[0]]
         space = next(filter(None, (profile.columns[name].space for name in columns)), "")
         keys = self._keys_of_spaces.get(space, set())
@@ -1024,17 +1050,17 @@ class _Proposer:
         if space and any(target.space is not None for target in self._table_targets):
             return shared  # do not match ids from other id spaces
         evidence = self._evidence(draft, profile.members.get(columns[0], columns[0]))
-        verdict = judge_end(evidence, with_second_ids(evidence, self._targets, self._graph))
+        decision = judge_end(evidence, with_second_ids(evidence, self._targets, self._graph))
         is_document = any(map(_is_derived, self._drafts))
-        if isinstance(profile.table, JsonTable) and (is_document or not verdict.target):
+        if isinstance(profile.table, JsonTable) and (is_document or not decision.target):
             pools = self._documents.with_pools(evidence, ())
             if len(pools) == 1:
                 return pools[0].reference(columns[0])
-        fitting = [verdict.target] if verdict.target else verdict.candidates
+        fitting = [decision.target] if decision.target else decision.candidates
         pooled = [t for t in self._table_targets if t.space == "" and evidence.share(t) > 0]
         if has_members and (len(pooled) > 1 or all(t.space == "" for t in fitting)):
             return shared
-        if target := verdict.target:
+        if target := decision.target:
             is_implied = target.label == _IMPLIED_LABEL and not target.columns
             return replace(target.reference(columns[0]), create=create or is_implied)
         fitting = fitting or [target for target in self._table_targets if target.is_key]

@@ -40,6 +40,7 @@ from rayft.transfer.refresh.other_tables import OtherTables
 from rayft.transfer.refresh.resolved_keys import ResolvedKeys
 from rayft.transfer.refresh.shared_entities import kept_keys
 from rayft.transfer.refresh.stored import StoredEntities, check_readable, joined_ids, read_each
+from rayft.transfer.source_records import forgotten_source_questions
 from rayft.transfer.table_import import check_kept_keys, sources_of
 
 _OF_NAMED_PARTS = "named sources have loaded (if this input is one of those, name it)"
@@ -88,10 +89,15 @@ class TableComparison:
             self._other_tables.detach_departed(departures, self._relationships.settle())
         whose = "no named source has loaded" if self._database.part else _OF_NAMED_PARTS
         for matcher in (self._nodes, self._relationships):
-            for name, count in () if matcher.is_answered else (+matcher.doubtful).items():
-                self._difference.doubts.append(f"{count:,} rows for :{name} find what {whose}")
+            if not matcher.is_answered:
+                for name, count in (+matcher.doubtful).items():
+                    self._difference.doubts.append(f"{count:,} rows for :{name} find what {whose}")
+                    self._difference.finds_named_sources = not self._database.part
             self._difference.listed[matcher is self._nodes] = matcher.shared.assumed
             self._difference.confirmations += matcher.confirmations()
+        if self._difference.finds_named_sources:
+            for question in forgotten_source_questions(self._database, self._tables):
+                self._difference.source_choices += question.choices
         if self._following is None:
             self._difference.seen_nodes = self._nodes.seen()
             self._difference.seen_relationships = self._relationships.seen()
@@ -116,8 +122,9 @@ class TableComparison:
         difference = self._difference
         for batch in batches:
             self._progress(len(batch) + len(batch.skipped))
-            for number, reason in () if self._following else unwritable(batch):
-                difference.bad_rows.skip(Skipped(batch.origin(number), reason))
+            if not self._following:
+                for number, reason in unwritable(batch):
+                    difference.bad_rows.skip(Skipped(batch.origin(number), reason))
             for row in batch.skipped:
                 if self._following:
                     self._following.bad_rows.append(row)
@@ -299,7 +306,8 @@ class TableComparison:
         """Look nodes up by their keys, as the graph will be after the refresh."""
         assert keys.identity is not None
         if keys.identity not in self._new_keys:
-            label, key = keys.identity.label, keys.identity.properties
+            label = keys.identity.label
+            key = keys.identity.properties
             check_readable(self._database, label, key, of_nodes=True)
             self._new_keys[keys.identity] = self._keys_to_write(keys.identity)
         written, outdated = self._new_keys[keys.identity]

@@ -16,6 +16,7 @@ from rayft.transfer.constraints import Constraint
 from rayft.transfer.entities import FileProblem, Skipped
 from rayft.transfer.entity_batches import Batch, key_text
 from rayft.transfer.importer import ImportReport
+from rayft.transfer.questions import Choice
 from rayft.transfer.refresh.stored import joined_ids
 from rayft.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 
@@ -202,6 +203,10 @@ class Difference:
     bad_rows: ImportReport = field(default_factory=ImportReport)
     lacks_nodes: bool = False  # whether some of the bad rows refer to a node that is missing
     doubts: list[str] = field(default_factory=list)  # about whose facts the refresh would change
+    # Whether rows of a load that names no source find what named sources have loaded. Such a load
+    # cannot take those facts over, but it can name one of the sources in ``source_choices``.
+    finds_named_sources: bool = False
+    source_choices: list[Choice] = field(default_factory=list)
     violations: list[Violation] = field(default_factory=list)
     node_handovers: Handovers = field(default_factory=Handovers)
     relationship_handovers: Handovers = field(default_factory=Handovers)

@@ -196,10 +196,11 @@ def _questions(difference: Difference, options: RefreshOptions) -> list[Question
 
 def _ownership_question(difference: Difference) -> Question:
     """Ask whose facts those are that the input or another table may have given."""
-    choices = (
-        Choice("this input's own, so replace or delete them", (("unclaimed", "take"),)),
-        Choice("another table's or source's, so leave them", (("unclaimed", "leave"),)),
-    )
+    take = Choice("this input's own, so replace or delete them", (("unclaimed", "take"),))
+    leave = Choice("another table's or source's, so leave them", (("unclaimed", "leave"),))
+    choices: tuple[Choice, ...] = (take, leave)
+    if difference.finds_named_sources:
+        choices = (*difference.source_choices, leave)
     details = tuple(f"  {text}" for text in sorted(difference.doubts)[:SHOWN_MAX])
     return Question(
         "The graph does not say whose these facts are. Whose are they?", choices, details
@@ -227,6 +228,8 @@ def _removal_questions(difference: Difference, options: RefreshOptions) -> list[
 def before_writing() -> Iterator[None]:
     try:
         yield
+    except OpenQuestions:
+        raise
     except (FileProblem, ImportStopped) as error:
         raise FileProblem(f"{str(error).rstrip('.')}. {NOT_DONE}") from None
 

@@ -39,6 +39,7 @@ class Case:
     choices: int  # how many choices the first question has
     earlier: dict[str, str] = field(default_factory=dict)  # the files of an earlier import
     refreshes: bool = False
+    earlier_flags: str = ""
 
 
 CASES = {
@@ -56,6 +57,23 @@ CASES = {
     "unknown end": Case({"people.csv": PEOPLE, "edges.csv": "source,target\nx,y\n"}, 2),
     "bad row": Case({"a.csv": "id:ID,n:int\n1,2\n2,many\n"}, 1),
     "equal rows": Case({"log.csv": "what\ntea\ncake\n"}, 2, {"log.csv": "what\ntea\npie\n"}),
+    "guessed key": Case(
+        {"spendings.csv": "person_id,shop_id,amount\n1,7,20\n2,8,5\n"},
+        2,
+        {
+            "people.csv": PEOPLE,
+            "shops.csv": "id\n7\n8\n",
+            "spendings.csv": "person_id,shop_id,amount\n1,7,10\n2,8,5\n",
+        },
+    ),
+    "which source": Case({"people.csv": PEOPLE}, 1, {"people.csv": PEOPLE}, False, "--part crm"),
+    "whose facts": Case(
+        {"people.csv": f"{PEOPLE}4,Di\n"},
+        2,
+        {"people.csv": f"{PEOPLE}4,Dy\n5,Ed\n"},
+        True,
+        "--part crm",
+    ),
     "graph again": Case({"a.graphml": GRAPHML}, 1, {"a.graphml": GRAPHML}),
     "most removed": Case({"people.csv": "id,name\n1,Ada\n"}, 1, {"people.csv": PEOPLE}, True),
 }
@@ -145,7 +163,7 @@ def test_each_choice_works_in_each_interface(command: Command, case: Case, monke
             command.graph = Graph()
             if case.earlier:
                 write(case.earlier)
-                command("d")
+                command(f"d {case.earlier_flags}")
             write(case.files)
             counts: list[int] = []
 
@@ -232,5 +250,14 @@ def test_the_next_file_shows_its_changes(command: Command, action: str, names: l
     counts = dict.fromkeys(("added", "changed", "removed", "unchanged"), 1)
     assert row == {"name": "Person nodes", "properties": ["name"], **counts}
     assert [node["name"] for node in command.nodes()] == ["Ada", "Bob", "Cy"]
-    assert "report" in upload.respond(command.graph, Path("d"), [("id", "id")], action)
+    assert "report" in upload.respond(command.graph, Path("d"), [], action)
     assert [node["name"] for node in command.nodes()] == names
+
+
+def test_the_web_ui_asks_no_question_twice(command: Command) -> None:
+    write({"visits.csv": "id,day\n1,01/02/2024\n"})
+    assert "report" in upload.respond(command.graph, Path("d"), [("dates", "mdy")], "import")
+    write({"visits.csv": "id,day\n1,01/02/2024\n2,03/04/2024\n"})
+    found = preview(command)
+    assert found["tables"][0]["rows"][1] == ["2", "2024-03-04"]
+    assert "The answers from the last import of these files apply again." in found["notes"]
