@@ -36,11 +36,14 @@ class BoltError(Exception):
 
 
 class LocalProtocolError(BoltError):
-    """The caller asked for something the protocol does not allow in the present state."""
+    """The caller has tried something that Bolt does not allow in the current state."""
 
 
 class RemoteProtocolError(BoltError):
-    """The peer broke the protocol. ``farewell`` is what to send before closing; it may be empty."""
+    """The peer has violated the protocol.
+
+    ``farewell`` has the bytes to send before closing the connection, and may be empty.
+    """
 
     code = status.REQUEST_INVALID
     # Whether the peer gets a FAILURE before the connection is closed. For some violations Neo4j
@@ -60,7 +63,7 @@ class RemoteProtocolError(BoltError):
 
 
 class UnknownRequestError(RemoteProtocolError):
-    """A request that this version of Bolt does not have."""
+    """The client has sent a request that the negotiated Bolt version does not define."""
 
     sends_failure = False
 
@@ -70,13 +73,13 @@ class RequestError(RemoteProtocolError):
 
 
 class PackStreamError(RequestError):
-    """Bytes that are not PackStream, are cut short, or exceed the limits in force."""
+    """The input is not valid PackStream, is truncated, or exceeds the configured limits."""
 
     code = status.REQUEST_INVALID_FORMAT
 
 
 class CutShortError(PackStreamError):
-    """Bytes that end in the middle of a value."""
+    """The input is truncated: it ends in the middle of a value."""
 
     sends_failure = False
 

@@ -70,7 +70,7 @@ class Hello:
 
 @dataclass(frozen=True, slots=True)
 class Logon:
-    """Authentication token: scheme, principal, credentials, and what else the scheme needs."""
+    """Bolt's LOGON, with the authentication token: scheme, principal, credentials and so on."""
 
     tag: ClassVar[RequestTag] = RequestTag.LOGON
     auth: dict[str, Any] = field(repr=False)
@@ -92,7 +92,7 @@ class Goodbye:
 
 @dataclass(frozen=True, slots=True)
 class Reset:
-    """Roll back and forget everything but the user; then answer Success."""
+    """Bolt's RESET, which rolls back the transaction and clears all state except the user."""
 
     tag: ClassVar[RequestTag] = RequestTag.RESET
 
@@ -149,7 +149,7 @@ class Pull:
 
 @dataclass(frozen=True, slots=True)
 class Discard:
-    """Throw ``n`` records away; fields as in :class:`Pull`."""
+    """Bolt's DISCARD, which drops ``n`` records. Its fields are those of :class:`Pull`."""
 
     tag: ClassVar[RequestTag] = RequestTag.DISCARD
     n: int

@@ -53,7 +53,7 @@ class Dialect(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Protocol:
-    """One version of Bolt."""
+    """One version of the Bolt protocol, with the features that differ between versions."""
 
     version: tuple[int, int]
     # Credentials are sent in LOGON. Older versions send them in HELLO.

@@ -376,7 +376,7 @@ def load_coordination(path: str | os.PathLike[str], *, gaps: bool = False) -> Co
 
 @dataclass(frozen=True, slots=True)
 class RaftConfig:
-    """The constants of the protocol: the contents of the raft file. Times in milliseconds."""
+    """The settings of the Raft protocol, as read from the raft file. Times are milliseconds."""
 
     # A follower that hears from no leader starts an election after a timeout, which is drawn at
     # random each time from min to max, both included (Raft section 5.2).

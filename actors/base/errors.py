@@ -41,7 +41,7 @@ DAMAGED = (
 
 
 class RayftError(Exception):
-    """Base of the errors of this package."""
+    """The base class of all errors that the servers and their tools raise."""
 
 
 class NotDone(RayftError):
@@ -57,7 +57,7 @@ class NoLeader(NotLeader):
 
 
 class Overloaded(NotDone):
-    """A bounded queue is full; the request was not taken."""
+    """The request was rejected without being executed, because a bounded queue is full."""
 
 
 class OutcomeUnknown(RayftError):
@@ -93,15 +93,15 @@ class Restart(RayftError):
 
 
 class DirectoryUnfit(DirectoryRefused):
-    """The contents of a directory keep its server from starting, so another try is in vain."""
+    """A server cannot start because of its directory's contents, so retrying is useless."""
 
 
 class RolledBack(DirectoryUnfit):
-    """The directory was put back to an earlier state, so its server must be replaced."""
+    """The data directory was restored to an earlier state, so its server must be replaced."""
 
 
 class ServerRemoved(DirectoryRefused):
-    """The server of that directory was removed from its cluster; its id is used up."""
+    """The directory's server was removed from its cluster, and its id cannot be reused."""
 
 
 class NoDiskRoom(RayftError):

@@ -49,7 +49,7 @@ class DownloadFailed(OSError):
 
 
 class DownloadRules(Struct, frozen=True, kw_only=True):
-    """What a download may do. Whatever they say, no redirect leads from HTTPS to HTTP."""
+    """The limits and permissions of a download. Redirects from HTTPS to HTTP are never allowed."""
 
     silence_seconds_max: float
     redirects_max: int

@@ -14,7 +14,7 @@ ANSWERING = ("up", "hung")
 
 
 class NoteKind(StrEnum):
-    """The subject of a note."""
+    """The kinds of warning or remark that ``SHOW SERVERS`` lists in a server's ``notes``."""
 
     PROBLEM = "problem"  # a problem that fits no other kind
     DAMAGE = "damage"  # some databases have damaged blocks; the server serves the others
@@ -30,7 +30,10 @@ class NoteKind(StrEnum):
 
 
 class ServerNote(NamedTuple):
-    """One note. Its kind is a ``NoteKind``, or a word that a later release has added."""
+    """One warning or remark about a server, as ``SHOW SERVERS`` lists it.
+
+    Its kind is a ``NoteKind``, or a word that a later release has added.
+    """
 
     kind: str
     text: str

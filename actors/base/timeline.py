@@ -27,7 +27,7 @@ _JUMP_RATIO: Final = 10
 
 
 class Reading(NamedTuple):
-    """The state of log index ``log_index`` was current when the clock showed ``time_ms``."""
+    """A clock reading: at ``time_ms``, the state at ``log_index`` was the current one."""
 
     log_index: int
     time_ms: int

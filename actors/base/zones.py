@@ -40,7 +40,7 @@ def spread(hosts: Iterable[int], zones: Mapping[int, str], count: int) -> list[i
 
 @dataclass(frozen=True, slots=True)
 class ZoneTolerance:
-    """Whether a group would go on committing if any one zone were lost now."""
+    """Tells whether a Raft group could still commit if any one zone were lost now."""
 
     survives: bool | None  # None if that depends on where the ``unplaced`` voters are
     needed: tuple[str, ...] = ()  # the zones whose loss would certainly stop the group

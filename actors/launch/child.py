@@ -58,6 +58,7 @@ class Child:
         return f"process {self.plan.process} of {whole}" if self.plan.process else whole
 
     def begin_watch(self) -> None:
+        """Start the Ray calls that return when the child exits, or asks for a restart."""
         handle = self.introduction.handle
         if self.introduction.kind == "server":
             self.restart = handle.restart_wanted.remote()
@@ -74,7 +75,7 @@ class Child:
         """After a failed watch, wait until the child answers (True) or its process is gone."""
         call = None
         looks = 0
-        while not stopping.is_set() and self._may_live():
+        while not stopping.is_set() and self._may_be_alive():
             if (looks := looks + 1) == QUIET_LOOKS:
                 report(f"{self.name} does not answer; it is started again when its process ends")
             try:
@@ -118,7 +119,8 @@ class Child:
             if self.process is not None:
                 self.process.kill()
 
-    def _may_live(self) -> bool:
+    def _may_be_alive(self) -> bool:
+        """Return False only if the child's process is local, and known to have ended."""
         process = self.process
         with suppress(psutil.Error):
             return not process or (

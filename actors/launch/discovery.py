@@ -95,12 +95,12 @@ class Discovery:
             return any(one.process_key == server.process_key for one in self._known.values())
 
     def _find_apart(self, members: Mapping[int, str], *, ask_ray: bool, checks_ports: bool) -> None:
-        """Find the servers outside our Ray cluster, by probing all channel ports in parallel.
+        """Find the servers that run a separate Ray, by probing their channel ports in parallel.
 
         Ray still lists the actors of a host that has lost power and come back with another Ray.
         """
         there = {introduction.server_id for introduction in self._ours()}
-        # A host without a server notes who has data, and then bootstraps no cluster
+        # A host without a server records which callers have data, and then bootstraps no cluster
         # (``report_listener.py``).
         caller = self._endpoint if self._has_data() else ""
         asked = {}
@@ -121,6 +121,7 @@ class Discovery:
                         self._found_apart(endpoint, found, ask_ray=ask_ray)
 
     def _found_apart(self, endpoint: str, found: list[Introduction], *, ask_ray: bool) -> None:
+        """Record the actors that have answered at a channel port, unless Ray can reach them."""
         server_id = found[0].server_id
         self._forget_predecessors(found[0])
         is_new = found[0].process_key not in self._apart.get(server_id, {})

@@ -18,7 +18,7 @@ Parse = Callable[[str, str], object]
 
 
 class Flag:
-    """The whole declaration of a flag. As a decorator, it adds the flag to a command.
+    """Declares one command-line flag. Used as a decorator, it adds the flag to a command.
 
     Args:
         name: the flag, with its dashes.

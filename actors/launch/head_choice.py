@@ -16,7 +16,7 @@ REASONS_MAX = 3  # a cluster may have hundreds of hosts
 
 @dataclass(frozen=True, slots=True)
 class HeadChoice:
-    """The head that a host joins, and why it passes over the hosts with lower ids."""
+    """The Ray head that a host joins, and why it has skipped hosts with lower ids."""
 
     head: Member | None  # None: the host runs a Ray of its own
     reason: str = ""
@@ -50,5 +50,5 @@ def choose_head(answers: Mapping[Member, HeadAnswer | NoHead], versions: str) ->
 
 
 def about_host(member: Member, problem: str) -> str:
-    """Make a sentence of an ``obstacle``."""
+    """Return a sentence that names a host, and says why its Ray head cannot be joined."""
     return f"server {member.server_id}'s host {problem}"

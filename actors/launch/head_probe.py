@@ -21,7 +21,7 @@ _PORT_KEY = b"head-port"
 
 
 class NoHead(Enum):
-    """Why a probe has found no head. The value continues a sentence about the host."""
+    """The reasons why a probe finds no Ray head. Each value completes "server N's host ..."."""
 
     SILENT = "does not answer as Ray's head"
     TOKEN = "refuses this host's token"  # noqa: S105  # not a secret

@@ -18,7 +18,7 @@ from rayft.actors.database.hosts.hint_files import read_hints, write_hints
 
 @dataclass(frozen=True, slots=True)
 class HeadTables:
-    """The tables of one server's host.
+    """The directory in which this host's Ray head stores its tables of nodes and actors.
 
     ``settings`` stands for all that the nodes of a Ray cluster share: versions, token and TLS.
     """

@@ -14,7 +14,7 @@ POLL_SECONDS = 0.5
 
 
 class HeadWatch:
-    """Probes Ray's head, and knows for how long it has been silent.
+    """Probes Ray's head, and tracks how long it has not answered.
 
     Args:
         answers: probes the head once, which may take a second.

@@ -71,7 +71,7 @@ REFUSED_ROUND_SECONDS = 2.0
 
 
 class HostStart:
-    """The start of a command with ``--server_id``, until its server is created.
+    """Runs the checks of a starting host (``--server_id``), before its server is created.
 
     Args:
         plan: what the command would start, by its flags and directories.

@@ -30,7 +30,7 @@ type Status = Mapping[str, Any]
 
 
 class MemberWatch:
-    """Keeps ``items`` up to date, which belong in the supervisor's report about its host.
+    """Collects facts about missing members, which the supervisor reports with its host.
 
     Args:
         plan: what the command has started.
@@ -66,7 +66,7 @@ class MemberWatch:
         statuses = self._statuses()
         running = [running_log(status, status["group"]) for status in statuses]
         is_member = any(one.members for one in running)
-        is_whole = is_member and all(map(_is_whole, statuses, running))
+        is_fully_connected = is_member and all(map(_is_fully_connected, statuses, running))
         server = self._plan.servers[0]
         is_one_host = self._plan.mode == "one" and bool(server.channel_port)
         replaces = self._plan.listing is not None
@@ -74,7 +74,7 @@ class MemberWatch:
         if is_one_host:
             idle = self._idle_logs_of_host(running)
             items = {IDLE_LOGS: json.encode(idle).decode(), REPLACES: "yes" * replaces}
-        if is_whole:
+        if is_fully_connected:
             return items
         if not is_one_host:
             idle = self._idle_logs_of_machine(running)
@@ -109,7 +109,7 @@ class MemberWatch:
         return logs
 
 
-def _is_whole(status: Status, own: LogReport) -> bool:
-    """Whether a server has a leader, and is connected to all members. One outside its group is."""
+def _is_fully_connected(status: Status, own: LogReport) -> bool:
+    """Whether a server has a leader and reaches all members, or is not a member at all."""
     missing = {one.server_id for one in own.members} - {own.server_id, *status["connected"]}
     return not own.members or (bool(own.leader) and not missing)

@@ -191,7 +191,7 @@ class LaunchOptions:
 
 @dataclass(frozen=True, slots=True)
 class LaunchPlan:
-    """Everything that is decided before anything is started."""
+    """The result of checking the flags against the files: which servers to start, and how."""
 
     mode: Mode
     coordination: Coordination  # all servers of the cluster, in id order

@@ -1,7 +1,7 @@
 """Decides when a host restarts by itself, to get a new Ray node.
 
 There are two reasons. *A repair:* a server or gateway has died, and this Ray cannot create its
-successor. *A certificate:* channels take a renewed one at once, but Ray's processes keep the one
+replacement. *A certificate:* channels take a renewed one at once, but Ray's processes keep the one
 that they read at their start. After its expiry, Ray can neither start an actor nor repair a broken
 connection.
 
@@ -45,7 +45,7 @@ Statuses = Mapping[tuple[int, int], Status]
 
 
 class RenewalOrder:
-    """Decides when a host that needs a restart may have it."""
+    """Decides when this host may restart, so that every Raft group keeps its majority."""
 
     def __init__(self, server_id: int) -> None:
         self._server_id = server_id
@@ -55,13 +55,20 @@ class RenewalOrder:
     def is_due(
         self, statuses: Statuses, now: float, *, is_expired: bool, is_repair: bool = False
     ) -> bool:
+        """Take one poll of the servers' statuses, and return whether to restart now.
+
+        ``is_expired`` says that Ray's certificate has expired, and ``is_repair`` that the restart
+        is needed to replace a dead server or gateway.
+        """
         own = {group: one for (group, host), one in statuses.items() if host == self._server_id}
         working = [group for group, one in own.items() if one["leader"]]
         if is_repair and not any(map(_has_gateway, statuses.values())):
             groups = []  # no client reaches these servers
         else:
             groups = working if is_repair else list(own)
-        is_clear = bool(own) and all(self._spares(one, statuses, is_repair) for one in groups)
+        is_clear = bool(own) and all(
+            self._can_do_without_host(one, statuses, is_repair) for one in groups
+        )
         self._clear_polls = self._clear_polls + 1 if is_clear else 0
         # If this host's servers are silent, the others tell whether the cluster works.
         has_leader = any(one["leader"] for one in (own or statuses).values())
@@ -74,7 +81,7 @@ class RenewalOrder:
         waited = 0.0 if self._leaderless_since is None else now - self._leaderless_since
         return self._clear_polls >= CLEAR_POLLS or waited > EXPIRED_SECONDS * (rank + 1)
 
-    def _spares(self, group: int, statuses: Statuses, is_repair: bool) -> bool:
+    def _can_do_without_host(self, group: int, statuses: Statuses, is_repair: bool) -> bool:
         """Whether a group can do without this host now."""
         own = statuses[group, self._server_id]
         roles = {member[0]: member[1] for member in own["members"]}

@@ -23,7 +23,7 @@ from rayft.actors.launch import ray_node
 
 
 class Relocation:
-    """Whether the data directory of the server ``own`` has ever had another address."""
+    """Remembers whether the data directory of the server ``own`` has had another address."""
 
     def __init__(self, directory: Path, own: Member) -> None:
         self._own = own
@@ -37,13 +37,16 @@ class Relocation:
         self.record_address(hinted.get(own.server_id, ""))
 
     def record_address(self, address: str) -> None:
-        """Take an address that the cluster has recorded for this server; "" stands for none."""
+        """Mark the directory as moved if the cluster knows this server by another address.
+
+        An empty ``address`` means that the cluster has recorded none.
+        """
         if address and not self.has_moved and not is_same_place(address, member_address(self._own)):
             self.has_moved = True
             self._save()
 
     def record_met(self, places: Mapping[int, str]) -> None:
-        """Take the addresses that the servers which were found give as their own."""
+        """Store the addresses of the servers that a moved directory has met since its move."""
         if self.has_moved and not places.items() <= self.met.items():
             self.met = {**self.met, **places}
             self._save()

@@ -12,7 +12,7 @@ from rayft.actors.base.config import Member
 
 @dataclass(frozen=True, slots=True)
 class ServerPlan:
-    """One server that this command starts."""
+    """The identity, directory, ports and settings of one server that this command starts."""
 
     member: Member
     directory: Path  # an absolute path on the server's own host, shared with no other server

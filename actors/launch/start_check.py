@@ -49,7 +49,7 @@ _Signature = tuple[object, ...]
 
 
 class StartCheck:
-    """Rehearses a host's start. Any thread may use it.
+    """Checks in a child process that this host could start again. Thread-safe.
 
     Args:
         command: the program and the arguments of the next start.

@@ -23,7 +23,10 @@ type Trusting = Callable[[BaseHandle], AbstractContextManager[BaseHandle]]
 
 
 class SavedFunctions:
-    """Restores functions. With ``replace``, they may take the place of others of the same name."""
+    """Restores a backup's registered functions into a cluster.
+
+    With ``replace``, they overwrite functions of the same name.
+    """
 
     def __init__(
         self,

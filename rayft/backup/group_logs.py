@@ -62,7 +62,7 @@ class ClusterArchiver(LogArchiver):
 
     Args:
         source_of: takes a group number, and returns a function that fetches that group's log.
-        further_groups: returns the numbers of the other groups, or raises ``BackupRefused``.
+        additional_groups: returns the numbers of the other groups, or raises ``BackupRefused``.
         job_of: takes a group number, and returns the job of that group's archiver.
     """
 
@@ -108,6 +108,7 @@ class ClusterArchiver(LogArchiver):
         super().stop()
 
     def turn(self) -> None:
+        """Archive the first group's new entries, and keep one archiver for each other group."""
         super().turn()
         with self._additional_lock:
             with suppress(BackupRefused):  # the archivers report an unreachable cluster

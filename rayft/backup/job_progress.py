@@ -14,7 +14,7 @@ from rayft.actors.database.jobs.reports import SECONDS_MAX, JobReport, JobState
 
 
 class JobProgress:
-    """The state of one job, which its ``JobReporter`` reads from another thread.
+    """The state of one backup job. A ``JobReporter`` thread reads it, and tells the cluster.
 
     ``first`` has the job's kind, name and first state. A job ``is_single`` if it makes one backup
     and ends. Its start then tells the cluster the rhythm of whatever runs it.
@@ -34,6 +34,7 @@ class JobProgress:
         self._state: tuple[JobReport, float | None] = first, None
 
     def report(self) -> JobReport:
+        """Return the job's report, with its durations measured up to now."""
         (report, succeeded_at), now = self._state, self._clock()
         return structs.replace(
             report,
@@ -47,7 +48,7 @@ class JobProgress:
         self._state = structs.replace(report, **fields), succeeded_at
 
     def establish(self) -> None:
-        """Have the cluster record the job, even if it does not know it yet."""
+        """Ask the cluster to create a record for this job, if it has none yet."""
         self._change(only_if_known=False)
 
     def begin(self) -> None:
@@ -71,7 +72,7 @@ class JobProgress:
         self._change(state=JobState.STOPPED)
 
     @contextmanager
-    def noting_failure(self) -> Iterator[None]:
+    def recording_failure(self) -> Iterator[None]:
         """Record that the job has failed for good if the ``with`` block raises."""
         try:
             yield

@@ -60,10 +60,14 @@ def latest_point(
             continue
         is_used = not _was_ahead(other, theirs, saved)
         if saved.cluster_id:
-            warn(_rivalry(other.bases(names, other.last)[0], theirs, newest, group, is_used))
+            warn(
+                _other_cluster_warning(
+                    other.bases(names, other.last)[0], theirs, newest, group, is_used
+                )
+            )
         if is_used:
             chain, end = other, theirs
-    for reason in _hidden(logs, chains, names, chain, end):
+    for reason in _signs_of_later_log(logs, chains, names, chain, end):
         advice = (
             f"Add {option('until', moment_text(end.moment))} instead"
             if chain
@@ -79,7 +83,10 @@ def _was_ahead(chain: Chain, end: LogPoint, newest: LogPoint) -> bool:
     return end.moment > datetime.now(UTC) + _SKEW or last_made > newest.moment + _SKEW
 
 
-def _rivalry(base: str, theirs: LogPoint, newest: str, group: int, is_used: bool) -> str:
+def _other_cluster_warning(
+    base: str, theirs: LogPoint, newest: str, group: int, is_used: bool
+) -> str:
+    """Return the warning that another cluster's log ends later than the newest backup."""
     text = (
         f"the newest backup is {newest}, but the log of another cluster has a later time: "
         f"{moment_text(theirs.moment)}, at {bookmark_of(theirs.log_index, group)} after {base}"
@@ -92,7 +99,7 @@ def _rivalry(base: str, theirs: LogPoint, newest: str, group: int, is_used: bool
     )
 
 
-def _hidden(
+def _signs_of_later_log(
     logs: Heads[LogHead],
     chains: Sequence[Chain],
     names: Sequence[str],

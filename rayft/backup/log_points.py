@@ -40,7 +40,10 @@ _BOOKMARK = re.compile(r"[\s,]*(rayft:v1:\d{1,18})\b[\s,]*", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class Until:
-    """The value of ``--until``. Without a moment and an index, it means the end of the log."""
+    """The parsed value of ``--until``: a moment, or a log index for each Raft group, or both.
+
+    If it has neither, it stands for the end of the archived log.
+    """
 
     moment: datetime | None = None
     indexes: Mapping[int, int] = field(default_factory=dict)  # the bookmarks, keyed by group
@@ -108,7 +111,10 @@ def point_at_moment(
 def point_of_bookmark(
     location: Location, chains: Sequence[Chain], names: Sequence[str], index: int, group: int = 0
 ) -> LogPoint:
-    """The point of a bookmark in the one log that has it. Raises ``BackupRefused``."""
+    """Find a bookmark in the archived logs.
+
+    Raises ``BackupRefused`` unless the log of exactly one cluster contains it.
+    """
     having = {one.cluster_id: one for one in chains if one.bases(names, index)}
     if len(having) > 1:
         files = " or ".join(chain.bases(names, index)[0] for chain in having.values())
@@ -160,12 +166,12 @@ def readings_of(
             last = file[1].last
     begin_ms = _backup_time_ms(name, made, files)
     yield Reading(reached, begin_ms)
-    telling = _telling(files, reached, begin_ms, times_ms or ())
+    to_read = _files_to_read(files, reached, begin_ms, times_ms or ())
     for name, head in files:
         found = [Reading(head.after + 1, head.earliest_ms)] if head.after >= reached else []
         found.append(Reading(head.last, head.latest_ms))
         try:
-            if times_ms is None or name in telling:
+            if times_ms is None or name in to_read:
                 found = list(_read(location, (name, head), reached))
         except DamagedLog as error:
             if any(head.earliest_ms <= time_ms <= head.latest_ms for time_ms in times_ms or ()):
@@ -175,10 +181,14 @@ def readings_of(
         reached = head.last
 
 
-def _telling(
+def _files_to_read(
     files: Sequence[tuple[str, LogHead]], after: int, begin_ms: int, times_ms: Sequence[int]
 ) -> set[str]:
-    """The files that have one of the times or the next entry after it, or that adjoin a setback."""
+    """Return the log files whose entries must be read, because their headers do not suffice.
+
+    These files contain one of the times or the next entry after it, or are next to a point at which
+    the clock was set back.
+    """
     found, last_name, last_ms = {name for name, _ in files[:1]}, "", begin_ms
     for name, head in files:
         if any(min(last_ms, head.earliest_ms) <= time_ms <= head.latest_ms for time_ms in times_ms):

@@ -83,7 +83,10 @@ class BackupStart:
 
 
 class BackupMaker:
-    """Makes backups through a handle. The methods raise ``BackupRefused``, and its errors."""
+    """Makes backups of the cluster that a client handle is connected to.
+
+    The methods raise ``BackupRefused``, or the errors of the handle.
+    """
 
     def __init__(
         self, db: BaseHandle, options: BackupOptions, output: ToolOutput, *, repeats: bool = False

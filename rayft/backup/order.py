@@ -19,16 +19,16 @@ from rayft.backup.file_names import made_at
 
 
 def next_rank(name: str, names: Iterable[str], backups: Iterable[BackupContents]) -> int:
-    """The rank of the new backup ``name``, in a folder that has these names and backups."""
+    """Return the rank for the new backup ``name``, which is above all ranks in its folder."""
     taken = (*map(_seconds, names), *map(_rank, backups))
     return max(_seconds(name), max(taken, default=0) + 1)
 
 
 def in_order(backups: Mapping[str, BackupContents]) -> list[str]:
-    """The names of the backups, the oldest first."""
+    """Return the names of the backups, ordered from the oldest to the newest."""
 
     def by_log(one: str, other: str) -> int:
-        return _lead(backups[one], backups[other])
+        return _distance_ahead(backups[one], backups[other])
 
     ranks = {name: float(_rank(one) or _seconds(name)) for name, one in backups.items()}
     by_maker: dict[object, list[str]] = {}
@@ -57,13 +57,13 @@ def with_unreadable(ordered: Sequence[str], unreadable: Iterable[str]) -> list[s
 def doubts_about_newest(
     names: Sequence[str], backups: Mapping[str, BackupContents]
 ) -> Iterator[str]:
-    """Yield a message if a name or the log contradicts that the last of ``names`` is the newest."""
+    """Yield a warning if there is a sign that the last of ``names`` is not the newest backup."""
     *others, newest = names
     if (chosen := backups.get(newest)) is None:
         return
     for name in filter(backups.__contains__, reversed(others)):
         other = backups[name]
-        if _maker(other) == _maker(chosen) and _lead(other, chosen) > 0:
+        if _maker(other) == _maker(chosen) and _distance_ahead(other, chosen) > 0:
             reason = "is further in the log, so a server was behind, or writes were lost"
         elif name > newest and not _rank(chosen):
             reason = "has a later name, so a clock was wrong, or writes were lost"
@@ -89,7 +89,7 @@ def _maker(backup: BackupContents) -> tuple[str, str] | None:
     return (backup.head.series, backup.manifest.cluster_id) if backup.manifest else None
 
 
-def _lead(one: BackupContents, other: BackupContents) -> int:
+def _distance_ahead(one: BackupContents, other: BackupContents) -> int:
     """How far a backup is ahead of another one of the same cluster; negative if it is behind."""
     if one.chosen and other.chosen and one.chosen.group != other.chosen.group:
         # The database was created anew, or has moved. So it continues in another group's log.

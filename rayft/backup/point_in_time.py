@@ -29,7 +29,7 @@ _MILLISECOND = timedelta(milliseconds=1)
 
 
 class ReplayStopped(BackupRefused):
-    """The log can be applied only up to ``index``, which gives the state of ``moment``."""
+    """A replay could apply the log only up to ``index``, the state as of ``moment``."""
 
     def __init__(self, reason: str, index: int, moment: datetime, *, is_damage: bool) -> None:
         super().__init__(f"the archived log reaches only to {moment_text(moment)}: {reason}")
@@ -69,7 +69,7 @@ def moment_of(text: str) -> datetime:
 
 
 class LogPoint(NamedTuple):
-    """A place in the log with the id ``cluster_id``. ``moment`` describes it to users."""
+    """A position in the log of the cluster ``cluster_id``, with its time for messages."""
 
     cluster_id: str
     log_index: int
@@ -124,7 +124,10 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
 
 @dataclass(frozen=True, slots=True)
 class RestorePlan:
-    """A restore plan: load ``backup``, then apply ``files`` after ``after`` up to ``last``."""
+    """The steps of a restore: load ``backup``, and then replay log entries from ``files``.
+
+    The entries are those with an index above ``after``, up to and including ``last``.
+    """
 
     backup: str
     after: int

@@ -24,7 +24,7 @@ from rayft.backup.leases import Lease
 from rayft.backup.locations import Location
 from rayft.backup.packs import FOLDER, PACK_BYTES, Packs, PackWriter, index_of
 
-NEEDED_PART_MIN = 0.75
+NEEDED_FRACTION_MIN = 0.75
 SMALL_BYTES = PACK_BYTES // 4
 SMALL_PACKS_MAX = 8
 
@@ -69,6 +69,8 @@ def _backup_files(location: Location) -> set[str]:
 
 
 def _needs(location: Location, name: str) -> Iterable[bytes]:
+    """Return the names of the blocks that a backup file refers to."""
+
     def reader(data: bytes) -> FileReader:
         return FileReader(*read_parts([data]), MAGIC)
 
@@ -94,7 +96,7 @@ def _chosen(packs: Packs, needed: Collection[bytes]) -> list[str]:
         # every needed block is in another pack.
         if not places:
             chosen += [pack] if all(map(packs.copies, needed)) else []
-        elif used < NEEDED_PART_MIN * size:
+        elif used < NEEDED_FRACTION_MIN * size:
             chosen.append(pack)
         elif size < SMALL_BYTES:
             small.append(pack)

@@ -57,7 +57,7 @@ class BackupJobs:
                 return None
             return self._screened(report)
 
-        with self._reporter(FIRST_GROUP, describe), progress.noting_failure():
+        with self._reporter(FIRST_GROUP, describe), progress.recording_failure():
             yield
             progress.succeed(JobState.DONE)
 
@@ -66,7 +66,7 @@ class BackupJobs:
         """Report a command that makes backups within the ``with`` block, until it is stopped."""
         progress = JobProgress(self._first(JobState.IDLE, only_if_known=True))
         reporter = self._reporter(FIRST_GROUP, lambda: self._screened(progress.report()))
-        with reporter, progress.noting_failure():
+        with reporter, progress.recording_failure():
             yield progress
             progress.stop()
 
@@ -74,7 +74,7 @@ class BackupJobs:
     def archive(self, group: int) -> Iterator[JobProgress]:
         """Report the archive of a group's log, which runs within the ``with`` block."""
         progress = JobProgress(JobReport(JobKind.ARCHIVE, self.name, JobState.RUNNING))
-        with self._reporter(group, progress.report), progress.noting_failure():
+        with self._reporter(group, progress.report), progress.recording_failure():
             yield progress
             progress.stop()
 

@@ -89,7 +89,7 @@ def _queries(settings: Mapping[str, Any], access: OpenMode) -> QuerySettings:
 
 
 class DatabaseHolder(Protocol):
-    """A handle's connection pool, which keeps the database open while it lives."""
+    """A handle's connection pool. The database stays open as long as such a pool exists."""
 
     def is_in_use(self) -> bool:
         """Whether the program can still use the handle, and not only its old results."""

@@ -51,7 +51,7 @@ _CALLS_AFTER_DECLINE = 1_000
 
 
 class DirectResult(NamedTuple):
-    """The whole result of a read."""
+    """The complete result of a read that has bypassed Bolt and the server loop."""
 
     fields: tuple[str, ...]
     records: bytes  # encoded as Bolt messages, so that the values equal those of a read over Bolt

@@ -54,7 +54,7 @@ class ServedElsewhere(RayftError):
 
 
 class ConnectionOptions(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What one handle chooses for its own connections, and for those at its port."""
+    """The settings that one handle applies to its own connections, and to those at its port."""
 
     timeout_ms_max: int = 0  # replaces the server's limit on the time of a transaction, unless 0
     password: str = ""  # what clients at the port must log on with; empty for nothing
@@ -71,7 +71,7 @@ class ConnectionOptions(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
 
 
 class Announcement(msgspec.Struct, frozen=True):
-    """The contents of the file ``rayft.shared``."""
+    """The contents of the file ``rayft.shared``, by which other processes find the server."""
 
     # The file's inode, so that a copied directory does not point to the original's server.
     inode: int

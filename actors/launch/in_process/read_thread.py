@@ -14,7 +14,7 @@ _STOP_SECONDS_MAX = 10.0
 
 
 class ReadThread:
-    """Runs one task at a time for callers that wait. Thread-safe."""
+    """A worker thread that runs one task at a time while the caller waits. Thread-safe."""
 
     def __init__(self) -> None:
         self._tasks: SimpleQueue[Callable[[], None] | None] = SimpleQueue()

@@ -39,7 +39,7 @@ _STATE: Final = "RESTORE DATABASE DENIALS"
 
 @dataclass(frozen=True, slots=True)
 class FollowChoice:
-    """Which parts of the source a standby must get. False leaves a part out."""
+    """Selects what a standby copies from its source besides graphs. False omits an item."""
 
     users: bool | None = None  # True also allows to replace the standby's own users and roles
     branches: bool = True

@@ -24,7 +24,7 @@ CLOCK_SECONDS_MAX = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One thing that is wrong with a host."""
+    """One misconfiguration of a host that ``rayft check`` reports."""
 
     text: str
     fatal: bool = True  # a server must not be started there

@@ -39,7 +39,7 @@ _SAVED = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class LastStart:
-    """One call of ``rayft start``."""
+    """The recorded flags and environment of one call of ``rayft start``."""
 
     working_directory: str
     variables: dict[str, str]

@@ -167,7 +167,7 @@ def test_space_comes_back_but_not_that_of_a_renamed_backup(
     alone.back_up(graphs[2])
     assert folder.size() > 1.5 * alone.size()
     assert folder.prune() and holds(new, graphs[2])
-    assert folder.size() <= alone.size() / pruning.NEEDED_PART_MIN
+    assert folder.size() <= alone.size() / pruning.NEEDED_FRACTION_MIN
     assert (folder.path / "blocks" / "notes.txt").exists()
 
 
