@@ -10,7 +10,7 @@ import pytest
 from tests.system.cluster.running import Cluster, eventually, free_ports, new_place
 
 pytestmark = [
-    pytest.mark.extended(needs="a real cluster"),
+    pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.timeout(900),  # the servers start three times
 ]

@@ -2,7 +2,7 @@
 
 The newest line of each driver plays all of them. Older lines, and old versions of Bolt, play one in
 five here, each column other ones; ``make conformance`` has them play all.
-CI runs every driver, but only Python's plays more than one scenario in five. ``make slow`` adds the
+CI runs every driver, but only Python's plays more than one scenario in ten. ``make slow`` adds the
 other scenarios, line 5.28, and the JavaScript driver in a browser.
 """
 
@@ -20,6 +20,7 @@ pytestmark = [pytest.mark.extended(needs="a real cluster"), pytest.mark.cluster]
 
 ALL = [scenario for scenarios in SCENARIOS.values() for scenario in scenarios]
 PART = 5
+PART_IN_CI = 10
 # Each line of a driver takes its time to install.
 SLOW_LINE = "5.28"
 SLOW_DRIVER = "Chromium"  # in CI, tests/system/cluster/test_transport.py tries a browser
@@ -28,7 +29,7 @@ SLOW_DRIVER = "Chromium"  # in CI, tests/system/cluster/test_transport.py tries 
 def is_in_ci(column: Column, is_in_sample: bool) -> bool:
     if column.line == SLOW_LINE or column.driver == SLOW_DRIVER:
         return False
-    return is_in_sample or column.driver == "Python"
+    return is_in_sample or (column.driver == "Python" and column.newest)
 
 
 CELLS = [
@@ -36,7 +37,7 @@ CELLS = [
         column,
         scenario,
         id=f"{column.name}-{scenario.name}",
-        marks=[] if is_in_ci(column, (place + number) % PART == 0) else [pytest.mark.slow],
+        marks=[] if is_in_ci(column, (place + number) % PART_IN_CI == 0) else [pytest.mark.slow],
     )
     for number, column in enumerate(COLUMNS)
     for place, scenario in enumerate(ALL)

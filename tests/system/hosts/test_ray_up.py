@@ -130,9 +130,10 @@ def test_a_host_joins_and_replaces_a_dead_one_of_an_additional_group() -> None:
         assert said.splitlines()[-1] == "[[2]]"
 
 
-@pytest.mark.timeout(1500)  # twelve starts of a host
-def test_an_upgrade_a_power_cut_and_a_new_first_host() -> None:
-    with operated(hosts=4, released=True) as operator:
+@pytest.mark.timeout(1500)  # hosts start many times, each with Ray
+def test_an_upgrade_and_a_power_cut() -> None:
+    """``test_maintenance.py`` goes on to replace the hosts."""
+    with operated(hosts=3, released=True) as operator:
         rig = operator.rig
         cluster = operator.cluster
         with operator.step("from the last release"):
@@ -154,10 +155,6 @@ def test_an_upgrade_a_power_cut_and_a_new_first_host() -> None:
         assert [cluster.processes(host)["ray::ServerActo"] for host in rig.hosts[:2]] == before
         operator.client.check()
 
-        with operator.step("host 4 replaces host 1"):
-            operator.replace(rig[1], rig[4])
-            operator.reboot(rig[3])
-        assert len(operator.versions_of_tasks()) == 1
         assert "all is well" in cluster.run("memgraph_ha", "check")
         operator.client.stop()
         cluster.down()
