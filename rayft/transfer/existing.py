@@ -169,7 +169,7 @@ class Existing:
             kept = self._kept_keys[identity] = self._kept_by(identity, merged)
         ids = ids.copy()
         for row, text in zip(rows.tolist(), texts, strict=True):
-            own = self._listed.listings.get(ids.item(row), ())
+            own = self._listed.records.get(ids.item(row), ())
             if text in kept:
                 ids[row] = kept[text]
             elif any(kept_key(one, identity.properties) == text for one in own):
@@ -185,8 +185,8 @@ class Existing:
 
     def _kept_by(self, identity: NodeIdentity, nodes: IntArray) -> dict[str, int]:
         self._listed.read(nodes)
-        listings = {node: self._listed.listings[node] for node in nodes.tolist()}
-        return kept_keys(listings, identity.label, identity.properties)
+        records = {node: self._listed.records[node] for node in nodes.tolist()}
+        return kept_keys(records, identity.label, identity.properties)
 
     def _look_up(self, identity: NodeIdentity, wanted: Vector) -> IntArray:
         ids, start = np.empty(len(wanted), np.int64), 0
@@ -398,9 +398,9 @@ class Existing:
         own = set(stale[owners(self._database, stale, of_nodes=False).own].tolist())
         merged = distinct(joined_ids([*self._merged.values()]))
         self._listed.read(common(distinct(np.fromiter(nodes.values(), np.int64)), merged))
-        listings = self._listed.listings
+        records = self._listed.records
         for row, ids in found.stale.items():
-            is_alone = sum(one.part == part for one in listings.get(nodes[row], ())) < 2
+            is_alone = sum(one.part == part for one in records.get(nodes[row], ())) < 2
             found.stale[row] = [one for one in ids if one in own and is_alone]
 
 

@@ -199,8 +199,8 @@ def check_kept_keys(
         merged = SharedEntities(database, of_nodes=True)
         merged.read(np.array(found[0][0], np.int64))
         # Those rows are not the input's if another table has their key.
-        records = recorded_tables(database) if merged.listings else []
-        rows = [one for one in chain(*merged.listings.values()) if label in one.labels]
+        records = recorded_tables(database) if merged.provenance else []
+        rows = [one for one in chain(*merged.provenance.values()) if label in one.labels]
         other_keys = _keys_in_use(database, label, records)
         for one in rows:
             is_of_other = any(one.keys.keys() >= {*key} for key in other_keys)

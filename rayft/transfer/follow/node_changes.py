@@ -197,7 +197,7 @@ class NodeChanges:
         is_rekeyed = np.any([rows.differs[name][numbers] for name in key], axis=0)
         self._shared.add_rows(rows, numbers, key)
         nodes = set(rows.ids[numbers].tolist())
-        parts = ([one.part for one in self._shared.listings[node]] for node in nodes)
+        parts = ([one.part for one in self._shared.records[node]] for node in nodes)
         has_links = changes and changes.table.mapping.references
         is_unclear = has_links and any(some.count("") > 1 for some in parts)
         rekeyed = {*rows.ids[numbers][is_rekeyed].tolist()} - self._shared.keyed.keys()

@@ -167,7 +167,7 @@ class TableComparison:
             listed = without(others.ids[is_listed], kept)
             nodes.shared.release(changes, listed, labels, keys, nodes.columns[label])
         nodes.shared.finish(nodes.changes)
-        self._difference.shared_nodes = [*nodes.shared.listings]
+        self._difference.shared_nodes = [*nodes.shared.provenance]
         if len(set(chain(*numbers))) > 1:
             self._compare_labels({key: ids[joined_ids(rows)] for key, rows in numbers.items()})
         lost = self._difference.lost_labels
@@ -188,7 +188,7 @@ class TableComparison:
 
         gained = self._difference.gained_labels
         lost = self._difference.lost_labels
-        kept = without(having(bool), np.fromiter(self._nodes.shared.listings, np.int64))
+        kept = without(having(bool), np.fromiter(self._nodes.shared.provenance, np.int64))
         named = {one for labels in nodes for one in labels if (labels[0], one) not in self._implied}
         for label in dict.fromkeys(chain(*nodes)):
             wanted = having({label}.issubset)
@@ -271,7 +271,7 @@ class TableComparison:
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
 
     def _compare_foreign_keys(self, batch: Batch, nodes: IntArray, resolved: ResolvedKeys) -> None:
-        shared = self._nodes.shared.listings
+        shared = self._nodes.shared.provenance
         (writes,) = stored_foreign_keys(self._database, [(batch, nodes)], shared)
         self._write_foreign_keys(writes)
         if batch.key_values and batch.single:
@@ -329,7 +329,7 @@ class TableComparison:
         label = identity.label
         lost = {*shared.lost_labels.get(label, ())}
         merged = {
-            node: shared.listings[node]
+            node: shared.provenance[node]
             for node, (labels, keys) in shared.keyed.items()
             if label in labels and keys >= {*identity.properties} and node not in lost
         }
@@ -337,7 +337,7 @@ class TableComparison:
         outdated = [self._difference.deleted(of_nodes=True), np.array([*merged, *lost], np.int64)]
         if changes := self._nodes.changes.get(identity.label):
             outdated.append(changes.removed)
-        others = distinct(np.fromiter(shared.listings, np.int64))
+        others = distinct(np.fromiter(shared.provenance, np.int64))
         for rows in chain.from_iterable(one.rows for one in self._nodes.changes.values()):
             if identity.label in rows.names and rows.properties.keys() >= {*identity.properties}:
                 rows = rows.take(np.flatnonzero(~among(rows.ids, others)))

@@ -108,8 +108,8 @@ class Matcher:
             members = self.members(name)
             own, unnamed, shared = owners(self._database, members.ids, of_nodes=self._of_nodes)
             self.shared.read(ids := members.ids[shared])
-            listings = (self.shared.listings[entity] for entity in ids.tolist())
-            shared[shared] = [any(o.part == self._database.part for o in some) for some in listings]
+            records = (self.shared.provenance[entity] for entity in ids.tolist())
+            shared[shared] = [any(o.part == self._database.part for o in some) for some in records]
             unclaimed = members.subset(unnamed if self._database.part else ~own & ~shared)
             found = members.subset(own), members.subset(~own), shared[~own], unclaimed
             self._holdings[name] = Holdings(*found)

@@ -11,7 +11,7 @@ from rayft.graph.library.provenance import is_merged, taken_back
 from rayft.graph.storage.base.names import MERGED
 from rayft.graph.values.vector import IntArray, Vector
 from rayft.transfer.refresh.difference import RefreshChanges, RefreshRows
-from rayft.transfer.refresh.shared_entities import ListedRows, SharedEntities
+from rayft.transfer.refresh.shared_entities import RowProvenance, SharedEntities
 from rayft.transfer.refresh.stored import joined_ids
 
 
@@ -28,7 +28,7 @@ class SharedChanges(SharedEntities):
 
     def __init__(self, database: JobHandle, *, of_nodes: bool, answer: str = "") -> None:
         super().__init__(database, of_nodes=of_nodes, answer=answer)
-        self._rows: list[tuple[RefreshRows, IntArray, ListedRows]] = []
+        self._rows: list[tuple[RefreshRows, IntArray, RowProvenance]] = []
         self.lost_labels: dict[str, list[int]] = defaultdict(list)
         self._released: list[tuple[RefreshChanges, list[int]]] = []
         self._taken_back: dict[int, dict[str, Any]] = defaultdict(dict)
@@ -52,7 +52,7 @@ class SharedChanges(SharedEntities):
         part = self.database.part
         released = []
         for entity in ids.tolist():
-            rest = self.listings[entity]
+            rest = self.provenance[entity]
             if gone := self.drop(entity, labels[0], keys):
                 released.append(entity)
             if gone and rest:
@@ -65,15 +65,15 @@ class SharedChanges(SharedEntities):
                     kept = {label for one in rest for label in one.labels}
                     is_last = all(one.part != part for one in rest)
                     self.departures[entity] = Departure(lost, kept, is_last)
-        removed = np.array([entity for entity in released if not self.listings[entity]], np.int64)
+        removed = np.array([entity for entity in released if not self.provenance[entity]], np.int64)
         changes.stored_count += len(ids)
         changes.removed = joined_ids([changes.removed, removed])
         self._released.append((changes, released))
 
     def finish(self, changes: Mapping[str, RefreshChanges]) -> None:
-        """Keep rows from overwriting the values of others, and add the changed listings."""
+        """Keep rows from overwriting the values of others, and add the changed records."""
         for own, ids in self._released:
-            own.released += self._writes([entity for entity in ids if self.listings[entity]])
+            own.released += self._writes([entity for entity in ids if self.provenance[entity]])
         for rows, numbers, listed in self._rows:
             masks = self.writable(listed)
             for name, differs in rows.differs.items():
@@ -82,9 +82,9 @@ class SharedChanges(SharedEntities):
         self._rows.clear()
 
     def _writes(self, entities: Sequence[int]) -> Iterator[RefreshRows]:
-        """Yield the changes of these entities' listings, in groups with the same properties."""
+        """Yield the changes of these entities' records, in groups with the same properties."""
         groups: dict[tuple[str, ...], dict[int, Any]] = defaultdict(dict)
-        for entity, record in self.records(entities).items():
+        for entity, record in self.changed_values(entities).items():
             values = self._taken_back.pop(entity, {}) | record
             groups[tuple(values)][entity] = values
         for names, group in groups.items():

@@ -1,7 +1,7 @@
 """What a load does to entities that are not its part's alone (``graph/library/provenance.py``).
 
-Its rows first become listings, and a refresh drops its listings that have no row. Only then is it
-known which row gives each property. Nothing here writes.
+Each of its rows first gets a provenance record, and a refresh drops its records that have no row.
+Only then is it known which row gives each property. Nothing here writes.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -20,18 +20,18 @@ from rayft.transfer.entity_batches import Batch, Matching, key_text
 from rayft.transfer.refresh.stored import owners, read_rows, rows_of
 
 
-class ListedRows(NamedTuple):
-    """Rows of one label or type, with the entity and the listing of each."""
+class RowProvenance(NamedTuple):
+    """Rows of one label or type, with the entity and the record of each."""
 
     ids: IntArray
-    listings: list[Provenance]
+    provenance: list[Provenance]
     columns: list[str]  # without those of the key, which stay as they are
 
 
 class SharedEntities:
-    """The listings of nodes or of relationships, as a load changes them.
+    """The provenance of nodes or of relationships, as a load changes them.
 
-    With the ``answer`` "take", a listing without a part becomes this part's, instead of staying.
+    With the ``answer`` "take", a record without a part becomes this part's, instead of staying.
 
     A load that ``yields`` writes its values once, but leaves the precedence to named sources, whose
     next refresh replaces them. An import without a source does so, as that may be a mistake.
@@ -45,17 +45,17 @@ class SharedEntities:
         self._of_nodes = of_nodes
         self._parts = {database.part, ""} if answer == "take" else {database.part}
         self._stored: dict[int, dict[str, Any]] = {}
-        # The stored part and rows of the entities whose ``records`` have changed.
+        # The stored part and rows of the entities whose provenance has changed.
         self.assumed: dict[int, list[Any]] = {}
         self._with_rows: set[Provenance] = set()
-        self.listings: dict[int, list[Provenance]] = {}
+        self.provenance: dict[int, list[Provenance]] = {}
         # The labels of the rows of each merged node, and the names of their keys, before the load.
         self.keyed: dict[int, tuple[set[str], set[str]]] = {}
-        self.unclaimed = 0  # the rows that have joined a listing, where only one has a part
+        self.unclaimed = 0  # the rows that have joined a record, where only one has a part
         self.strays = 0  # the rows whose key their merged node has not kept
 
     def read(self, ids: IntArray) -> None:
-        """Read the listings of entities. Raises ``FileProblem``."""
+        """Read the records of entities. Raises ``FileProblem``."""
         ids = np.array([one for one in set(ids.tolist()) if one not in self._stored], np.int64)
         listed = read_rows(self.database, ids, (PART, ROWS), of_nodes=self._of_nodes)
         self._stored |= {entity: {PART: part, ROWS: rows} for entity, part, rows in listed}
@@ -66,7 +66,7 @@ class SharedEntities:
         try:
             for entity in ids.tolist():
                 stored = self._stored[entity].values()
-                own = self.listings[entity] = provenance_of(*stored, *names.get(entity, ((), ())))
+                own = self.provenance[entity] = provenance_of(*stored, *names.get(entity, ((), ())))
                 if keys := {name for one in own for name in one.keys}:
                     self.keyed[entity] = {name for one in own for name in one.labels}, keys
         except GraphError as error:
@@ -74,89 +74,89 @@ class SharedEntities:
 
     def add(
         self, ids: IntArray, names: Sequence[str], columns: Mapping[str, Vector], key: Sequence[str]
-    ) -> ListedRows:
-        """Give each row a listing. A new one comes before the others with its key, and so wins."""
+    ) -> RowProvenance:
+        """Give each row a record. A new one comes before the others with its key, and so wins."""
         self.read(ids)
         labels = names if self._of_nodes else ()
         cells = {name: column.to_list() for name, column in columns.items()}
-        found = ListedRows(ids, [], [name for name in columns if name not in key])
+        found = RowProvenance(ids, [], [name for name in columns if name not in key])
         for row, entity in enumerate(ids.tolist()):
             values = {name: column[row] for name, column in cells.items()}
             text = key_text([values[name] for name in key if name in values])
-            listings = self.listings[entity]
-            candidates = with_label(listings, names[0])
+            records = self.provenance[entity]
+            candidates = with_label(records, names[0])
             same = [one for one in candidates if not one.keys or kept_key(one, key) == text]
             self.strays += not same
-            listing = self._own(listings, same or candidates)
-            listing.labels = sorted({*listing.labels, *labels})
+            record = self._own(records, same or candidates)
+            record.labels = sorted({*record.labels, *labels})
             given = (name for name, value in values.items() if value is not None)
-            listing.gives = sorted({*listing.gives} - values.keys() | {*given})
-            listing.keep_keys(values, listing.keys.keys() & found.columns)
-            found.listings.append(listing)
-        self._with_rows.update(found.listings)
+            record.gives = sorted({*record.gives} - values.keys() | {*given})
+            record.keep_keys(values, record.keys.keys() & found.columns)
+            found.provenance.append(record)
+        self._with_rows.update(found.provenance)
         return found
 
-    def _own(self, listings: list[Provenance], same: Sequence[Provenance]) -> Provenance:
+    def _own(self, records: list[Provenance], same: Sequence[Provenance]) -> Provenance:
         own = [one for one in same if one.part in self._parts]
         if not own:
             self.unclaimed += any(bool(one.part) != bool(self.database.part) for one in same)
             own = [Provenance(keys=dict(same[0].keys))]
-            place = listings.index(same[-1]) + 1 if self._yields else listings.index(same[0])
-            listings.insert(place, own[0])
-        listings[:] = [one for one in listings if one not in own[1:] or one.keys != own[0].keys]
+            place = records.index(same[-1]) + 1 if self._yields else records.index(same[0])
+            records.insert(place, own[0])
+        records[:] = [one for one in records if one not in own[1:] or one.keys != own[0].keys]
         own[0].part = self.database.part
         return own[0]
 
     def drop(self, entity: int, name: str, keys: Collection[Sequence[str]]) -> list[Provenance]:
-        """Remove and return this part's listings without a row, of a table with one of ``keys``."""
-        listings = self.listings[entity]
+        """Remove and return this part's records without a row, of a table with one of ``keys``."""
+        records = self.provenance[entity]
         gone = [
             one
-            for one in with_label(listings, name)
+            for one in with_label(records, name)
             if one.part == self.database.part and one not in self._with_rows
             if not one.keys or any(kept_key(one, key) for key in keys)
         ]
-        listings[:] = [one for one in listings if one not in gone]
+        records[:] = [one for one in records if one not in gone]
         return gone
 
-    def writable(self, rows: ListedRows) -> dict[str, BoolArray]:
+    def writable(self, rows: RowProvenance) -> dict[str, BoolArray]:
         """For each column, a mask of the rows that may set or remove its property."""
         masks = {name: np.ones(len(rows.ids), np.bool_) for name in rows.columns}
-        for row, (entity, own) in enumerate(zip(rows.ids.tolist(), rows.listings, strict=True)):
+        for row, (entity, own) in enumerate(zip(rows.ids.tolist(), rows.provenance, strict=True)):
             open_names = set(masks)
-            for listing in self.listings[entity]:
-                if self._yields and listing.part and listing.keys == own.keys:
+            for record in self.provenance[entity]:
+                if self._yields and record.part and record.keys == own.keys:
                     continue
-                if listing is not own:
-                    for name in open_names.intersection(listing.gives):
+                if record is not own:
+                    for name in open_names.intersection(record.gives):
                         masks[name][row] = False
-                open_names.difference_update(listing.gives)
+                open_names.difference_update(record.gives)
         return masks
 
-    def records(self, ids: Collection[int]) -> dict[int, dict[str, Any]]:
+    def changed_values(self, ids: Collection[int]) -> dict[int, dict[str, Any]]:
         """Hand out, once, the new values of ``PART`` and ``ROWS`` where they have changed."""
-        found = {e: new for e in ids if (new := recorded(self.listings[e])) != self._stored[e]}
+        found = {e: new for e in ids if (new := recorded(self.provenance[e])) != self._stored[e]}
         self.assumed |= {entity: [entity, *self._stored[entity].values()] for entity in found}
         self._stored |= found
         return found
 
 
-def kept_key(listing: Provenance, key: Sequence[str]) -> str | None:
-    """A listing's value of a key, as an import compares it; None if it lacks a property."""
-    if len(key) == 1 and type(value := listing.keys.get(key[0])) in (int, str):
+def kept_key(record: Provenance, key: Sequence[str]) -> str | None:
+    """A record's value of a key, as an import compares it; None if it lacks a property."""
+    if len(key) == 1 and type(value := record.keys.get(key[0])) in (int, str):
         return str(value)
-    values = [*map(listing.key, key)]
+    values = [*map(record.key, key)]
     return None if None in values else key_text(values)
 
 
 def kept_keys(
-    listings: Mapping[int, Sequence[Provenance]], label: str, key: Sequence[str]
+    records: Mapping[int, Sequence[Provenance]], label: str, key: Sequence[str]
 ) -> dict[str, int]:
     """Map each value of a key that rows with a label have to the merged node that keeps it."""
     found: dict[str, int] = {}
-    for node, own in listings.items():
-        for listing in with_label(own, label):
-            if (text := kept_key(listing, key)) is not None:
+    for node, own in records.items():
+        for record in with_label(own, label):
+            if (text := kept_key(record, key)) is not None:
                 found[text] = node if found.get(text, node) == node else SEVERAL
     return found
 
@@ -180,7 +180,7 @@ def updates(
     for name, mask in masks.items():
         values = batch.properties[name]
         yield (ids, name, values) if mask.all() else (ids[mask], name, values.take(mask))
-    if records := shared.records(shared.listings):
+    if records := shared.changed_values(shared.provenance):
         for name in (PART, ROWS):
             values = Vector.from_values([one[name] for one in records.values()])
             yield np.fromiter(records, np.int64), name, values
