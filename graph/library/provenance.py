@@ -1,10 +1,10 @@
 """Which rows of its sources a node or relationship stands for, as its own properties record it.
 
-An entity with one row has only that row's part, in ``PART``, and nothing if the part has no name.
-An entity with several rows is *shared*: several parts list it, or it is a merge of nodes. ``ROWS``
-then has a ``Provenance`` for each row, in JSON. A property belongs to the first provenance record
-that gives it a value. If the rows have different keys, the provenance records keep them, and the
-label ``MERGED`` lets a load find such nodes without a scan.
+An entity with one row has only the name of that row's source, in ``PART``, or nothing if the source
+has no name. An entity with several rows is *shared*: several sources list it, or it is a merge of
+nodes. ``ROWS`` then has a ``Provenance`` for each row, in JSON. A property belongs to the first
+provenance record that gives it a value. If the rows have different keys, the provenance records
+keep them, and the label ``MERGED`` lets a load find such nodes without a scan.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -26,7 +26,7 @@ type KeptKey = int | str | tuple[bytes]
 class Provenance(msgspec.Struct, omit_defaults=True, eq=False, gc=False):
     """One row of a source. Names are sorted."""
 
-    part: str = ""
+    source: str = msgspec.field(default="", name="part")
     labels: list[str] = []
     keys: dict[str, KeptKey] = {}  # only of merged nodes
     gives: list[str] = []  # the properties for which the row has a value
@@ -47,7 +47,7 @@ _RECORDS: Final = msgspec.json.Decoder(list[Provenance])
 
 
 def provenance_of(
-    part: Any, rows: Any, labels: Iterable[str], names: Iterable[str]
+    source: Any, rows: Any, labels: Iterable[str], names: Iterable[str]
 ) -> list[Provenance]:
     """Read the values of ``PART`` and ``ROWS`` of an entity with these labels and property names.
 
@@ -58,11 +58,11 @@ def provenance_of(
     except (msgspec.DecodeError, TypeError) as error:
         cause = f"The property {ROWS} has a value that Rayft has not written: {error}."
         raise CypherArgumentError(ErrorText(cause, "Restore or remove it.")) from None
-    if found and part is None:
+    if found and source is None:
         return found
     own = sorted({*labels} - {MERGED})
     gives = sorted({*names} - {PART, ROWS})
-    return found + [Provenance(str(name), own, {}, gives) for name in _members(part) or [""]]
+    return found + [Provenance(str(name), own, {}, gives) for name in _members(source) or [""]]
 
 
 def provenance_at(root: GraphReads, node: int) -> list[Provenance]:
@@ -103,9 +103,9 @@ def is_merged(records: Sequence[Provenance]) -> bool:
 def recorded(records: Sequence[Provenance]) -> dict[str, str | None]:
     """The values of ``PART`` and ``ROWS`` for an entity with these provenance records."""
     if len(records) == 1:
-        return {PART: records[0].part or None, ROWS: None}
+        return {PART: records[0].source or None, ROWS: None}
     if not is_merged(records):
-        records = [Provenance(one.part, one.labels, {}, one.gives) for one in records]
+        records = [Provenance(one.source, one.labels, {}, one.gives) for one in records]
     return {PART: None, ROWS: msgspec.json.encode(records, order="deterministic").decode()}
 
 

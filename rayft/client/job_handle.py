@@ -36,7 +36,7 @@ class JobHandle:
     Statements without an idempotency key still run, so that an import can delete its records.
     """
 
-    part = ""  # the name of the source that the load writes (the option ``--part``)
+    source = ""  # the name that the user has given the source of a load, with ``--part``
 
     def __init__(self, db: BaseHandle, operation: str = "import") -> None:
         """Wrap a handle for a job.

@@ -130,11 +130,13 @@ class Batch:
         """Whether the rows find their entities by a key."""
         return self.match_by is not None and self.matching is not Matching.NEVER
 
-    def in_part(self, part: str) -> Batch:
-        """Give the rows the property by which new entities belong to a part, if it has a name."""
-        if not part:
+    def with_source(self, source: str) -> Batch:
+        """Give the rows the property by which new entities belong to a source, if it has a name."""
+        if not source:
             return self
-        return replace(self, properties=self.properties | {PART: Vector.constant(part, len(self))})
+        return replace(
+            self, properties=self.properties | {PART: Vector.constant(source, len(self))}
+        )
 
     def take(self, rows: npt.NDArray[Any]) -> Batch:
         """Return a batch of the rows that an index array or a Boolean mask selects."""

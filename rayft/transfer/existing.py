@@ -169,7 +169,7 @@ class Existing:
             kept = self._kept_keys[identity] = self._kept_by(identity, merged)
         ids = ids.copy()
         for row, text in zip(rows.tolist(), texts, strict=True):
-            own = self._listed.records.get(ids.item(row), ())
+            own = self._listed.provenance.get(ids.item(row), ())
             if text in kept:
                 ids[row] = kept[text]
             elif any(kept_key(one, identity.properties) == text for one in own):
@@ -185,7 +185,7 @@ class Existing:
 
     def _kept_by(self, identity: NodeIdentity, nodes: IntArray) -> dict[str, int]:
         self._listed.read(nodes)
-        records = {node: self._listed.records[node] for node in nodes.tolist()}
+        records = {node: self._listed.provenance[node] for node in nodes.tolist()}
         return kept_keys(records, identity.label, identity.properties)
 
     def _look_up(self, identity: NodeIdentity, wanted: Vector) -> IntArray:
@@ -328,9 +328,9 @@ class Existing:
         return found
 
     def _may_repeat(self, properties: Mapping[str, Any]) -> bool:
-        """Whether a row without a key may stand for an entity. Two named parts share none."""
-        part = self._database.part
-        return not part or properties.get(PART, part) == part
+        """Whether a row without a key may stand for an entity. Two named sources share none."""
+        source = self._database.source
+        return not source or properties.get(PART, source) == source
 
     def _relationships(
         self, batch: Batch, kind: str, last: int, rows: IntArray, found: ExistingMatches
@@ -382,7 +382,7 @@ class Existing:
             elif likes:
                 found.ids[row] = likes[0]
                 likes.append(likes.pop(0))  # a merge may have made two rows parallel
-                if batch.single and self._database.part:
+                if batch.single and self._database.source:
                     found.stale[row] = [one for one in at_node[pair[own]] if one not in likes]
             elif batch.single and pair[own] in at_node:
                 found.stale[row] = at_node.pop(pair[own])
@@ -392,15 +392,15 @@ class Existing:
             self._keep_others(nodes, found)
 
     def _keep_others(self, nodes: Mapping[int, int], found: ExistingMatches) -> None:
-        """Let a foreign key replace no relationship that another part or row may have given."""
-        part = self._database.part
+        """Let a foreign key replace no relationship that another source or row may have given."""
+        source = self._database.source
         stale = np.fromiter(chain(*found.stale.values()), np.int64)
         own = set(stale[owners(self._database, stale, of_nodes=False).own].tolist())
         merged = distinct(joined_ids([*self._merged.values()]))
         self._listed.read(common(distinct(np.fromiter(nodes.values(), np.int64)), merged))
-        records = self._listed.records
+        records = self._listed.provenance
         for row, ids in found.stale.items():
-            is_alone = sum(one.part == part for one in records.get(nodes[row], ())) < 2
+            is_alone = sum(one.source == source for one in records.get(nodes[row], ())) < 2
             found.stale[row] = [one for one in ids if one in own and is_alone]
 
 

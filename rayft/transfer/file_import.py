@@ -14,7 +14,7 @@ from rayft.transfer.files import Files, Location, find_files
 from rayft.transfer.import_options import ImportOptions
 from rayft.transfer.importer import ImportReport, check
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.loads import import_with, name_part
+from rayft.transfer.loads import import_with, name_source
 from rayft.transfer.mapping.description import describe
 from rayft.transfer.mapping.mapping_file import MappingFile, earlier_mapping
 from rayft.transfer.mapping.options import MappingOptions
@@ -108,7 +108,7 @@ class FileImport(ExitStack):
         target = self._target
         if options.dry_run:
             if target:
-                name_part(target, plan.options.part)
+                name_source(target, plan.options.part)
             for path in plan.files.scripts:
                 check_script(path, plan.options.encoding_of(path))
             report = check(KeyedRows(plan.fitted_to(target).sources), target)

@@ -386,7 +386,7 @@ class Importer:
         record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
         record.update(found=len(old), replaced=len(stale), merged=merged)
         shared = SharedEntities(
-            self._cluster, of_nodes=not batch.ends, yields=not self._cluster.part
+            self._cluster, of_nodes=not batch.ends, yields=not self._cluster.source
         )
         data = encode(_write_set(shared, work, new, old, stale, keeping), matrices=True)
         if len(data) > BATCH_BYTES and stop - start > 1:
@@ -523,7 +523,7 @@ def _write_set(
 ) -> WriteSet:
     batch = replace(work.batch, keys=())
     created = batch if len(new) == len(batch) else batch.take(new)
-    changes = created.in_part(shared.database.part).write_set()
+    changes = created.with_source(shared.database.source).write_set()
     if len(old) and batch.match_by is not None:
         ids, rows = work.matches.ids[old], batch.take(old)
         update = changes.set_relationship_property if batch.ends else changes.set_node_property

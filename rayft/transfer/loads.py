@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 # The most bytes of a load's files, and of its labels or types, in the metadata of its commits.
 _FILES_BYTES_MAX: Final = 140
 _NAMES_BYTES_MAX: Final = 80
-_PART_BYTES_MAX: Final = 80
+_SOURCE_BYTES_MAX: Final = 80
 _BEGUN: Final = "MATCH (p:RayftImport {import: $name}) WHERE p.token CONTAINS '@' RETURN p.token"
 
 
@@ -24,13 +24,13 @@ class ImportStopped(Exception):
     """An import stopped early. Its rows so far stay, and the same command resumes it."""
 
 
-def name_part(database: JobHandle, part: object) -> None:
-    """Name the part of the graph that a load fills. Raises ``FileProblem`` for a bad name."""
-    if not isinstance(part, str) or len(part.encode(errors="replace")) > _PART_BYTES_MAX:
+def name_source(database: JobHandle, source: object) -> None:
+    """Name the source whose rows a load has. Raises ``FileProblem`` for a bad name."""
+    if not isinstance(source, str) or len(source.encode(errors="replace")) > _SOURCE_BYTES_MAX:
         raise FileProblem(
-            f"a part is named by a text of up to {_PART_BYTES_MAX} bytes. Nothing was written."
+            f"a source is named by a text of up to {_SOURCE_BYTES_MAX} bytes. Nothing was written."
         )
-    database.part = part
+    database.source = source
 
 
 def begin_load(
@@ -46,7 +46,7 @@ def begin_load(
         "files": files.encode(errors="replace")[-_FILES_BYTES_MAX:].decode(errors="ignore"),
         "labels": _first_names([*labels, *(one.label for one in references if one.create)]),
         "types": _first_names([*(one.type for one in mappings), *(r.type for r in references)]),
-        "part": database.part or None,
+        "part": database.source or None,
     }
     interrupted = database.run(_BEGUN, {"name": name}) if name else []
     database.begin_job(load, interrupted[-1][0] if interrupted else "")

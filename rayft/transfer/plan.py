@@ -25,7 +25,7 @@ from rayft.transfer.existing import has_first_nodes
 from rayft.transfer.files import Files, name_of
 from rayft.transfer.importer import Importer, ImportReport, TooManyBadRows, check
 from rayft.transfer.keyed_rows import KeyedRows
-from rayft.transfer.loads import ImportStopped, begin_load, import_with, name_part
+from rayft.transfer.loads import ImportStopped, begin_load, import_with, name_source
 from rayft.transfer.mapping.mapped_table import MappedTable, has_null_ends
 from rayft.transfer.mapping.mapping_file import (
     MappingFile,
@@ -327,7 +327,7 @@ def carried_out(
             f"nothing was imported: choose either {option('append', True)} or "
             f"{option('skip-existing', True)}"
         )
-    name_part(cluster, plan.options.part)
+    name_source(cluster, plan.options.part)
     # Computed before the plan is adapted, so that the import can resume after the graph type has
     # changed.
     meaning = plan.meaning

@@ -130,8 +130,8 @@ class Overlaps:
             if skips_existing or not overlap.matched:
                 continue
             pattern = pattern_of(name, ends)
-            query = f"MATCH {pattern} WHERE coalesce(x.{PART}, '') = $part RETURN count(x)"
-            ((stored,),) = database.run(query, {"part": database.part})
+            query = f"MATCH {pattern} WHERE coalesce(x.{PART}, '') = $source RETURN count(x)"
+            ((stored,),) = database.run(query, {"source": database.source})
             entities = "relationships" if ends else "nodes"
             found = (
                 f"{overlap.matched:,} of {overlap.rows:,} equal one of the {stored:,} such "

@@ -128,7 +128,7 @@ def remember(database: JobHandle, tables: Sequence[MappedTable], *, takes: bool 
     """
     stored = _stored_tables(database)
     earlier = [*stored.values(), *_adopted_tables(database, [*stored.values()])]
-    loaded = [record_of(mapped, database.part) for mapped in tables]
+    loaded = [record_of(mapped, database.source) for mapped in tables]
     loaded = [table for table in loaded if table.labels or table.type]
     wanted = _listed(_after_load(earlier, loaded, takes=takes))
     changes = [SourceChange(*name) for name in stored if name not in wanted]
@@ -195,7 +195,7 @@ def forgotten_source_questions(
 
     The caller asks it only if rows of the load find entities of the graph.
     """
-    records = [] if database.part else [*_stored_tables(database).values()]
+    records = [] if database.source else [*_stored_tables(database).values()]
     sources: set[str] = set()
     for table in (record_of(mapped, "") for mapped in tables if records):
         owners = {record.source for record in records if table.resembles(record)}

@@ -184,9 +184,9 @@ def _keys_of(tables: Sequence[MappedTable]) -> dict[Key, MappedTable | None]:
 def check_kept_keys(
     database: JobHandle, tables: Sequence[MappedTable], *, is_whole: bool = False
 ) -> None:
-    """Raise ``FileProblem`` if the tables' keys cannot find a merged node's rows of this part.
+    """Raise ``FileProblem`` if the tables' keys cannot find a merged node's rows of this source.
 
-    Unless the tables are the whole of the part, only a node that has one of these keys counts.
+    Unless the tables are the whole of the source, only a node that has one of these keys counts.
     """
     keys = _keys_of(tables)
     for label in {label for label, _ in keys}:
@@ -204,11 +204,11 @@ def check_kept_keys(
         other_keys = _keys_in_use(database, label, records)
         for one in rows:
             is_of_other = any(one.keys.keys() >= {*key} for key in other_keys)
-            if one.part == database.part and not is_of_other:
+            if one.source == database.source and not is_of_other:
                 raise FileProblem(
                     f"a merged node has kept the key {', '.join(one.keys)}, which the input lacks. "
                     f"If that property was renamed, replace its name in {ROWS}, too. If the input "
-                    "is another source, name its part"
+                    "is another source, name that source"
                 )
 
 

@@ -41,7 +41,7 @@ from rayft.transfer.entity_batches import (
 )
 from rayft.transfer.existing import SEVERAL, Existing
 from rayft.transfer.id_table import NOWHERE
-from rayft.transfer.loads import ImportStopped, name_part
+from rayft.transfer.loads import ImportStopped, name_source
 from rayft.transfer.mapping.graph_types import with_graph_types
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference, TableMapping
@@ -501,7 +501,7 @@ def _database(db: Database, operation: str = "import", part: str = "") -> Iterat
     """Yield a ``JobHandle`` for the handle, and convert import errors to public ones."""
     try:
         database = JobHandle(db, operation)
-        name_part(database, part)
+        name_source(database, part)
         yield database
     except (FileProblem, ImportStopped) as error:
         raise FrameError(str(error)) from None

@@ -28,7 +28,7 @@ from rayft.transfer.refresh.hashes import cell_hashes
 from rayft.transfer.refresh.matching import as_stored
 from rayft.transfer.refresh.shared_changes import SharedChanges
 from rayft.transfer.refresh.stored import StoredEntities, ids_where, joined_ids, owners, read_each
-from rayft.transfer.refresh.writer import HAS_PARTS_LINKS
+from rayft.transfer.refresh.writer import HAS_SOURCE_LINKS
 from rayft.transfer.table_import import ImpliedNodes
 
 NodeKey = tuple[str, tuple[str, ...]]  # a label, and the properties by which rows refer to it
@@ -130,8 +130,8 @@ class NodeChanges:
         self.deleted -= self._kept
         gone = np.fromiter(self.deleted, np.int64)
         is_own = owners(self._database, gone, of_nodes=True).own.all()
-        if not is_own or len(ids_where(self._database, gone, HAS_PARTS_LINKS)):
-            raise RefreshNeeded("a deleted row's node is merged, or another part needs it")
+        if not is_own or len(ids_where(self._database, gone, HAS_SOURCE_LINKS)):
+            raise RefreshNeeded("a deleted row's node is merged, or another source needs it")
         return found
 
     def _old_nodes(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
@@ -197,9 +197,9 @@ class NodeChanges:
         is_rekeyed = np.any([rows.differs[name][numbers] for name in key], axis=0)
         self._shared.add_rows(rows, numbers, key)
         nodes = set(rows.ids[numbers].tolist())
-        parts = ([one.part for one in self._shared.records[node]] for node in nodes)
+        sources = ([one.source for one in self._shared.provenance[node]] for node in nodes)
         has_links = changes and changes.table.mapping.references
-        is_unclear = has_links and any(some.count("") > 1 for some in parts)
+        is_unclear = has_links and any(some.count("") > 1 for some in sources)
         rekeyed = {*rows.ids[numbers][is_rekeyed].tolist()} - self._shared.keyed.keys()
         if self._shared.strays or rekeyed or is_unclear or (changes and changes.omitted):
             raise RefreshNeeded(f"a row of a shared node :{rows.names[0]} has changed")

@@ -76,7 +76,7 @@ class RelationshipChanges:
         )
         ((ids, starts, ends, shared),) = self._database.run(query, {"values": list(values)})
         if shared and self._is_stream:
-            raise RefreshNeeded(f"a part shares a relationship :{link.type}")
+            raise RefreshNeeded(f"another source shares a relationship :{link.type}")
         found = dict(zip(ids, zip(starts, ends, strict=True), strict=True))
         self._ends |= found
         return found

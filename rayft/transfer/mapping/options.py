@@ -62,7 +62,7 @@ class MappingOptions:
     type_column: tuple[str, ...] = ()  # COLUMN with the type of each relationship
     leave_out: tuple[str, ...] = ()  # the name of an omission, or * for all
     convention: tuple[str, ...] = ()  # TABLE=VALUE, such as its header, encoding or order of dates
-    part: str = ""  # the part of the graph that the rows fill, such as a source or a day
+    part: str = ""  # the name of the rows' source, such as a system or a day
 
     @property
     def reading(self) -> TextConventions:

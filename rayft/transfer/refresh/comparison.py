@@ -43,7 +43,7 @@ from rayft.transfer.refresh.stored import StoredEntities, check_readable, joined
 from rayft.transfer.source_records import forgotten_source_questions
 from rayft.transfer.table_import import check_kept_keys, sources_of
 
-_OF_NAMED_PARTS = "named sources have loaded (if this input is one of those, name it)"
+_OF_NAMED_SOURCES = "named sources have loaded (if this input is one of those, name it)"
 
 
 class TableComparison:
@@ -87,7 +87,7 @@ class TableComparison:
                 self._other_tables.spare_nodes(label)
             departures = self._nodes.shared.departures
             self._other_tables.detach_departed(departures, self._relationships.settle())
-        whose = "no named source has loaded" if self._database.part else _OF_NAMED_PARTS
+        whose = "no named source has loaded" if self._database.source else _OF_NAMED_SOURCES
         for matcher in (self._nodes, self._relationships):
             if not matcher.is_answered:
                 for name, count in (+matcher.doubtful).items():
@@ -230,12 +230,12 @@ class TableComparison:
             kept = self._following.kept_relationships if self._following else stored.ids[:0]
             changes.removed = without(stored.ids[is_meant & ~stored.claimed], kept)
             is_between = self._are_between(others, is_listed, pairs)
-            takes = self._database.part and self._answer == "take"
+            takes = self._database.source and self._answer == "take"
             listed = without(others.ids[is_listed if takes else is_between], kept)
             columns = self._relationships.columns[name]
             self._relationships.shared.release(changes, listed, [name], (), columns)
             self._other_tables.spare_relationships(name, stored, pairs)
-            if self._database.part and self._answer != "leave":
+            if self._database.source and self._answer != "leave":
                 strays = without(stored.ids[~is_meant], self._difference.detached)
                 shared = others.ids[is_listed & ~is_between]
                 self._other_tables.remove_strays(name, stored, strays, shared)

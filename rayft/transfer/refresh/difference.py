@@ -195,7 +195,7 @@ class Difference:
     released_labels: dict[str, IntArray] = field(default_factory=dict)
     # The foreign keys that nodes keep as properties.
     foreign_keys: list[RefreshRows] = field(default_factory=list)
-    shared_nodes: Sequence[int] = ()  # those that were not the part's alone
+    shared_nodes: Sequence[int] = ()  # those that were not the source's alone
     keeps_nodes: bool = False  # whether a node missing from the input only loses its label
     # Relationships outside the scope of the input, which are deleted along with their nodes.
     detached: IntArray = field(default_factory=lambda: np.arange(0))

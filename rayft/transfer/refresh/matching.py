@@ -2,7 +2,7 @@
 
 First, each row claims a stored entity that is exactly equal to it, and only the rows without one
 stay in memory. After the last batch, those are paired with the unclaimed entities (``pairing.py``).
-That concerns only the entities of the refresh's own part. A row with a key also finds the others,
+That concerns only the entities of the refresh's own source. A row with a key also finds the others,
 and then shares them (``shared_changes.py``).
 """
 
@@ -56,10 +56,10 @@ class _MatchShape(NamedTuple):
 class Holdings(NamedTuple):
     """The entities of a label or type, by whose they are."""
 
-    own: StoredEntities  # those of the refresh's part alone
+    own: StoredEntities  # those of the refresh's source alone
     others: StoredEntities
-    is_listed: BoolArray  # which of the others that part lists, too
-    # Those that a row without a key may repeat, because the row or the entity has no part.
+    is_listed: BoolArray  # which of the others that source lists, too
+    # Those that a row without a key may repeat, because the row or the entity has no source.
     unclaimed: StoredEntities
 
 
@@ -87,7 +87,7 @@ class Matcher:
         self._existing = Existing(database, self.shared)
         # By label or type: the rows that find what the same source may have brought before.
         self.doubtful: Counter[str] = Counter()
-        self.is_answered = self._answer == "leave" or bool(self._answer and database.part)
+        self.is_answered = self._answer == "leave" or bool(self._answer and database.source)
         self._implied = implied
         self._adopts_nodes = options.keep_nodes
         self._database = database
@@ -109,8 +109,10 @@ class Matcher:
             own, unnamed, shared = owners(self._database, members.ids, of_nodes=self._of_nodes)
             self.shared.read(ids := members.ids[shared])
             records = (self.shared.provenance[entity] for entity in ids.tolist())
-            shared[shared] = [any(o.part == self._database.part for o in some) for some in records]
-            unclaimed = members.subset(unnamed if self._database.part else ~own & ~shared)
+            shared[shared] = [
+                any(o.source == self._database.source for o in some) for some in records
+            ]
+            unclaimed = members.subset(unnamed if self._database.source else ~own & ~shared)
             found = members.subset(own), members.subset(~own), shared[~own], unclaimed
             self._holdings[name] = Holdings(*found)
         return self._holdings[name]
@@ -168,7 +170,7 @@ class Matcher:
         self._count(batch, ids)
 
     def _share_nodes(self, batch: Batch, rows: RefreshRows) -> IntArray:
-        """Find the rows' nodes that are not their part's alone. Returns their ids, or -1."""
+        """Find the rows' nodes that are not their source's alone. Returns their ids, or -1."""
         (keys,) = batch.keys
         assert keys.identity is not None
         key = keys.identity.properties
@@ -197,12 +199,12 @@ class Matcher:
             self.doubtful[rows.names[0]] += self.shared.unclaimed - before
 
     def _may_be_renamed(self, name: str) -> bool:
-        """Whether the source may have another part's name: its own is new, or was forgotten."""
+        """Whether the input may have been loaded under another name: its own is new, or missing."""
         held = self.holdings(name)
-        return not (self._database.part and (len(held.own.ids) or held.is_listed.any()))
+        return not (self._database.source and (len(held.own.ids) or held.is_listed.any()))
 
     def _pair_with_others(self, rows: RefreshRows, shape: _MatchShape) -> None:
-        """Match the rows that their own part has no entity for."""
+        """Match the rows that their own source has no entity for."""
         held = self.holdings(shape.names[0])
         others = held.others
         added = rows.added
@@ -210,7 +212,7 @@ class Matcher:
             check_readable(self._database, shape.names[0], shape.columns, of_nodes=False)
             for is_wanted in (held.is_listed, ~held.is_listed)[: 1 + shape.is_keyed]:
                 others.claimed[self._pair(rows, shape, others, others.claimed | ~is_wanted)] = True
-        takes = self._answer == "take" and self._database.part
+        takes = self._answer == "take" and self._database.source
         asks = not self.is_answered and self._may_be_renamed(shape.names[0])
         if not shape.is_keyed and (takes or asks):
             some = rows.take(numbers := rows.added)
@@ -238,7 +240,7 @@ class Matcher:
             own = ids[joined_ids(self._places[name])]
             count = self.changes[name].stored_count if name in self.changes else 0
             # Without that, the input stands for only some of these entities.
-            is_whole = not self._database.part and 0 < count == len(self._stored[name].ids)
+            is_whole = not self._database.source and 0 < count == len(self._stored[name].ids)
             bounds = bounds_of(distinct(own[own < NEW]))
             if bounds or is_whole:
                 keys = tuple(self.columns[name])

@@ -46,7 +46,7 @@ class OtherTables:
 
     @cached_property
     def _inputs(self) -> list[RecordedTable]:
-        return [record_of(table, self._database.part) for table in self._tables]
+        return [record_of(table, self._database.source) for table in self._tables]
 
     @cached_property
     def _others(self) -> list[RecordedTable]:
@@ -120,7 +120,7 @@ class OtherTables:
         for place in np.flatnonzero(is_open & (owned.own | owned.unnamed)).tolist():
             node, relationship, kind, end = found[place]
             departure = departures[node]
-            source = self._database.part if owned.own[place] else ""
+            source = self._database.source if owned.own[place] else ""
             if source and departure.is_last_of_source:
                 certain.append(relationship)
                 continue
@@ -165,7 +165,7 @@ class OtherTables:
 
     def _other_ends(self, name: str, end: int) -> set[Key]:
         """The keys by which other tables of the source may find one end of a type."""
-        links = self._links(self._others, self._database.part)
+        links = self._links(self._others, self._database.source)
         keys = {link.ends[end] for link in links if link.type == name}
         adopted = (table.node_key for table in self._others if table.is_adopted)
         return {key for key in (*keys, *adopted) if key and key[0]}
@@ -180,7 +180,7 @@ class OtherTables:
         """
         if not (len(strays) or len(shared)):
             return
-        links = self._links(self._others, self._database.part)
+        links = self._links(self._others, self._database.source)
         for link in (link for link in links if link.type == name):
             rows = np.flatnonzero(np.isin(stored.ids, strays))
             for (label, _), ends in zip(link.ends, stored.ends, strict=True):
@@ -214,7 +214,7 @@ class OtherTables:
             is_alike = any(table.has_same_entities(other) for table in inputs)
             theirs = sorted({*other.properties} - given)
             ours = sorted(given - {*other.properties})
-            if is_alike and theirs and ours and other.source == self._database.part:
+            if is_alike and theirs and ours and other.source == self._database.source:
                 clauses = f"AND ({_has_any(theirs)}) AND NOT ({_has_any(ours)}) RETURN i"
                 rows = rows_of(self._database, ids, clauses, of_nodes=of_nodes)
                 text = f"of :{name} would be lost that have another table's column {theirs[0]}"

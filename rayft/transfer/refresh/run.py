@@ -18,7 +18,7 @@ from rayft.transfer.checked_writes import ATTEMPTS_MAX
 from rayft.transfer.declared_schema import fitted_to_graph_type
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.importer import OF_ROWS, SHOWN_MAX
-from rayft.transfer.loads import ImportStopped, begin_load, first_reason, name_part
+from rayft.transfer.loads import ImportStopped, begin_load, first_reason, name_source
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.plan import ImportPlan, goes_on
 from rayft.transfer.questions import Choice, OpenQuestions, Question
@@ -52,7 +52,7 @@ def refresh_plan(
                 f"{mapped.table.truncated[0]} seems to be cut off: its last row lacks cells and a "
                 f"line break. If the file is complete, end it with a line break. {NOT_DONE}"
             )
-    name_part(database, plan.options.part)
+    name_source(database, plan.options.part)
     goes_on(database, [])
     plan.use_zones_of(database)
     plan.refuse_renamed(database, plan.tables)

@@ -49,7 +49,7 @@ class SharedChanges(SharedEntities):
         columns: Collection[str],
     ) -> None:
         """Take the rows that are gone from entities. ``labels`` may also be one type."""
-        part = self.database.part
+        source = self.database.source
         released = []
         for entity in ids.tolist():
             rest = self.provenance[entity]
@@ -63,7 +63,7 @@ class SharedChanges(SharedEntities):
                     self.lost_labels[label].append(entity)
                 if labels[0] in lost:
                     kept = {label for one in rest for label in one.labels}
-                    is_last = all(one.part != part for one in rest)
+                    is_last = all(one.source != source for one in rest)
                     self.departures[entity] = Departure(lost, kept, is_last)
         removed = np.array([entity for entity in released if not self.provenance[entity]], np.int64)
         changes.stored_count += len(ids)

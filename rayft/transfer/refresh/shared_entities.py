@@ -1,4 +1,4 @@
-"""What a load does to entities that are not its part's alone (``graph/library/provenance.py``).
+"""What a load does to entities that are not its source's alone (``graph/library/provenance.py``).
 
 Each of its rows first gets a provenance record, and a refresh drops its records that have no row.
 Only then is it known which row gives each property. Nothing here writes.
@@ -31,7 +31,7 @@ class RowProvenance(NamedTuple):
 class SharedEntities:
     """The provenance of nodes or of relationships, as a load changes them.
 
-    With the ``answer`` "take", a record without a part becomes this part's, instead of staying.
+    With the ``answer`` "take", a record without a source becomes this source's, instead of staying.
 
     A load that ``yields`` writes its values once, but leaves the precedence to named sources, whose
     next refresh replaces them. An import without a source does so, as that may be a mistake.
@@ -43,22 +43,22 @@ class SharedEntities:
         self.database = database
         self._yields = yields
         self._of_nodes = of_nodes
-        self._parts = {database.part, ""} if answer == "take" else {database.part}
+        self._sources = {database.source, ""} if answer == "take" else {database.source}
         self._stored: dict[int, dict[str, Any]] = {}
-        # The stored part and rows of the entities whose provenance has changed.
+        # The stored source and rows of the entities whose provenance has changed.
         self.assumed: dict[int, list[Any]] = {}
         self._with_rows: set[Provenance] = set()
         self.provenance: dict[int, list[Provenance]] = {}
         # The labels of the rows of each merged node, and the names of their keys, before the load.
         self.keyed: dict[int, tuple[set[str], set[str]]] = {}
-        self.unclaimed = 0  # the rows that have joined a record, where only one has a part
+        self.unclaimed = 0  # the rows that have joined a record, where only one has a source
         self.strays = 0  # the rows whose key their merged node has not kept
 
     def read(self, ids: IntArray) -> None:
         """Read the records of entities. Raises ``FileProblem``."""
         ids = np.array([one for one in set(ids.tolist()) if one not in self._stored], np.int64)
         listed = read_rows(self.database, ids, (PART, ROWS), of_nodes=self._of_nodes)
-        self._stored |= {entity: {PART: part, ROWS: rows} for entity, part, rows in listed}
+        self._stored |= {entity: {PART: source, ROWS: rows} for entity, source, rows in listed}
         unlisted = [e for e in ids.tolist() if self._stored[e][PART] or not self._stored[e][ROWS]]
         query = f"RETURN i, {'labels(x)' if self._of_nodes else '[]'}, keys(x)"
         found = rows_of(self.database, np.array(unlisted), query, of_nodes=self._of_nodes)
@@ -97,23 +97,23 @@ class SharedEntities:
         return found
 
     def _own(self, records: list[Provenance], same: Sequence[Provenance]) -> Provenance:
-        own = [one for one in same if one.part in self._parts]
+        own = [one for one in same if one.source in self._sources]
         if not own:
-            self.unclaimed += any(bool(one.part) != bool(self.database.part) for one in same)
+            self.unclaimed += any(bool(one.source) != bool(self.database.source) for one in same)
             own = [Provenance(keys=dict(same[0].keys))]
             place = records.index(same[-1]) + 1 if self._yields else records.index(same[0])
             records.insert(place, own[0])
         records[:] = [one for one in records if one not in own[1:] or one.keys != own[0].keys]
-        own[0].part = self.database.part
+        own[0].source = self.database.source
         return own[0]
 
     def drop(self, entity: int, name: str, keys: Collection[Sequence[str]]) -> list[Provenance]:
-        """Remove and return this part's records without a row, of a table with one of ``keys``."""
+        """Remove and return this source's records that have one of ``keys``, but no row."""
         records = self.provenance[entity]
         gone = [
             one
             for one in with_label(records, name)
-            if one.part == self.database.part and one not in self._with_rows
+            if one.source == self.database.source and one not in self._with_rows
             if not one.keys or any(kept_key(one, key) for key in keys)
         ]
         records[:] = [one for one in records if one not in gone]
@@ -125,7 +125,7 @@ class SharedEntities:
         for row, (entity, own) in enumerate(zip(rows.ids.tolist(), rows.provenance, strict=True)):
             open_names = set(masks)
             for record in self.provenance[entity]:
-                if self._yields and record.part and record.keys == own.keys:
+                if self._yields and record.source and record.keys == own.keys:
                     continue
                 if record is not own:
                     for name in open_names.intersection(record.gives):

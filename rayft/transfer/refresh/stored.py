@@ -82,26 +82,26 @@ class StoredEntities:
 class Owners(NamedTuple):
     """Masks of some entities, by the rows that they stand for (``graph/library/provenance.py``)."""
 
-    own: BoolArray  # one row, of the load's part
-    unnamed: BoolArray  # one row, of a load without a part
+    own: BoolArray  # one row, of the load's source
+    unnamed: BoolArray  # one row, of a load without a source
     shared: BoolArray  # several rows
 
 
 def owners(database: JobHandle, ids: IntArray, *, of_nodes: bool) -> Owners:
     unnamed, is_own, shared = np.zeros((3, len(ids)), np.bool_)
     try:
-        for some, (parts, rows) in read_pages(database, ids, (PART, ROWS), of_nodes=of_nodes):
+        for some, (sources, rows) in read_pages(database, ids, (PART, ROWS), of_nodes=of_nodes):
             shared[some] = ~rows.null_mask()
-            unnamed[some] = parts.null_mask()
+            unnamed[some] = sources.null_mask()
             if not unnamed[some].all():
-                names = parts.to_list()
-                is_own[some] = [name == database.part for name in names]
+                names = sources.to_list()
+                is_own[some] = [name == database.source for name in names]
                 shared[some] |= np.array([type(name) is list for name in names])
     except QueryError as error:
-        if error.code != FORBIDDEN or database.part:  # an import may lack the right to this read
+        if error.code != FORBIDDEN or database.source:  # an import may lack the right to this read
             raise
         unnamed[:] = True
-    is_own |= unnamed & (not database.part)
+    is_own |= unnamed & (not database.source)
     return Owners(is_own & ~shared, unnamed & ~shared, shared)
 
 

@@ -25,7 +25,7 @@ class RefreshSummary:
     refused. ``notes`` says what was assumed about files. ``before`` and ``after`` are as in
     ``ImportSummary``.
 
-    ``kept`` counts the entities that have lost a row, but stay for other rows or parts. In the
+    ``kept`` counts the entities that have lost a row, but stay for other rows or sources. In the
     summary of a label or type, ``properties`` counts the changed values of each property, and
     ``retyped`` has the old and the new type of those whose type changes.
     """
@@ -64,7 +64,7 @@ class RefreshSummary:
 
     def _lines(self, head: str) -> list[str]:
         counts = f"{self.added:,} added, {self.changed:,} changed, {self.removed:,} removed"
-        kept = f", {self.kept:,} kept for other rows or parts" if self.kept else ""
+        kept = f", {self.kept:,} kept for other rows or sources" if self.kept else ""
         lines = [f"{head}{counts}, {self.unchanged:,} unchanged{kept}"]
         for name, count in self.properties.items():
             types = ", from {} to {}".format(*self.retyped[name]) if name in self.retyped else ""

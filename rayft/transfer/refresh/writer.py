@@ -41,9 +41,9 @@ from rayft.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 
 _MERGE: Final = f"CALL {MERGE_ROWS}($rows) YIELD first RETURN first"
 _EACH_NODE: Final = "UNWIND $ids AS i MATCH (x) WHERE id(x) = i"
-HAS_PARTS_LINKS: Final = f"EXISTS {{ (x)-[r]-() WHERE coalesce(r.{PART}, r.{ROWS}) IS NOT NULL }}"
-# Since the comparison, another client may have merged a node, or have loaded another part there.
-_IS_OWN: Final = f"x.{ROWS} IS NULL AND coalesce(x.{PART}, '') = $part AND NOT {HAS_PARTS_LINKS}"
+HAS_SOURCE_LINKS: Final = f"EXISTS {{ (x)-[r]-() WHERE coalesce(r.{PART}, r.{ROWS}) IS NOT NULL }}"
+# Since the comparison, another client may have merged a node, or have loaded another source there.
+_IS_OWN: Final = f"x.{ROWS} IS NULL AND coalesce(x.{PART}, '') = $source AND NOT {HAS_SOURCE_LINKS}"
 _DELETE_OWN: Final = f"{_EACH_NODE} AND {_IS_OWN} DETACH DELETE x"
 
 
@@ -127,7 +127,7 @@ class DifferenceWriter:
         nodes = self._difference.deleted(of_nodes=True)
         is_shared = np.isin(nodes, self._difference.shared_nodes)
         self._for_each(DELETE_NODES, nodes[is_shared])
-        self._for_each(_DELETE_OWN, nodes[~is_shared], part=self._database.part)
+        self._for_each(_DELETE_OWN, nodes[~is_shared], source=self._database.source)
         for label, ids in self._difference.lost_labels.items():
             self._remove_label(label, ids)
 
@@ -205,7 +205,7 @@ class DifferenceWriter:
         ends = [self.in_graph(ids[some]) for ids in rows.ends]
         properties = {name: vector.take(some) for name, vector in rows.properties.items()}
         batch = Batch("", some, [rows.names], np.zeros_like(some), properties, ends=ends)
-        return batch.in_part(self._database.part)
+        return batch.with_source(self._database.source)
 
     def in_graph(self, nodes: IntArray) -> IntArray:
         """Replace the provisional ids of new nodes with their ids in the graph."""

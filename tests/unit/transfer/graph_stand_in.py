@@ -44,7 +44,7 @@ class Crash(BaseException):
 class Graph:
     """Stands in for a ``JobHandle``, with the engine. It dies after call number ``crash``."""
 
-    part = ""
+    source = ""
 
     def __init__(self) -> None:
         self.root = Root.empty()

@@ -26,7 +26,7 @@ CALL rayft.refactor.mergeNodes(pair) YIELD node RETURN count(node)
 
 
 class Source(NamedTuple):
-    part: str
+    name: str
     label: str
     key: str
     column: str  # beside ``name``, which all have
@@ -51,7 +51,7 @@ class Days:
     def __init__(self, db: rayft.Database, seed: int) -> None:
         self.db = db
         self.random = Random(seed)
-        # A source without a part is merged only within its label.
+        # A source without a name is merged only within its label.
         self.has_unnamed = seed % 2 == 1
         self.sources = [*SOURCES]
         if self.has_unnamed:
@@ -95,7 +95,7 @@ class Days:
             node[:] = [row for row in node if row[0] != source or row[1] in rows]
         self.nodes = [node for node in self.nodes if node]
         db = self.db
-        how: dict[str, Any] = {"part": source.part, "max_removed": 1}
+        how: dict[str, Any] = {"part": source.name, "max_removed": 1}
         # Only an unnamed source can be taken for another one with the same key.
         if self.has_unnamed and source.label == "Person":
             how["unclaimed"] = "leave"
@@ -172,7 +172,7 @@ class Days:
             assert ("RayftMerged" in labels) == is_merged
             assert {*labels} - {"RayftMerged"} == {source.label for source, _ in node}
             assert (values.pop("rayftRows", None) is None) == (len(node) == 1)
-            assert values.pop("rayftPart", "") == (node[0][0].part if len(node) == 1 else "")
+            assert values.pop("rayftPart", "") == (node[0][0].name if len(node) == 1 else "")
             assert values == wanted, node
         id_of = {row: id for id, node in zip(ids, self.nodes, strict=True) for row in node}
         assert Counter(
@@ -180,7 +180,7 @@ class Days:
             for kind, a, b, values in links
             if kind == "KNOWS"
         ) == Counter(
-            (id_of[source, row["a"]], id_of[source, row["b"]], row["since"], source.part)
+            (id_of[source, row["a"]], id_of[source, row["b"]], row["since"], source.name)
             for source in self.sources
             for row in self.knows[source]
         )

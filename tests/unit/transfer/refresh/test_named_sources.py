@@ -1,4 +1,4 @@
-"""Sources that fill one graph: their parts, merges of their nodes, and whose facts are deleted."""
+"""Sources that fill one graph: their names, merges of their nodes, and whose facts are deleted."""
 
 from collections.abc import Iterator
 from datetime import date, datetime
@@ -61,14 +61,14 @@ def test_one_source_stores_nothing_new(db: rayft.Database) -> None:
     assert values(db, "MATCH (n) RETURN [labels(n), keys(n)]") == [[["Person"], ["id"]]] * 2
 
 
-def test_a_node_stays_while_a_part_lists_it(db: rayft.Database) -> None:
+def test_a_node_stays_while_a_source_lists_it(db: rayft.Database) -> None:
     db.import_nodes([{"id": 1, "x": 1}, {"id": 2, "x": 1}], "Person", key="id", part="a")
     db.import_nodes([{"id": 2, "x": 2, "y": 2}], "Person", key="id", part="b")
     assert refresh(db, [{"id": 1, "x": 1}, {"id": 2, "x": 1}], part="a").changed == 0
     assert refresh(db, people(7)).removed == 0
     summary = refresh(db, [{"id": 3, "x": 3, "y": 3}], part="b")
     assert str(summary).endswith(
-        "0 removed, 0 unchanged, 1 kept for other rows or parts\n  y: 1 changed"
+        "0 removed, 0 unchanged, 1 kept for other rows or sources\n  y: 1 changed"
     )
     assert values(db, "MATCH (n {id: 2}) RETURN properties(n)") == [
         {"id": 2, "x": 2, "rayftPart": "a"}
@@ -92,7 +92,7 @@ def test_days_have_their_own_equal_rows(db: rayft.Database) -> None:
 
 
 @pytest.mark.parametrize(("answer", "left", "payments"), [("take", [1], 1), ("leave", [1, 2], 2)])
-def test_a_new_part_asks_about_earlier_loads(
+def test_a_new_source_asks_about_earlier_loads(
     db: rayft.Database, answer: str, left: list[int], payments: int
 ) -> None:
     db.import_nodes(people(1, 2), "Person", key="id")
@@ -109,7 +109,7 @@ def test_a_new_part_asks_about_earlier_loads(
 
 
 @pytest.mark.parametrize("answer", ["", "take"])
-def test_a_refresh_that_forgets_its_part_asks(db: rayft.Database, answer: Any) -> None:
+def test_a_refresh_that_forgets_its_source_asks(db: rayft.Database, answer: Any) -> None:
     db.import_nodes(people(1, 2), "Person", key="id", part="a")
     db.import_relationships(PAYMENT, "PAID", part="a", **PAID)
     db.query("CREATE (n:Person {id: 3})-[:PAID]->(n)")
@@ -123,7 +123,7 @@ def test_a_refresh_that_forgets_its_part_asks(db: rayft.Database, answer: Any) -
     assert (refresh(db, [], part="a").kept, ids(db)) == (1, [1, 3])
 
 
-def test_a_part_asks_before_it_detaches_what_no_part_has_loaded(db: rayft.Database) -> None:
+def test_a_source_asks_before_it_detaches_what_no_source_has_loaded(db: rayft.Database) -> None:
     db.import_nodes(people(1, 2), "Person", key="id", part="a")
     db.import_relationships(PAYMENT, "PAID", **PAID)
     assert "with relationships of no" in str(refresh(db, people(1), part="a", dry_run=True))
@@ -134,7 +134,7 @@ def test_a_part_asks_before_it_detaches_what_no_part_has_loaded(db: rayft.Databa
 @pytest.mark.sampled(1)
 @pytest.mark.parametrize("procedure", ["apoc.refactor.mergeNodes", "rayft.refactor.mergeNodes"])
 @pytest.mark.parametrize("labels", [("Federal", "State"), ("Person", "Person")])
-def test_a_refresh_without_parts_asks_after_a_merge(
+def test_a_refresh_without_sources_asks_after_a_merge(
     db: rayft.Database, procedure: str, labels: tuple[str, str]
 ) -> None:
     db.import_nodes(people(1), "Seat", key="id")
@@ -255,7 +255,7 @@ def test_a_key_of_another_label_is_not_taken_for_a_row(db: rayft.Database) -> No
     assert values(db, "MATCH (n) RETURN [labels(n), properties(n)]") == [[["Person"], {"id": 2}]]
 
 
-def test_a_closed_schema_takes_parts_and_merges(db: rayft.Database) -> None:
+def test_a_closed_schema_takes_sources_and_merges(db: rayft.Database) -> None:
     db.query("ALTER CURRENT GRAPH TYPE SET {(p:Person => {id :: INTEGER IS KEY})}")
     db.query("ALTER DATABASE neo4j SET OPTION closedSchema true")
     refresh(db, people(1, 2), part="a")
@@ -475,7 +475,7 @@ def before_statement(monkeypatch: pytest.MonkeyPatch, word: str, other: Any) -> 
 
 
 @pytest.mark.parametrize("method", ["import_nodes", "refresh_nodes"])
-def test_parts_that_join_a_node_at_once_all_list_it(
+def test_sources_that_join_a_node_at_once_all_list_it(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch, method: str
 ) -> None:
     db.import_nodes(people(1), "Person", key="id", part="a")
