@@ -37,7 +37,7 @@ class CreatedIds:
         return within(ids, self._bounds)
 
     def check(self, rules: Collection[KeyRule], seen: IntArray) -> KeyCheck:
-        """Build the check of ``rules``. Neither these ids nor the ranges ``seen`` are rivals."""
+        """Build the check of ``rules``. These ids and the ranges ``seen`` are no duplicates."""
         bounds = _joined(np.append(self._bounds, seen))
         return KeyCheck(self._of_nodes, tuple(rules), tuple(bounds.tolist()))
 

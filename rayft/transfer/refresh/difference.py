@@ -213,7 +213,7 @@ class Difference:
     # What the writes of new entities must check, since other clients may create the same ones.
     node_rules: set[KeyRule] = field(default_factory=set)
     relationship_rules: set[KeyRule] = field(default_factory=set)
-    # The bounds of the ranges of ids that the comparison has seen, and so are no rivals.
+    # The ranges of ids that the comparison has seen, which are no conflicting duplicates.
     seen_nodes: IntArray = field(default_factory=lambda: np.arange(0))
     seen_relationships: IntArray = field(default_factory=lambda: np.arange(0))
     # ``KeyCheck.listed`` by id, for nodes (True) and for relationships.

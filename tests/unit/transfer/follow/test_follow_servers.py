@@ -133,7 +133,7 @@ def test_databases_of_the_same_name_on_two_servers_get_their_own_slots(
                 assert first.status().refreshes == 1 and second.status().slot != SLOT
         assert dump(db) == fresh_import(source.address) + fresh_import(other.address)
         assert second.status().slot in db.unfollow(other.address)
-        # Without a running rival, another server may be the same source after a move.
+        # Without a running subscriber, another server may be the same source after a move.
         monkeypatch.setattr(job, "_RECLAIM_SECONDS", 0)
         with pytest.raises(rayft.FrameError, match=r"nothing for \(:Customer\).* own slot="):
             db.follow(other.address)
