@@ -303,7 +303,7 @@ def _members(column: ImportColumn, cell: Any) -> list[Any]:
 
 
 class _RowConverter:
-    """Converts a block of a table to a batch, and sets aside rows that cannot be imported."""
+    """Converts a block of a table to a batch, and leaves out rows that cannot be imported."""
 
     def __init__(self, table: Table, mapping: TableMapping, block: TableBlock) -> None:
         self._file = table.addresses.get(block.file, block.file) or table.origin

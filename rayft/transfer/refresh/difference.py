@@ -174,7 +174,7 @@ class Following:
 
     has_filled: bool  # whether it has filled the graph from the same source
     former_keys: Mapping[str, FormerKey]  # of some tables, by their origin
-    # The entities of rows that are set aside. They stay, although the input lacks them.
+    # The entities of dead-lettered rows. They stay, although the input lacks them.
     kept_nodes: IntArray
     kept_relationships: IntArray
     bad_rows: list[Skipped] = field(default_factory=list)
