@@ -26,7 +26,7 @@ from rayft.graph.library.procedures.neo4j_4_schema import NEO4J_4_SCHEMA
 from rayft.graph.library.procedures.ranked_search import RANKED_CLAUSES, RANKED_PROCEDURES
 from rayft.graph.library.procedures.schema_procedures import SCHEMA_PROCEDURES
 from rayft.graph.library.procedures.schema_show import SHOW_COLUMNS, show_procedures
-from rayft.graph.library.procedures.source_procedures import SOURCE_PROCEDURES
+from rayft.graph.library.procedures.source_procedures import SOURCE_PROCEDURES, SOURCE_STATEMENTS
 from rayft.graph.library.procedures.tool_procedures import TOOL_PROCEDURES
 from rayft.graph.library.procedures.user_functions import with_user_functions
 from rayft.graph.library.procedures.vector_procedures import SEARCH_PROCEDURES, VECTOR_PROCEDURES
@@ -77,6 +77,7 @@ def procedure_library(
         **SEARCH_PROCEDURES,
         **RANKED_CLAUSES,
         **TRIGGER_PROCEDURES,
+        **SOURCE_STATEMENTS,
         "@dbms.components": components_25(callable_ones["dbms.components"]),
         **SUMMARIES.procedures,
         **HIDDEN.procedures,

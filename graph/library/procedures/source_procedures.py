@@ -93,6 +93,10 @@ SOURCE_PROCEDURES: Procedures = {
         writes=True,
         right=Right.SCHEMA,
     ),
+}
+
+# The procedures behind statements, which SHOW PROCEDURES does not list.
+SOURCE_STATEMENTS: Procedures = {
     DROP_SOURCE: Procedure(
         DROP_SOURCE,
         (("source", "any"), ("table", "any"), ("ifExists", "any")),
