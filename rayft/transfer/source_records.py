@@ -167,7 +167,8 @@ def _after_load(
             for place, old in enumerate(records)
             if old == table or (old in earlier and table.replaces(old, takes=takes))
         ]
-        is_adopted = any(records[place].is_adopted for place in places)
+        # The constraint of a SQL table has such a name even if this very load has created it.
+        is_adopted = not table.sql_table and any(records[place].is_adopted for place in places)
         for place in reversed(places):
             del records[place]
         place = places[0] if places else len(records)

@@ -1,6 +1,7 @@
 """Imports mapped tables into a database: first constraints for their keys, then rows."""
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import cache, partial
 from itertools import chain
 from typing import Final
 from uuid import uuid4
@@ -258,12 +259,12 @@ def constrain_keys(database: JobHandle, tables: Sequence[MappedTable]) -> None:
     _index_guessed_keys(database, tables)
     keys = _unconstrained_keys(database, tables)
     rules = read_constraints(database) if keys else []
-    has_records = bool(keys) and can_remember(database)
+    has_records = cache(partial(can_remember, database))
     existing = [key for key in _keys_to_constrain(tables) if key not in keys]
     for label, key in keys:
         table = _keys_of(tables)[label, key]
         source = table.table.source_table if table else ""
-        if not (source or has_records):  # a later load adopts a constraint with this name
+        if not (source or has_records()):  # a later load adopts a constraint with this name
             source = f"{FILE_TABLE}{', '.join(key)}"
         # A subscriber drops the constraint by this name when its SQL table gets another key. The
         # name is taken if the table had another key before.
