@@ -64,6 +64,11 @@ class SourceCatalog:
                 records[change.source, change.table] = change.record
         return SourceCatalog(records)
 
+    @property
+    def size_bytes(self) -> int:
+        """About how much memory the records take."""
+        return sum([2 * len(record.mapping) for record in self.records.values()])
+
     def encode(self) -> bytes:
         """Serialize the catalog. Equal catalogs give equal bytes."""
         names = sorted(self.records)

@@ -274,6 +274,15 @@ PARTS: Final = (
         holders=_trigger_holders,
         stuck=_stuck_triggers,
     ),
+    # The records of sources have names, but no values of rows.
+    StatePart(
+        name="sources",
+        fields=("sources",),
+        size_bytes=lambda state: state.root.sources.size_bytes,
+        is_pending_data=False,
+        holders=_none,
+        stuck=_none,
+    ),
     # TTL indexes are rewritten with the graph's schema. Expired data counts as ordinary data.
     StatePart(
         name="ttl",

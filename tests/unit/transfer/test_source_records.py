@@ -8,7 +8,13 @@ import pytest
 
 import rayft
 from rayft.actors.base import formats
-from rayft.graph.storage.sources import NOT_UPGRADED
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.sources import NOT_UPGRADED, SourceChange, TableRecord
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.triggers import Define, TriggerDefinition
+from rayft.graph.storage.write_set import WriteSet
+from tests.support.block_store import BlockStore
 
 pytestmark = pytest.mark.extended(needs="whole servers")
 
@@ -88,6 +94,16 @@ def test_a_revert_takes_back_the_record_of_a_load(db: rayft.Database) -> None:
     assert len(listed(db)) == 3
     db.query("REVERT DATABASE neo4j BETWEEN $a AND $b", a=load.before, b=load.after)
     assert [row[2] for row in listed(db)] == ["(:Kept {id})", "(:Later {id})"]
+
+
+def test_checkpoints_and_images_have_the_records() -> None:
+    root = Root.empty()
+    root.apply(WriteSet(triggers=(Define("audit", TriggerDefinition("RETURN 1")),)))
+    without_records = digest(root)
+    root.apply(WriteSet(sources=(SourceChange("crm", "people", TableRecord((), (), "{}")),)))
+    for copy in (BlockStore().reopened(root), read_snapshot(write_snapshot(root))):
+        assert copy.sources.records == root.sources.records
+        assert digest(copy) == digest(root) != without_records
 
 
 def test_records_survive_a_restart_and_a_backup(tmp_path: Path) -> None:

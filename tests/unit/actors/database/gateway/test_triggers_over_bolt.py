@@ -480,6 +480,20 @@ def test_a_standby_runs_no_trigger_until_it_takes_over(monkeypatch: pytest.Monke
         assert [row[0] for row in target.execute_query(AUDITED).records] == [1, 1, 2, 2, 3, 3]
 
 
+def test_a_standby_gets_the_records_of_sources(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(standby_cluster, "POLL_SECONDS", 0.0)
+    with Site(1) as first, Site(1) as second:
+        second.leader()
+        for names in (["copied"], ["copied", "followed"]):
+            record = ["crm", names[-1], [[], [], "{}"]]
+            first.driver_of().execute_query("CALL rayft.import.remember([$r])", r=record)
+            standby = StandbyCluster(first.handle_of(), "there", second.handle_of())
+            rounds = standby.run(replace=False, report=[].append)
+            next(one for one in rounds if not one.transactions)
+            listed = second.driver_of().execute_query("SHOW SOURCES").records
+            assert [row["table"] for row in listed] == names
+
+
 def worked_off(opened: rayft.Database) -> list[int]:
     """The audit records, as soon as there is no backlog. Each question takes a round trip."""
     while any(row["backlog"] for row in opened.run("SHOW TRIGGERS")):
