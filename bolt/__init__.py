@@ -1,1 +1,1 @@
-"""Bolt, without input or output: bytes in, events out; responses in, bytes out."""
+"""The Bolt protocol without I/O: it decodes bytes into requests, and encodes responses."""

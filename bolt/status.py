@@ -1,4 +1,4 @@
-"""Neo4j's status codes, by which a client learns what has happened.
+"""The Neo4j status codes with which Rayft reports errors, and which of them allow a retry.
 
 A driver decides by the code alone what it does next, so the choice of a code is a promise:
 

@@ -1,4 +1,7 @@
-"""Refuses servers that are older than the last release, for which the tools have no code."""
+"""Checks a server's release, so that tools refuse a server that is too old for them.
+
+The tools have no code for servers that are older than the previous release.
+"""
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.formats import OLDEST_PEER_RELEASE, is_before

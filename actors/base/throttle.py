@@ -1,4 +1,7 @@
-"""Throttles background work, which competes with queries for the interpreter."""
+"""Throttles background work, so that queries get most of the interpreter's time.
+
+Both run in one Python process, and compete for the global interpreter lock.
+"""
 
 from collections.abc import Callable
 

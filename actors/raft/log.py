@@ -41,7 +41,7 @@ _CONFIG = int(EntryKind.CONFIG)
 
 
 class Configuration(NamedTuple):
-    """A membership and the index from which on it is in force.
+    """A cluster membership, and the log index at which it takes effect.
 
     A snapshot's membership has the snapshot's last index, which is not before its CONFIG entry. The
     cluster's initial membership has the index 0, and is in no log.

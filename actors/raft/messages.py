@@ -298,7 +298,7 @@ class StepDown:
 
 @dataclass(frozen=True, slots=True)
 class Fitness:
-    """The server's decision on the members, which holds until the next one.
+    """Tells the core which members are healthy. It holds until the next such message.
 
     The core measures no health itself. A wrong decision may cost availability, but never safety.
     """
@@ -423,7 +423,7 @@ class PeerBusy:
 
 @dataclass(frozen=True, slots=True)
 class Stalled:
-    """This server could not take messages for the last ``lost_ms`` (``stalls.py``)."""
+    """The event that this server has handled no messages for ``lost_ms`` (``stalls.py``)."""
 
     lost_ms: int
 

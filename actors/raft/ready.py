@@ -34,7 +34,7 @@ class Role(IntEnum):
 
 
 class ProgressState(IntEnum):
-    """How a leader sends to one follower."""
+    """The mode in which a leader replicates its log to one follower."""
 
     # The last matching index is unknown, so one empty Append is sent at a time.
     PROBE = 0

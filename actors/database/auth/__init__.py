@@ -1,1 +1,1 @@
-"""Users: their passwords, their roles, and who is asking."""
+"""Authentication and authorization: users, passwords, roles and privileges."""

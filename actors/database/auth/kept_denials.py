@@ -41,7 +41,10 @@ _ON_DROPPED_MAX: Final = 1_000
 
 
 class _Succession(NamedTuple):
-    """Says that ``heir`` gets the denials on ``former``. Either may be a number or a free name."""
+    """Says that the denials on the database ``former`` also apply to ``heir``.
+
+    Each of the two is a database's number, or a name that no database has.
+    """
 
     former: int | str
     heir: int | str

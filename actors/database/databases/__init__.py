@@ -1,1 +1,4 @@
-"""The directory that lists a cluster's databases, and the rules for changing it. No graphs."""
+"""The directory that lists a cluster's databases, and the rules for changing it.
+
+This package holds only metadata, and no graph data.
+"""

@@ -34,7 +34,10 @@ def sampler_branch(token: bytes) -> str:
 
 
 class BranchReverts(Struct, frozen=True, array_like=True, gc=False):
-    """The reverts that wait in a branch. Its merge checks them against the commits since."""
+    """The log ranges that were reverted in a branch, and not yet merged into its parent.
+
+    The merge checks them for conflicts with the parent's later commits.
+    """
 
     ranges: tuple[tuple[str, str], ...]  # the bookmarks before and after each range
     checked: str  # the bookmark of the parent's state up to which they have been checked

@@ -18,7 +18,7 @@ class Timing(Struct, array_like=True, frozen=True):
 
 
 class Link(Struct, array_like=True, frozen=True):
-    """A server's round trips to one peer."""
+    """The round-trip times that a server has measured to one peer."""
 
     round_trip_ms: float  # the shortest of the last seconds
     best_ms: float  # the shortest since both servers started
@@ -48,7 +48,10 @@ class Choice(Struct, array_like=True, frozen=True, order=True):
 
 
 class Probe(Struct, array_like=True, frozen=True, tag=1):
-    """Asks a peer for its figures, and measures the round trip, or asks for a receipt."""
+    """A health probe, which asks a peer for its measurements and times the round trip.
+
+    A negative ``sent_ms`` asks the peer to confirm the receipt of a bulk message instead.
+    """
 
     sent_ms: float  # by the sender's clock; for a receipt, the negated number of a bulk message
     padding: bytes = b""

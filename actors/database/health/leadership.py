@@ -38,14 +38,14 @@ class Reason(StrEnum):
 
 
 class Move(NamedTuple):
-    """A transfer of the leadership."""
+    """A proposed leadership transfer: the server that should lead, and the reason."""
 
     server: int
     reason: Reason
 
 
 class Candidate(Struct, frozen=True):
-    """A voter that has a graph. The leader is one, too."""
+    """A voter that has a graph, and so could lead. The present leader is a candidate, too."""
 
     server: int
     is_current: bool = True  # it answers, and has received and applied the log
@@ -57,7 +57,7 @@ class Candidate(Struct, frozen=True):
 
 
 class Situation(Struct, frozen=True):
-    """What a leader knows when it asks whether another server should lead."""
+    """The inputs from which a leader decides whether to transfer its leadership."""
 
     leader: Candidate
     others: Sequence[Candidate]
@@ -151,10 +151,11 @@ def _is_much_less(
 
 
 class TransferBackoff:
-    """Decides when a move is made. One object lasts as long as its server's process.
+    """Limits how often a server transfers its leadership, by exponential backoff.
 
-    Each move that a server makes doubles its wait before the next one. So the leadership comes to
-    rest even if servers disagree, or if the load makes every leader slow.
+    Each transfer doubles the wait before the next one. So the leadership settles even if servers
+    disagree, or if the load makes every leader slow. One object lasts as long as its server's
+    process.
     """
 
     def __init__(self, thresholds: Thresholds = THRESHOLDS) -> None:

@@ -22,7 +22,7 @@ from rayft.actors.raft.quorum import majority
 
 
 class MemberState(Struct, frozen=True):
-    """A member of the newest configuration, and what is known of it."""
+    """A member of a group's newest configuration, with the reports on its host and log."""
 
     member: ConfiguredMember
     host: HostReport
@@ -58,7 +58,7 @@ class NewerData(NamedTuple):
 
 
 class Diagnosis(Struct, frozen=True):
-    """What the reports say about one Raft group of one cluster."""
+    """The state of one Raft group of one cluster, as derived from the hosts' reports."""
 
     group: int
     holders: tuple[HostReport, ...]  # the hosts that have data of any cluster, or have had

@@ -35,7 +35,7 @@ REPORTS = "this host serves nothing"
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """The coordination file as it is written, and the entry that ``--server_id`` names."""
+    """The contents of the coordination file, and this host's entry in it (``--server_id``)."""
 
     coordination: Coordination
     entry: Member

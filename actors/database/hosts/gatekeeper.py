@@ -31,7 +31,7 @@ class _Candidate:
 
 
 class Gatekeeper:
-    """Admits the processes of this one's cluster, and expels those that turn out foreign.
+    """Admits processes of the same cluster, and expels those found to belong to another.
 
     Args:
         ours: returns this process's name for the cluster of a group.

@@ -21,14 +21,17 @@ STATUS = "rayft status"
 
 
 class Command(Struct, frozen=True):
-    """A line for the shell of one host."""
+    """A shell command that the operator should run on one host."""
 
     host: str  # its name or IP address; empty for any host that reaches the cluster
     line: str
 
 
 class Step(Struct, frozen=True):
-    """What to do next. It has one command, unless servers must first be stopped or removed."""
+    """The operator's next step in repairing a cluster, with an explanation.
+
+    It has one command, unless servers must first be stopped or removed.
+    """
 
     explanation: str
     commands: tuple[Command, ...] = ()

@@ -17,7 +17,7 @@ _FOR_COPIES = "To make a separate cluster of a copy, add --copy."
 
 
 class RecoveryCheck(Struct, frozen=True):
-    """The result of ``check_recovery``."""
+    """Says whether a recovery may proceed, and whose data it would discard."""
 
     refusal: str = ""  # why the recovery must not go on; empty if it may
     is_copy: bool = False  # the directory's own server runs elsewhere

@@ -75,7 +75,7 @@ class LogReport(Struct, frozen=True, omit_defaults=True):
 
 
 class HostReport(Struct, frozen=True):
-    """The answer of a host, or the fact that it has given none."""
+    """A host's report on its state and data directories, or a record that it did not answer."""
 
     address: str  # its host:rpc_port
     state: State = State.STARTING
@@ -110,7 +110,7 @@ class HostReport(Struct, frozen=True):
 
 
 class Replica(NamedTuple):
-    """A log, and the host that has it."""
+    """One copy of a group's Raft log, together with the host that reported it."""
 
     host: HostReport
     log: LogReport

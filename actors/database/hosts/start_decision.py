@@ -38,7 +38,7 @@ _EMPTY_IT = (
 
 
 class Directory(Struct, frozen=True):
-    """A ``server_N`` below the durability directory, with that server's additional groups."""
+    """The facts about one data directory ``server_N``, and about its additional groups."""
 
     server_id: int
     path: str
@@ -67,7 +67,7 @@ class Directory(Struct, frozen=True):
 
 
 class Host(Struct, frozen=True):
-    """What a host knows by itself."""
+    """The facts that a starting host has from its own flags and disks, without asking peers."""
 
     listed: Coordination  # the coordination file
     entry: Member  # the entry that ``--server_id`` names
@@ -91,7 +91,10 @@ class Host(Struct, frozen=True):
 
 
 class Start(Struct, frozen=True):
-    """Start a server. Unless it ``bootstraps``, it takes no initiative before its log lists it."""
+    """The decision to start a server.
+
+    Unless the server ``bootstraps`` a new cluster, it stays passive until its log lists it.
+    """
 
     server_id: int
     bootstraps: bool = False
@@ -102,7 +105,7 @@ class Start(Struct, frozen=True):
 
 
 class AskLeader(Struct, frozen=True):
-    """Ask a leader for an id, and start with that."""
+    """The decision to ask the leader for a server id, and to start with that id."""
 
     leader: int
     members: dict[int, str]
@@ -110,13 +113,19 @@ class AskLeader(Struct, frozen=True):
 
 
 class Wait(Struct, frozen=True):
-    """Ask the peers again. ``reason`` is empty while the host only listens for calls."""
+    """The decision to wait, and then to ask the peers again.
+
+    ``reason`` is empty while the host only listens for calls.
+    """
 
     reason: str = ""
 
 
 class Refuse(Struct, frozen=True):
-    """Start no server, and only report. If the refusal ``is_lasting``, it is recorded."""
+    """The decision to start no server, and only to report the reason to other hosts.
+
+    If the refusal ``is_lasting``, it is recorded.
+    """
 
     reason: str
     state: State = State.OUTDATED

@@ -29,7 +29,7 @@ type PortChoice = Callable[[int], Iterable[int]]
 
 
 class Calls(NamedTuple):
-    """The pending questions to one endpoint."""
+    """The pending remote calls with which a survey asks one endpoint for its report."""
 
     vacant: Future[Any]
     status: Future[Any]

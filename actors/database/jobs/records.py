@@ -28,7 +28,7 @@ type Age = Callable[[int], float]
 
 
 class Job(Struct, frozen=True, omit_defaults=True):
-    """The record of one job. A stamp of 0 means never."""
+    """The cluster's record of one job, such as a scheduled backup. A timestamp of 0 means never."""
 
     id: str
     kind: JobKind

@@ -14,7 +14,7 @@ EVERY = -1
 
 
 class Address(NamedTuple):
-    """A process's address.
+    """Identifies a process of the cluster by a server id and a reader id.
 
     As ``server``, ``OWN`` means the sender's server. As ``reader``, it means the server process.
     """
@@ -27,6 +27,8 @@ HERE = Address(OWN, OWN)  # the process itself
 
 
 class _MessageBody(Struct, array_like=True, frozen=True):
+    """The base class of the messages that belong to one parallel read."""
+
     read: int  # a random number for one run of a statement
 
 
@@ -60,11 +62,15 @@ class Holding(_MessageBody, tag=2, frozen=True):
 
 
 class RunMorsel(_MessageBody, tag=3, frozen=True):
+    """Asks a helper process to run one morsel of a parallel read."""
+
     number: int
     task: bytes  # see ``graph/cypher/statements/remote_morsels.py``
 
 
 class MorselDone(_MessageBody, tag=4, frozen=True):
+    """A helper's answer to ``RunMorsel``, with the morsel's encoded result."""
+
     number: int
     outcome: bytes  # empty if the coordinator has to run the morsel itself
 

@@ -149,7 +149,7 @@ class LastSeenRecords(Struct, frozen=True):
 
 
 class History(Struct, frozen=True):
-    """What a leader has committed with a majority, for a member that does not follow it.
+    """A summary of a leader's committed log, sent to a member that does not follow it.
 
     ``terms`` has the first index and the term of the last runs of entries, the newest first.
     """

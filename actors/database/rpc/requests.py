@@ -111,6 +111,8 @@ class Begin(StateRequest, kw_only=True, tag=1):
 
 
 class _WithStatement(Request, kw_only=True, tag=-2):
+    """The base class of requests that carry a statement."""
+
     statement: Statement
 
     @property

@@ -18,7 +18,7 @@ RAY_FETCH_ROUND_TRIPS = 6
 
 
 class Traffic(IntEnum):
-    """The kind of a message to another server."""
+    """The class of a message to another server: small and urgent, or bulk data."""
 
     CONTROL = 0  # heartbeats, votes, confirmations of reads, acknowledgements
     BULK = 1  # log entries, snapshots, blocks, the morsels of parallel reads

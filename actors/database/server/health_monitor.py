@@ -58,7 +58,7 @@ ROUND_STRETCH = 1.01
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MonitorSettings:
-    """The operator's wishes about the leader, and the times that apply."""
+    """The operator's preferences for the leader, and the thresholds of health checks."""
 
     preferred: tuple[int | str, ...] = ()  # server ids and zones, the most preferred first
     usual_leader: int = 0  # the server that leads this group if all groups are balanced

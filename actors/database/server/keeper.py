@@ -25,9 +25,10 @@ from rayft.graph.values.temporal.values import date_time_of
 
 
 class ServerKeeper(Keeper):
-    """The ``Keeper`` of a server's ``snapshots``. ``fail`` ends the process.
+    """Reacts to missing or damaged blocks in a server's snapshots, as their ``Keeper``.
 
-    Until ``begin_repairs``, damage to a whole file refuses the directory.
+    Until ``begin_repairs`` is called, damage to a whole file makes the server refuse its directory.
+    ``fail`` ends the process.
     """
 
     may_lack_blocks = True

@@ -29,7 +29,7 @@ from rayft.actors.raft.round_trip import QuorumRoundTrip
 
 
 class ServerHost:
-    """The ``Host`` of a server's state machine.
+    """Gives a state machine access to its server, by implementing the ``Host`` interface.
 
     ``send_snapshot_piece`` sends a peer a piece of a snapshot.
     """

@@ -1,4 +1,4 @@
-"""The rows in which servers report running transactions to gateways, and the ids in them."""
+"""Defines the rows with which servers answer SHOW TRANSACTIONS, and the transaction ids in them."""
 
 ENDED = "Transaction terminated."
 NOT_FOUND = "Transaction not found."

@@ -50,7 +50,10 @@ class ReaderChannel(Protocol):
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class ReaderPlace(Server):
-    """A reader process, and this gateway's load on it. ``introduction`` describes its server."""
+    """A reader process as a gateway sees it: its channel, and the statements running on it.
+
+    ``introduction`` describes the server to which the reader belongs.
+    """
 
     id: int
     endpoints: tuple[str, ...]

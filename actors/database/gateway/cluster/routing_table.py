@@ -93,7 +93,7 @@ def routing_table(
 
 
 class _Offer(NamedTuple):
-    """The servers at which a client should read."""
+    """The servers that a routing table lists as readers for one client."""
 
     servers: list[int]
     zone: str = ""  # the zone of the client's policy that they are in

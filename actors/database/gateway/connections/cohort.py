@@ -23,7 +23,7 @@ COHORT_SECONDS = 0.002
 
 
 class Member(Protocol):
-    """A connection that has received bytes."""
+    """The interface of a connection that has received bytes, and waits to be served."""
 
     def advance(self) -> bool:
         """Run one phase, and return whether another follows. It must not raise."""
@@ -33,7 +33,10 @@ class Member(Protocol):
 
 
 class Cohort:
-    """The connections to serve next. It belongs to one event loop. ``clock`` times their work."""
+    """Collects the connections that have received bytes, and serves them as a batch.
+
+    It belongs to one event loop. ``clock`` times their work.
+    """
 
     def __init__(self, clock: Callable[[], float] = time.perf_counter) -> None:
         self._clock = clock

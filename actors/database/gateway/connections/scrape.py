@@ -34,7 +34,7 @@ class ServerReport(NamedTuple):
 
 
 class Scrape(Collector):
-    """The series of all counters and gauges, for one scrape."""
+    """Collects the values of all counters and gauges for one scrape by Prometheus."""
 
     def __init__(self) -> None:
         self._series: dict[Metric, dict[tuple[tuple[str, str], ...], float]] = {}

@@ -26,7 +26,7 @@ _QUICK_SECONDS_MAX = 0.25
 
 
 class ReadAhead:
-    """The pace of one result, and its surplus rows.
+    """Sizes the requests for one result's rows, and buffers rows that are fetched early.
 
     Without ``holds_rows``, only the size of the replies grows, and no row is read ahead. With it,
     each row must be a message of its own.
