@@ -92,7 +92,7 @@ class TableComparison:
             if not matcher.is_answered:
                 for name, count in (+matcher.doubtful).items():
                     self._difference.doubts.append(f"{count:,} rows for :{name} find what {whose}")
-                    self._difference.finds_named_sources = not self._database.part
+                    self._difference.finds_named_sources = not self._database.source
             self._difference.listed[matcher is self._nodes] = matcher.shared.assumed
             self._difference.confirmations += matcher.confirmations()
         if self._difference.finds_named_sources:
