@@ -13,6 +13,7 @@ import asyncio
 import json
 import os
 import re
+import secrets
 import shutil
 import signal
 import sys
@@ -301,6 +302,10 @@ class Hosts(Deployment):
         self._stack.push(place)
 
     def start(self) -> None:
+        # The hosts share a home, where commands that start together would each make a token.
+        token = self.place.path / "home" / ".ray" / "auth_token"
+        token.parent.mkdir(parents=True, exist_ok=True)
+        token.write_text(secrets.token_hex(32))
         for server in self.members:
             self.network.add(server)
         for server in self.members:
