@@ -562,7 +562,8 @@ def _rows_of_all_groups(db: Database) -> tuple[list[dict[str, Any]], list[str]]:
 
     If the cluster has several groups, each row also has the key ``group``.
     """
-    rows, problems = [], []
+    rows = []
+    problems = []
     for group in (groups := _groups_after_elections(db)):
         number = group["group"]
         if not group["leader"]:

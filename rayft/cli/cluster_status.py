@@ -427,7 +427,8 @@ def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
     if len(groups) == 1:
         return dict(groups)
     members = [s for one in groups.values() for s in one.servers if s.role not in _NO_MEMBERS]
-    hosts, needed = {s.id for s in members}, {s.id for s in members if not s.may_be_stopped}
+    hosts = {s.id for s in members}
+    needed = {s.id for s in members if not s.may_be_stopped}
     can_lose = min(one.can_lose for one in groups.values())
     return {
         number: replace(

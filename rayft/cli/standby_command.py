@@ -142,7 +142,8 @@ def follow(
 def _take_over(address: str, only: str) -> None:
     with connected(address) as target:
         taken = take_over(target, only)
-    followed, names = listed(sorted(set(taken.sources.values()))), listed(list(taken.sources))
+    followed = listed(sorted(set(taken.sources.values())))
+    names = listed(list(taken.sources))
     click.echo(f"{address} does not follow {followed} any more, and takes writes to {names}")
     if taken.left_out:
         click.echo(f"not followed, as chosen: {listed(taken.left_out)}")

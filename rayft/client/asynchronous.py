@@ -193,7 +193,8 @@ def _awaitable[T](running: Future[T]) -> asyncio.Future[T]:
     Those are greenlets in the event loop's own thread, so newer versions of asyncio see no need to
     wake the loop.
     """
-    loop, wrapped = asyncio.get_running_loop(), asyncio.wrap_future(running)
+    loop = asyncio.get_running_loop()
+    wrapped = asyncio.wrap_future(running)
 
     def wake(_: Future[T]) -> None:
         with suppress(RuntimeError):  # a real thread has no running loop

@@ -51,10 +51,12 @@ class ClusterAddress:
             raise ValueError(f"the scheme '{scheme}://' is unknown; use one of {known}")
         try:
             parts = urlsplit(f"//{rest}")
-            host, port = parts.hostname or "", DEFAULT_PORT if parts.port is None else parts.port
+            host = parts.hostname or ""
+            port = DEFAULT_PORT if parts.port is None else parts.port
             host.encode("idna")  # reject host names that a socket could not encode
         except ValueError:
-            host, port = "", 0
+            host = ""
+            port = 0
         if not port or not _HOST.fullmatch(host):
             raise ValueError(
                 f"'{text}' is not an address, such as neo4j://db1:7687, 10.0.0.4:7687 or "
@@ -100,7 +102,8 @@ def address_variable() -> str:
 
 def environment_login() -> tuple[str, str] | None:
     """Return the user name and password from the environment, if both are set."""
-    name, password = os.environ.get(USERNAME_VARIABLE), os.environ.get(PASSWORD_VARIABLE)
+    name = os.environ.get(USERNAME_VARIABLE)
+    password = os.environ.get(PASSWORD_VARIABLE)
     return (name, password) if name and password is not None else None
 
 

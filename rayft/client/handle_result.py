@@ -586,7 +586,8 @@ class Result:
                 self._unraised = error
             failure = f"error: {self._unraised}" if self._unraised else ""
             rows = [record.values() for record in islice(self._unread, FIRST_ROWS)]
-            unread, read = len(self._unread), self._taken - len(self._unread)
+            unread = len(self._unread)
+            read = self._taken - len(self._unread)
             is_counted = self._rows.is_exhausted and not failure
             if is_profile and not self._rows.done:
                 failure = "note: The plan follows the last row. Call consume() to see it."

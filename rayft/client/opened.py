@@ -149,7 +149,8 @@ class DirectoryPool(ConnectionPool):
     def read_directly(
         self, text: str, parameters: Mapping[str, Any], database: str | None, timeout_ms: int
     ) -> tuple[list[str], RowStream] | None:
-        server, connection = self.own_server(), self._greeted
+        server = self.own_server()
+        connection = self._greeted
         reads = None if server is None else server.direct_reads
         if reads is None or connection is None or self.closed or self._login:
             return None

@@ -30,7 +30,8 @@ def packed(parameters: Mapping[str, Any], dialect: Dialect) -> bytes:
         return pack(parameters)  # the usual case: no value needs conversion
     except EncodingError:
         pass
-    converted, name = {}, ""
+    converted = {}
+    name = ""
     try:
         for name, value in parameters.items():
             if type(name) is not str:

@@ -32,7 +32,8 @@ def run_script(runner: QueryRunner, script: str, parameters: Mapping[str, Any]) 
                     begun = statement.line
                 elif word and transaction is not None:
                     transaction._end(commit=word == "commit")
-                    transaction, begun = None, 0
+                    transaction = None
+                    begun = 0
                 else:
                     result = _query(transaction or runner, statement.text, parameters)
                     if statement is not last:

@@ -250,14 +250,16 @@ class SharedPool(DirectoryPool):
 
     def _connect(self, deadline: float, due_at: float = inf) -> BoltConnection:
         take_over_deadline = min(max(deadline, time.monotonic() + TAKE_OVER_SECONDS_MIN), due_at)
-        pause, reach_deadline = POLL_SECONDS_MIN, inf
+        pause = POLL_SECONDS_MIN
+        reach_deadline = inf
         while True:
             self._check_waiting(due_at)
             seconds = min(deadline - time.monotonic(), GREETING_SECONDS_MAX)
             try:
                 return self._take_idle() or self.greet(max(seconds, CONNECT_SECONDS_MAX), due_at)
             except ConnectionLost as reason:
-                is_far, now = isinstance(reason.__cause__, _OutOfReach), time.monotonic()
+                is_far = isinstance(reason.__cause__, _OutOfReach)
+                now = time.monotonic()
                 reach_deadline = min(reach_deadline, now + TAKE_OVER_SECONDS_MIN) if is_far else inf
                 # No other process can take over from a server that hangs.
                 hangs = isinstance(reason.__cause__, TimeoutError)

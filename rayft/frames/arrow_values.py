@@ -53,7 +53,8 @@ def array_values(array: Any, leaf_values: Callable[[Any], list[Any]] | None = No
     values = partial(array_values, leaf_values=leaf_values)
     if isinstance(array, arrow.ChunkedArray):
         return [value for chunk in array.chunks for value in values(chunk)]
-    types, kind = arrow.types, array.type
+    types = arrow.types
+    kind = array.type
     if types.is_dictionary(kind):
         return values(array.dictionary.take(array.indices))
     if types.is_map(kind):
@@ -63,7 +64,8 @@ def array_values(array: Any, leaf_values: Callable[[Any], list[Any]] | None = No
         maps = [dict(islice(entries, end - start)) for start, end in pairwise(bounds)]
         return [m if ok else None for m, ok in zip(maps, array.is_valid().to_pylist(), strict=True)]
     if types.is_list(kind) or types.is_large_list(kind) or types.is_fixed_size_list(kind):
-        members, lengths = values(array.flatten()), array.value_lengths().to_pylist()
+        members = values(array.flatten())
+        lengths = array.value_lengths().to_pylist()
         pairs = zip(lengths, accumulate(length or 0 for length in lengths), strict=True)
         return [None if length is None else members[end - length : end] for length, end in pairs]
     if types.is_struct(kind):
@@ -74,7 +76,8 @@ def array_values(array: Any, leaf_values: Callable[[Any], list[Any]] | None = No
 
 
 def _leaf_values(array: Any) -> list[Any]:
-    types, kind = arrow.types, array.type
+    types = arrow.types
+    kind = array.type
     if types.is_float16(kind):
         return array_values(array.cast(arrow.float64()))
     if types.is_decimal(kind):
@@ -86,7 +89,8 @@ def _leaf_values(array: Any) -> list[Any]:
 
 
 def _temporal_values(array: Any) -> list[Any]:
-    types, kind = arrow.types, array.type
+    types = arrow.types
+    kind = array.type
     if types.is_interval(kind):
         return _each(
             lambda one: driver.Duration(

@@ -81,7 +81,8 @@ class Frame(Struct, frozen=True):
             return cls._of_blocks(frame.iter_batches(batch_size=None, batch_format="pyarrow"))
         library = _library(frame, _FRAME_CLASSES)
         if library == "pandas":
-            columns, count = _pandas_columns(frame), len(frame)
+            columns = _pandas_columns(frame)
+            count = len(frame)
         elif library == "polars":
             frame = frame.collect() if hasattr(frame, "collect") else frame
             columns = [(one.name, partial(_polars_values, one)) for one in frame.get_columns()]
@@ -90,10 +91,12 @@ class Frame(Struct, frozen=True):
             table = frame.read_all() if hasattr(frame, "read_all") else frame
             table = table if library else arrow.table(table)
             readers = (partial(_arrow_values, column) for column in table.columns)
-            columns, count = list(zip(table.schema.names, readers, strict=True)), table.num_rows
+            columns = list(zip(table.schema.names, readers, strict=True))
+            count = table.num_rows
         elif isinstance(frame, list | tuple | Iterator):
             rows = [row if type(row) is dict else fields_as_map(row) for row in frame]
-            columns, count = _dictionary_columns(rows), len(rows)
+            columns = _dictionary_columns(rows)
+            count = len(rows)
         else:
             raise FrameError(
                 "a list of dictionaries, or a frame of pandas, polars or Arrow is needed, not "
@@ -210,8 +213,10 @@ def _block_values(
 ) -> Sequence[Any]:
     parts: list[Sequence[Any]] = []
     for number in range(bisect_right(starts, start) - 1, bisect_left(starts, stop, hi=len(frames))):
-        frame, offset = frames[number], starts[number]
-        first, last = max(start - offset, 0), min(stop - offset, frame.row_count)
+        frame = frames[number]
+        offset = starts[number]
+        first = max(start - offset, 0)
+        last = min(stop - offset, frame.row_count)
         read = frame.readers.get(name)
         parts.append(read(first, last) if read else [None] * (last - first))
     vectors = [part.vector for part in parts if isinstance(part, TypedCells)]

@@ -71,7 +71,8 @@ def numpy_columns(columns: ArrowColumns) -> dict[str, Array]:
     """Copy each column into a new NumPy array, without rounding any integer."""
     surveys = [ListSurvey() for _ in columns.types]
     survey_lists(columns, surveys)
-    table, found = columns.table(), {}
+    table = columns.table()
+    found = {}
     for number, (survey, kind) in enumerate(zip(surveys, columns.types, strict=True)):
         name = table.column_names[number]
         column = table[name]

@@ -96,7 +96,8 @@ def _of_other(value: Any) -> Any:
 
 def _of_numpy(value: Any) -> Any:
     """Convert a NumPy array to a list, and a NumPy scalar to a Python value."""
-    kind, fields = value.dtype.kind, value.dtype.names
+    kind = value.dtype.kind
+    fields = value.dtype.names
     if kind not in "mM" and not fields:
         return plain((value.astype("float64") if kind == "f" else value).tolist())
     if value.ndim:

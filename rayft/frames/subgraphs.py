@@ -96,8 +96,10 @@ class Subgraph:
             FrameError: a feature was not read, or is not numeric.
             MissingPackageError: ``torch`` or ``torch_geometric`` is not installed.
         """
-        torch, data = needed("torch"), needed("torch_geometric.data")
-        nodes, edges = self.node_ids, self.relationship_ids
+        torch = needed("torch")
+        data = needed("torch_geometric.data")
+        nodes = self.node_ids
+        edges = self.relationship_ids
         arrays = {"edge_index": self.edge_index, "n_id": nodes, "e_id": edges}
         if x:
             arrays["x"] = self.feature_matrix(*defaults_of(x))
@@ -188,7 +190,8 @@ def subgraph_of(
     edges = {one.id: one for one in entities if isinstance(one, Relationship)}
     nodes = {one.id: one for one in entities if isinstance(one, Node)}
     ends = id_array([(one.start, one.end) for one in edges.values()]).reshape(-1, 2).T
-    node_ids, edge_ids = distinct(np.append(id_array(list(nodes)), ends)), id_array(list(edges))
+    node_ids = distinct(np.append(id_array(list(nodes)), ends))
+    edge_ids = id_array(list(edges))
     return Subgraph(
         node_ids,
         edge_ids,
@@ -201,7 +204,8 @@ def subgraph_of(
 def _features_of(
     entities: Mapping[int, Node | Relationship], entity: str, ids: Array, features: Features
 ) -> dict[str, Array]:
-    found, rows = {}, [entities[i].properties if i in entities else {} for i in ids.tolist()]
+    found = {}
+    rows = [entities[i].properties if i in entities else {} for i in ids.tolist()]
     for name, default in defaults_of(features).items():
         is_present = np.array([name in row for row in rows], np.bool_)
         values = [row[name] for row in rows if name in row]

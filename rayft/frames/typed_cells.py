@@ -150,7 +150,8 @@ def _arrow_moments(array: Any) -> Vector | None:
     validity, data = array.buffers()
     rows = slice(array.offset, array.offset + len(array))
     counts = np.frombuffer(data, f"i{array.type.bit_width // 8}", rows.stop)[rows]
-    unit, zone = getattr(array.type, "unit", "D"), getattr(array.type, "tz", None)
+    unit = getattr(array.type, "unit", "D")
+    zone = getattr(array.type, "tz", None)
     return _of_moments(counts, unit, zone, _bits(validity, rows) if array.null_count else None)
 
 

@@ -214,7 +214,8 @@ def create_branch[B: "BranchMethods"](
     database, position = split_position(used)
     parent = _real_name(handle.use(database or None))
     branch = new_branch(f"{parent}@{name.lower()}")
-    branch._parent, branch._branch = parent, name
+    branch._parent = parent
+    branch._branch = name
     statement = f"CREATE {'OR REPLACE ' if replace else ''}BRANCH $branch FROM $parent"
     if position is not None:
         statement += " AS OF $position"
@@ -245,7 +246,9 @@ def open_branch[B: "BranchMethods"](
     database, _, name = name.rpartition("@")
     parent = _real_name(handle.use(database or (handle.name or "").partition("@")[0] or None))
     branch = new_branch(f"{parent}@{name.lower()}")
-    branch._parent, branch._branch, branch._is_own = parent, name, False
+    branch._parent = parent
+    branch._branch = name
+    branch._is_own = False
     expiries = dict(map(Record.values, branch._command(_EXPIRIES)))
     if name.lower() not in expiries:
         message = f"The database {parent} has no branch {name!r}; it may have expired."

@@ -38,7 +38,8 @@ class Follower:
     @classmethod
     def _made(cls, thread: FollowThread, threads: WorkerThreads) -> Follower:
         self = cls()
-        self._thread, self._threads = thread, threads
+        self._thread = thread
+        self._threads = threads
         return self
 
     def status(self) -> FollowStatus:

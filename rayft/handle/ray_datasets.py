@@ -272,7 +272,8 @@ class StatementDatasink(Datasink[WriteTally]):
 
     def write(self, blocks: Iterable[Any], ctx: Any) -> WriteTally:
         """Write one task's blocks, skipping the batches that an earlier attempt has committed."""
-        task, tally = int(ctx.task_idx), WriteTally()
+        task = int(ctx.task_idx)
+        tally = WriteTally()
         records = self._database.query(_DONE, write=self._name, task=task).all()
         done = records[0][0] if records else 0
         for number, rows in enumerate(self._batches(blocks, tally)):

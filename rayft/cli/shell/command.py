@@ -144,7 +144,8 @@ def _scripts(commands: Sequence[str], files: Sequence[Path]) -> Iterator[tuple[s
 
 def _run_script(session: ShellSession, name: str, lines: Iterable[str], fail_at_end: bool) -> int:
     """Run one script, print its errors with their lines, and return the exit status."""
-    status, begun = 0, 0
+    status = 0
+    begun = 0
     try:
         for statement in split_script(lines):
             if not session.in_transaction:

@@ -90,7 +90,8 @@ def suggestions(
         return len(branch["word"]), _branches(branch["word"], schema.branches)
     match = _WORD.search(text)
     assert match is not None, "it matches nothing, too"
-    before, word = (match["before"] or "").strip(), match["word"]
+    before = (match["before"] or "").strip()
+    word = match["word"]
     if match["call"]:
         return len(word), _beginning(word, schema.procedures)
     if before == "$":

@@ -328,7 +328,8 @@ def _assignment(text: str) -> tuple[str, str]:
         name, _, rest = text[1:].partition("`")
     else:
         end = next((i for i, c in enumerate(text) if not (c.isalnum() or c == "_")), len(text))
-        name, rest = text[:end], text[end:]
+        name = text[:end]
+        rest = text[end:]
     rest = rest.strip()
     value = rest.removeprefix("=>") if rest.startswith("=>") else rest.removeprefix(":")
     if not name or not value.strip():

@@ -87,7 +87,8 @@ class Selection:
 
     def subgraph(self, pages: Pages, batch_size: int | None = None) -> Subgraph:
         """Build a ``Subgraph`` from pages of ``subgraph`` or ``sample``. Raises ``FrameError``."""
-        nodes, edges = joined_ids(pages["nodes"]), joined_ids(pages["edges"])
+        nodes = joined_ids(pages["nodes"])
+        edges = joined_ids(pages["edges"])
         return Subgraph(
             nodes,
             edges,

@@ -23,7 +23,8 @@ def notebook_progress(total: int, unit: str = "rows") -> Iterator[Callable[..., 
         yield lambda count=1: None
         return
     output = CellOutput()
-    done, due = 0, time.monotonic() + FIRST_SECONDS
+    done = 0
+    due = time.monotonic() + FIRST_SECONDS
 
     def advance(count: int = 1) -> None:
         nonlocal done, due

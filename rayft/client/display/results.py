@@ -82,7 +82,8 @@ def result_html(result: Preview) -> str:
     table = table_html(result.fields, result.rows[:_TABLE_ROWS_MAX]) if result.has_table else ""
     counts = f"<p>{escape(result.counts)}</p>" if result.counts else ""
     if picture:
-        table, counts = f"<details><summary>Table: {result.counts}</summary>{table}</details>", ""
+        table = f"<details><summary>Table: {result.counts}</summary>{table}</details>"
+        counts = ""
     plan = plan_text(result.summary)
     parts = [
         *(note_html(line) for line in result.notes if not is_below_cell(line)),

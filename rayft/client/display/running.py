@@ -40,7 +40,8 @@ def running[T](work: Callable[[], T]) -> T:
 @contextmanager
 def indicator() -> Iterator[None]:
     """Show the elapsed time of a slow ``with`` block. Overlapping blocks share one indicator."""
-    ticker, block = _ticker, object()
+    ticker = _ticker
+    block = object()
     try:
         ticker.enter(block)
         yield

@@ -72,14 +72,16 @@ class NeighborLoader:
         return full + 1 if rest and not self.drop_last else full
 
     def __iter__(self) -> Iterator[Any]:
-        torch, count = needed("torch"), len(self.seed_ids)
+        torch = needed("torch")
+        count = len(self.seed_ids)
         rng = np.random.default_rng(int(torch.randint(2**62, ())))
         order = rng.permutation(count) if self.shuffle else np.arange(count)
         for number in range(len(self)):
             chosen = order[number * self.batch_size : (number + 1) * self.batch_size]
             sample = self.sample(self.seed_ids[chosen], seed=int(rng.integers(2**63)))
             data = self.to_data(sample)
-            data.node_id, data.relationship_id = data.n_id, data.e_id
+            data.node_id = data.n_id
+            data.relationship_id = data.e_id
             data.n_id = torch.from_numpy(_known_rows(self.nodes, sample.node_ids))
             data.input_id = torch.from_numpy(self.input_ids[chosen])
             if self.edges is None:

@@ -43,7 +43,9 @@ class SamplerMethods:
     @classmethod
     def _made(cls, database: Database, selection: Selection, branch: BranchMethods | None) -> Self:
         self = cls()
-        self.database, self._selection, self._branch = database, selection, branch
+        self.database = database
+        self._selection = selection
+        self._branch = branch
         self._is_frozen = branch is not None
         return self
 
@@ -95,7 +97,8 @@ class SamplerMethods:
         rng = np.random.default_rng(seed)
         ids = rng.permutation(id_array(nodes).ravel())
         for start in range(0, len(ids), batch_size):
-            some, own_seed = ids[start : start + batch_size], int(rng.integers(2**63))
+            some = ids[start : start + batch_size]
+            own_seed = int(rng.integers(2**63))
             yield self.sample(some, fan_outs, seed=own_seed, direction=direction)
 
     def loader(
@@ -134,7 +137,8 @@ class SamplerMethods:
             ValueError: ``input_nodes`` or ``batch_size`` is invalid.
         """
         _check_batch_size(batch_size)
-        node_ids, edges = self.node_ids(), None
+        node_ids = self.node_ids()
+        edges = None
         seed_ids, input_ids = seed_nodes(input_nodes, node_ids)
         if e_id:
             pages = self._read("subgraph", nodeFeatures=[], relationshipFeatures=[])

@@ -105,7 +105,8 @@ def shed_denials(exports: Iterable[ExportedDenials], query: Query) -> str:
     exposed: set[str] = set()
     for export in exports:
         is_source = _digest(database_name(query)) == export.database
-        present = {_digest(*one) for one in read_denials(query, *["HOME"] * is_source) or ()}
+        other_graphs = ["HOME"] if is_source else []
+        present = {_digest(*one) for one in read_denials(query, *other_graphs) or ()}
         lacking = {role for role, denial in export.denials if denial not in present}
         if (roles := role_names(query)) is not None:
             exposed |= {role for role in (*roles, ANY_USER) if _digest(role) in lacking}

@@ -66,7 +66,8 @@ class EntityCounts:
 
     def differences(self, other: EntityCounts) -> list[tuple[str, int, int]]:
         """Return (description, own count, other count) for each count that differs."""
-        own, others = self.by_name, other.by_name
+        own = self.by_name
+        others = other.by_name
         return [
             (_shown(key[0], filter(None, key[1:])), own[key], others[key])
             for key in sorted(own.keys() | others.keys())
@@ -191,7 +192,8 @@ class SourceGraph(ExitStack):
             size += len(row)
             if size >= _BLOCK_BYTES:
                 self._write_block(entity, block)
-                block, size = [], 0
+                block = []
+                size = 0
         self._write_block(entity, block)
 
     def _write_block(self, entity: str, rows: list[bytes]) -> None:

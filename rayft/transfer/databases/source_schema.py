@@ -76,7 +76,9 @@ def missing_schema(
     from rayft.graph.engine import Engine, QueryLimits, Transaction
     from rayft.graph.storage.store import IdAllocator, Root
 
-    engine, root, limits = Engine(), Root.empty(), QueryLimits(nested_properties=nested)
+    engine = Engine()
+    root = Root.empty()
+    limits = QueryLimits(nested_properties=nested)
 
     def create(statement: str) -> bool:
         """Run a statement, and return whether it changed the schema. Raises ``GraphError``."""

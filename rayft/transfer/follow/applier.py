@@ -177,7 +177,8 @@ class Applier:
     ) -> None:
         """Mark the entities of truncated tables as deleted, or raise ``RefreshNeeded``."""
         for mapped, members in self._tables:
-            mapping, oids = mapped.mapping, {member.oid for member in members}
+            mapping = mapped.mapping
+            oids = {member.oid for member in members}
             if truncated.isdisjoint(oids):
                 continue
             # The graph does not know which partition or table a node came from.

@@ -204,13 +204,15 @@ class DeadLetters:
         self._prepared_position = position
 
     def commit(self) -> None:
-        self._before, self._position = {}, self._prepared_position
+        self._before = {}
+        self._position = self._prepared_position
         self._stored = (self.row_count, *self.summary())
 
     def roll_back(self) -> None:
         for place, entries in self._before.items():
             self._set(place, entries)
-        self._before, self._prepared_position = {}, self._position
+        self._before = {}
+        self._prepared_position = self._position
 
     def reach(self, position: int, row_count: int) -> bool:
         """Keep or undo the last batch, according to the graph's stored position.

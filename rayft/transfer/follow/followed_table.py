@@ -59,7 +59,9 @@ class FollowedTable:
     """A mapped table, with those of its members that have the same columns and identity."""
 
     def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
-        self.mapped, self.mapping, self.members = mapped, mapped.mapping, members
+        self.mapped = mapped
+        self.mapping = mapped.mapping
+        self.members = members
         self._table = sql_table(mapped)
         member = members[0]
         self.identity = [name for name in member.identity if name in self._table.header]
@@ -98,7 +100,8 @@ class FollowedTable:
 
     def selected(self, found: Sequence[NetChange], rows: Sequence[Any]) -> list[SelectedChange]:
         """Pair the changes with the rows that ``select`` gave."""
-        old, new = iter(rows), iter(rows[sum(change.old is not None for change in found) :])
+        old = iter(rows)
+        new = iter(rows[sum(change.old is not None for change in found) :])
         return [
             SelectedChange(
                 None if change.old is None else next(old),
@@ -183,7 +186,8 @@ def mapping_problems(
     """Yield each table whose changes cannot be applied through its mapping, with a reason."""
     makers = Counter(link[:2] for mapped, _ in tables for link in mapped.mapping.links())
     for mapped, members in tables:
-        mapping, name = mapped.mapping, mapped.table.name
+        mapping = mapped.mapping
+        name = mapped.table.name
         links = list(mapping.links())
         is_labelled = (mapping.labels or mapping.ends) and all(all(one.labels) for one in links)
         if mapping.label_columns or mapping.type_column or not is_labelled:
@@ -207,7 +211,8 @@ def mapping_problems(
 
 def _finds_entity(mapped: MappedTable, member: Member) -> bool:
     """Whether the old values that the stream sends identify a row's node or relationship."""
-    mapping, identity = mapped.mapping, set(member.identity)
+    mapping = mapped.mapping
+    identity = set(member.identity)
     if member.has_full_identity:
         return True
     if not mapping.ends:

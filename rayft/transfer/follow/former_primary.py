@@ -49,7 +49,8 @@ class SlotSweeper:
         self._hosts = [replace(address, host=host, query=query) for host in hosts]
         self._slot = slot
         self._thread = threading.Thread()
-        self._swept_at, self._position = -math.inf, 0
+        self._swept_at = -math.inf
+        self._position = 0
 
     def step(self, position: int) -> None:
         """Begin a sweep if one is due. ``position`` is that of the slot on the primary."""

@@ -58,7 +58,8 @@ class Replay:
     def add(self, message: Message | None) -> None:
         """Process the next message. The message that ends the replay is not a part of it."""
         if isinstance(message, Begin):
-            self._begin, self._has_changes = message, False
+            self._begin = message
+            self._has_changes = False
             self.is_over = message.position >= self._position
         elif isinstance(message, RowChange | Truncate):
             self._has_changes = True

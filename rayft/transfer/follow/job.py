@@ -175,7 +175,8 @@ class FollowJob:
             if source.lock():
                 return
             if stored := stored_positions(graph).get(self._slot):
-                self._memory.refresh_reason, self._memory.has_slot = "", False
+                self._memory.refresh_reason = ""
+                self._memory.has_slot = False
                 self.progress.set_dead_letters(
                     stored.dead_letter_count, tuple(stored.dead_letter_names)
                 )
@@ -209,6 +210,7 @@ class FollowJob:
             )
         source.drop_slot()
         drop_publication(source.sql, self._slot)
-        self._may_rename, self._memory.has_slot = False, False
+        self._may_rename = False
+        self._memory.has_slot = False
         self._set_slot(second_slot_name(self._slot, self.address))
         self.progress.report(f"note: the graph also follows {other}, so this slot is {self._slot}")

@@ -26,7 +26,9 @@ class Lineage:
         source: str,
         replaced: Container[int],
     ) -> None:
-        self.earlier, self.catalog, self.source = earlier, catalog, source
+        self.earlier = earlier
+        self.catalog = catalog
+        self.source = source
         self._has_same_oids = earlier.source == source
         tables = [one for one in catalog if one.is_table]
         by_oid = {one.oid: one for one in tables if self._has_same_oids and one.oid not in replaced}
@@ -66,6 +68,7 @@ class Lineage:
 
     def columns(self, old: AppliedTable) -> dict[str, str]:
         """Map the names of a table's columns to those of their successors."""
-        relation, found = self.successor(old), self.same_columns(old)
+        relation = self.successor(old)
+        found = self.same_columns(old)
         free = set(relation.column_names if relation else ()).difference(found.values())
         return {one.name: one.name for one in old.columns if one.name in free} | found

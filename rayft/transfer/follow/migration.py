@@ -32,7 +32,8 @@ class Succession(NamedTuple):
 
     @property
     def keeps_kind(self) -> bool:
-        old, new = self.old, self.new
+        old = self.old
+        new = self.new
         return bool(old and new and ((old.labels and new.labels) or (old.type and new.type)))
 
 
@@ -76,11 +77,14 @@ def plan_migration(
         renamed = {old.name: new.name for old, new in types.items() if old.ends == ends}
         steps += (Step("rename", Scope(a, ends), new_name=b) for a, b in _in_order(renamed, _SPARE))
 
-    tables, notes, sharing = [], list[str](), Counter(new.scope for new in news)
+    tables = []
+    notes = list[str]()
+    sharing = Counter(new.scope for new in news)
     written = {pair for new in news for pair in _properties(new, with_fallbacks=False)}
     fallbacks = {pair for new in news for pair in _properties(new, with_fallbacks=True)}
     for one in successions:
-        old, new = one.old, one.new
+        old = one.old
+        new = one.new
         if old and new and one.keeps_kind:
             properties = [(a.property, b.property) for a, b in _surviving(one)]
             renamed = _one_to_one(properties) if sharing[new.scope] == 1 else {}
@@ -167,7 +171,8 @@ def _property_steps(
     required: Container[tuple[str, str]],
 ) -> tuple[list[Step], list[AppliedColumn]]:
     """Return the steps for a table's properties, and the columns that must stay for now."""
-    steps, left = [], []
+    steps = []
+    left = []
     renamed = {a: b for a, b in renamed.items() if (new.scope.name, a) not in required}
     for column in old.columns:
         scope = Scope(column.owner) if column.owner else new.scope
@@ -195,7 +200,8 @@ def _former_key(one: Succession, renamed: dict[str, str]) -> FormerKey | None:
 
     Returns None if the key is unchanged, or no such properties exist.
     """
-    old, new = one.old, one.new
+    old = one.old
+    new = one.new
     assert old and new
     steady = {
         a.property: b.property

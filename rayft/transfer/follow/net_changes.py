@@ -39,7 +39,8 @@ class NetChanges:
                 self.truncated.add(table)
             return
         table, old, new = change
-        identity, live = self._identities[table], self._live[table]
+        identity = self._identities[table]
+        live = self._live[table]
         equal_rows = None if old is None else live.get(tuple(map(old.get, identity)))
         if equal_rows:
             net = equal_rows.pop()

@@ -139,7 +139,8 @@ class NodeChanges:
         found = [np.full(len(changes.changes), NOWHERE, np.int64) for changes in tables]
         keyed = []
         for changes, ids in zip(tables, found, strict=True):
-            mapping, stored = changes.table.mapping, None
+            mapping = changes.table.mapping
+            stored = None
             for batch in checked(changes.old.nodes()):
                 numbers = changes.old_changes[batch.lines - 1]
                 if mapping.key_properties:
@@ -221,7 +222,8 @@ class NodeChanges:
 
     def find(self, columns: Sequence[Keys]) -> list[IntArray]:
         """Look nodes up by their keys, in the graph as it will be after the batch."""
-        found, others = [], []
+        found = []
+        others = []
         for keys in columns:
             written = self.new_keys(node_key(keys))
             found.append(np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64))

@@ -120,7 +120,8 @@ class OutdatedNames:
             if column_among(one.name, one.column_names, columns)
             or all(column_among(one.name, one.column_names, part) for part in parts)
         ]
-        found, was_known = [text] if fitting else [], False
+        found = [text] if fitting else []
+        was_known = False
         for old in self._lineage.earlier.tables:
             if (relation := self._lineage.successor(old)) not in fitting:
                 names = [self._in_flag(old, part) for part in parts]

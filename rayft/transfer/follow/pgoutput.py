@@ -84,7 +84,8 @@ class PgoutputDecoder:
         if data[:1] == b"k":
             position, _, wants_reply = _KEEPALIVE.unpack(data)
             return Keepalive(position, wants_reply)
-        kind, start = data[_DATA_HEADER.size : _DATA_HEADER.size + 1], _DATA_HEADER.size + 1
+        kind = data[_DATA_HEADER.size : _DATA_HEADER.size + 1]
+        start = _DATA_HEADER.size + 1
         if kind in (b"I", b"U", b"D"):
             return self._row_change(kind, data, start)
         if kind == b"B":
@@ -123,7 +124,9 @@ def _layout(data: bytes, start: int) -> TableLayout:
         start = data.index(0, start) + 1
     (count,) = _U16.unpack_from(data, start + 1)  # after the kind of replica identity
     start += 1 + _U16.size
-    columns, identity, types = [], [], []
+    columns = []
+    identity = []
+    types = []
     for _ in range(count):
         end = data.index(0, start + 1)
         columns.append(data[start + 1 : end].decode())

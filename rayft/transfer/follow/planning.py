@@ -127,9 +127,12 @@ class Planner:
         source: str,
         earlier: AppliedMapping | None,
     ) -> None:
-        self._request, self._graph, self._snapshot = request, graph, snapshot
+        self._request = request
+        self._graph = graph
+        self._snapshot = snapshot
         self._has_precedents = earlier is not None
-        earlier, catalog = earlier or AppliedMapping(), snapshot.catalog()
+        earlier = earlier or AppliedMapping()
+        catalog = snapshot.catalog()
         traced = catalog if earlier.source == source else []
         replaced = {*replaced_tables(snapshot.source.sql, earlier, traced)}
         self._lineage = Lineage(earlier, catalog, source, replaced)
@@ -156,7 +159,8 @@ class Planner:
 
         Raises ``FileProblem``, or ``Interrupted`` while the source has no followed table.
         """
-        files, snapshot = self._open(), self._snapshot
+        files = self._open()
+        snapshot = self._snapshot
         if files.paths or not all(isinstance(one.table, SqlTable) for one in files.tables):
             raise FileProblem(ONLY_POSTGRESQL)
         proposal = saved_proposal(files, self._saved) if self._saved else self._propose(files)
@@ -187,7 +191,8 @@ class Planner:
         return options if self._snapshot.is_strict else replace(options, leave_out=("*",))
 
     def _open(self) -> Files:
-        request, saved = self._request, self._saved
+        request = self._request
+        saved = self._saved
         if saved:
             saved.document.tables = self._outdated.entries(saved.document.tables)
             has_tables = bool(saved.document.tables)
@@ -268,7 +273,9 @@ class Planner:
         tables: list[tuple[MappedTable, Sequence[Member]]],
         records: list[AppliedTable],
     ) -> FollowPlan:
-        lineage, outdated, snapshot = self._lineage, self._outdated, self._snapshot
+        lineage = self._lineage
+        outdated = self._outdated
+        snapshot = self._snapshot
         relations = [sql_table(mapped).relation for mapped in plan.tables]
         records = [
             replace_fields(one, shape=self._shapes[r], aliases=outdated.column_aliases.get(r, {}))
@@ -308,7 +315,9 @@ class Planner:
         self, mapped: Sequence[MappedTable], records: Sequence[AppliedTable]
     ) -> tuple[list[Succession], list[AppliedTable]]:
         """Pair the earlier mappings with the new. Also returns those of unfit tables."""
-        lineage, found, frozen = self._lineage, [], []
+        lineage = self._lineage
+        found = []
+        frozen = []
         left = [old for old in lineage.earlier.tables if old.scope.name]
         replacements = {sql_table(one).relation for one in mapped}
         for one, new in zip(mapped, records, strict=True):

@@ -179,7 +179,9 @@ class FencedGraph(JobHandle):
     @contextmanager
     def writing(self, *, is_atomic: bool = True) -> Iterator[None]:
         """Put the writes of a block into one transaction, or into several if they are large."""
-        self._transaction, self._bytes, self._is_atomic = None, 0, is_atomic
+        self._transaction = None
+        self._bytes = 0
+        self._is_atomic = is_atomic
         self._token = self._committed_token
         with transient_failures(), self._stack:
             yield

@@ -83,7 +83,8 @@ def set_precedents(
         text.partition("=")[2] for text in (*options.reference, *options.start, *options.end)
     )
     fixed = names.declared | {target.partition(".")[0] for target in targets}
-    taken, is_chosen = frozenset(names.labels - written), set(chosen)
+    taken = frozenset(names.labels - written)
+    is_chosen = set(chosen)
     present = {one.qualified_name for one in chosen}
     for relation in lineage.catalog:
         old = next(iter(lineage.predecessors(relation)), None)
@@ -114,7 +115,8 @@ def _precedent(
                 relation.kept_columns.add(name)
             relation.former_types[name] = column.former_type
     by_label = {one.labels[0]: one for one in lineage.earlier.tables if one.labels}
-    foreign_keys, references = [], []
+    foreign_keys = []
+    references = []
     for one in (r for r in old.references if r.is_guessed and columns.keys() >= {*r.columns}):
         own = tuple(columns[name] for name in one.columns)
         if (target := by_label.get(one.label)) is None:
@@ -142,9 +144,11 @@ def with_declared_names(
     lineage: Lineage, tables: Sequence[tuple[SqlTable, TableMapping]], names: GraphNames
 ) -> list[tuple[SqlTable, TableMapping]]:
     """Let proposed mappings keep the properties and types that a graph type or privilege has."""
-    found, renamed = [], {}
+    found = []
+    renamed = {}
     for table, mapping in tables:
-        owner, columns = mapping.type or "".join(mapping.labels[:1]), dict(mapping.columns)
+        owner = mapping.type or "".join(mapping.labels[:1])
+        columns = dict(mapping.columns)
         for name, kept in _kept_properties(lineage, table, mapping, names).items():
             columns[name] = replace(mapping.column(name), name=kept)
             renamed[owner, name] = kept
@@ -224,7 +228,8 @@ def with_source_types(
     lineage: Lineage, table: SqlTable, saved: TableMapping, notes: list[str]
 ) -> TableMapping:
     """Let a file's column follow a new type of the source, unless its type was edited."""
-    columns, source_types = dict(saved.columns), _source_types(table)
+    columns = dict(saved.columns)
+    source_types = _source_types(table)
     for name, (kind, written_for) in _saved_types(lineage, table, saved).items():
         if written_for == source_types[name] or kind == NATIVE:
             continue
@@ -240,7 +245,8 @@ def with_source_types(
 
 def with_earlier_types(lineage: Lineage, table: SqlTable, mapping: TableMapping) -> TableMapping:
     """For a proposal without rows, restore the types of decimals, which the rows have decided."""
-    columns, source_types = dict(mapping.columns), _source_types(table)
+    columns = dict(mapping.columns)
+    source_types = _source_types(table)
     for name, old in _earlier_columns(lineage, table):
         is_decimal = old.source_type == source_types[name] and old.source_type in (DECIMAL, _WHOLE)
         if is_decimal and not mapping.column(name).declared:
@@ -268,7 +274,8 @@ def applied_table(
     """
     table = sql_table(mapped)
     mapping = mapped.mapping
-    relation, source_types = table.relation, _source_types(table)
+    relation = table.relation
+    source_types = _source_types(table)
     saved_types = _saved_types(lineage, table, saved) if saved else {}
     references = (*mapping.ends, *mapping.references)
     owners = {name: one.label for one in references for name in one.properties}

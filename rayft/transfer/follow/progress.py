@@ -34,7 +34,8 @@ class FollowProgress:
         self.has_begun = threading.Event()  # set once the job follows, waits, or has ended
 
     def status(self) -> FollowStatus:
-        status, since = self._status, self.behind_since
+        status = self._status
+        since = self.behind_since
         lag = 0.0 if since is None else time.monotonic() - since
         return replace(status, lag_seconds=max(status.lag_seconds, lag))
 

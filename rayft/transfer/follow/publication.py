@@ -105,7 +105,8 @@ def publish(connection: Any, publication: Publication, members: Sequence[Member]
     SQL that this user may not run.
     """
     alter = f'ALTER PUBLICATION "{publication.name}"'
-    entries, warnings = _entries(members), []
+    entries = _entries(members)
+    warnings = []
     tables = ", ".join(f"ONLY {member.name}" for member in entries)
     remedy = f"{alter} SET TABLE {tables}"
     if not publication.exists:

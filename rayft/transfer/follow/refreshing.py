@@ -76,8 +76,11 @@ class TableRefresh:
         *,
         has_filled: bool,
     ) -> None:
-        self._graph, self._applier, self._check = graph, applier, check
-        self._former_keys, self._has_filled = former_keys, has_filled
+        self._graph = graph
+        self._applier = applier
+        self._check = check
+        self._former_keys = former_keys
+        self._has_filled = has_filled
         self._tables = list(applier.screens)
         # The refused rows of each table, by its origin and their lines.
         self._refused: dict[str, dict[int, Refusal]] = defaultdict(dict)
@@ -141,7 +144,8 @@ class TableRefresh:
 
     def _entities_of_refused(self, mapped: MappedTable) -> Iterator[tuple[IntArray, IntArray]]:
         """Yield the nodes and relationships that the graph has for a table's refused rows."""
-        names, mapping = self._applier.screens[mapped].names, mapped.mapping
+        names = self._applier.screens[mapped].names
+        mapping = mapped.mapping
         refused = self._refused[mapped.table.origin]
         lines = [line for line, one in refused.items() if not (one.needs_refresh or one.is_written)]
         if not lines or names.is_whole_row:
@@ -182,7 +186,8 @@ class TableRefresh:
         return sum(map(len, self._refused.values())) > count
 
     def _write(self, difference: Difference, stored: Mapping[str, Any]) -> None:
-        graph, dead_letters = self._graph, self._applier.dead_letters
+        graph = self._graph
+        dead_letters = self._applier.dead_letters
         dead_letters.roll_back()
         self._record_dead_letters()
         with graph.writing(is_atomic=False):
@@ -197,7 +202,8 @@ class TableRefresh:
         dead_letters.ignore_free_values(graph)
 
     def _record_dead_letters(self) -> None:
-        dead_letters, following = self._applier.dead_letters, self._following
+        dead_letters = self._applier.dead_letters
+        following = self._following
         for mapped, screen in self._applier.screens.items():
             origin = mapped.table.origin
             lines = (row.origin.line for row in following.bad_rows if row.origin.file == origin)

@@ -135,7 +135,8 @@ class RelationshipChanges:
         self.deleted.update(*(ids for by_node in present.values() for ids in by_node.values()))
         for batch in batches:
             own = own_nodes[batch.lines - 1]
-            others, linked = own, own[:0]
+            others = own
+            linked = own[:0]
             if (keys := _referred_keys(batch)) is not None:
                 labels = changes.table.mapping.labels[0], node_key(keys)[0]
                 link = links[batch.names[0][0], labels[::-1] if batch.own_end else labels]
@@ -148,7 +149,8 @@ class RelationshipChanges:
             yield batch, own
 
     def _by_own_node(self, link: Link, nodes: list[int]) -> dict[int, list[int]]:
-        own_end, found = link.ends.index(None), defaultdict(list)
+        own_end = link.ends.index(None)
+        found = defaultdict(list)
         for relationship, ends in self.at_nodes(link, own_end, nodes).items():
             found[ends[own_end]].append(relationship)
         return dict(found)
@@ -280,7 +282,8 @@ def _old_batches(old: MappedTable, known: list[int]) -> Iterator[Batch]:
     if not known:
         mapping = replace(mapping, labels=(mapping.type,), type="", start=None, end=None)
         return MappedTable(old.table, mapping).nodes()
-    start, end = mapping.ends[known[0]], mapping.ends[known[-1]]
+    start = mapping.ends[known[0]]
+    end = mapping.ends[known[-1]]
     return MappedTable(old.table, replace(mapping, start=start, end=end)).relationships()
 
 

@@ -92,7 +92,8 @@ class Relinking:
 
     def _orphans(self, rows_max: int) -> Iterator[_Loose]:
         """Delete and yield the relationships whose rows refer to a key that is gone."""
-        nodes, relationships = self._nodes, self._relationships
+        nodes = self._nodes
+        relationships = self._relationships
         deleted = nodes.deleted_by_label() if self._links else {}
         for link, names in self._links.items():
             found = {}
@@ -142,7 +143,8 @@ class Relinking:
 
     def _look_up(self, link: Link, loose: Sequence[_Loose]) -> None:
         """Create the relationships whose ends exist, and make dead letters of the others."""
-        mapping, ends = self._links[link].mapped.mapping, []
+        mapping = self._links[link].mapped.mapping
+        ends = []
         for end, reference in enumerate(link.ends):
             if reference is None:
                 ends.append(np.array([one.place.row for one in loose], np.int64))

@@ -31,7 +31,8 @@ class _Reports:
         self.has_failed = False
 
     def describe(self) -> JobReport | None:
-        memory, status = self._memory, self._memory.progress.status()
+        memory = self._memory
+        status = self._memory.progress.status()
         is_importing = status.state == "refreshing" and status.lag_seconds >= PATIENCE_SECONDS
         if memory.has_slot or is_importing or status.state == "waiting":
             self._is_active = status.state != "waiting"

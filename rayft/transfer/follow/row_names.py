@@ -25,7 +25,8 @@ class RowNames:
     """
 
     def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
-        self.mapped, mapping = mapped, mapped.mapping
+        self.mapped = mapped
+        mapping = mapped.mapping
         ends = [name for end in mapping.ends for name in end.columns]
         self.has_key = bool(mapping.key_properties and not mapping.ends)
         own = {*ends, *mapping.own_columns(mapped.table.header)}
@@ -53,7 +54,8 @@ class RowNames:
 
     def of_relationship(self, keys: Sequence[str], properties: Mapping[str, Any]) -> RowName:
         """Name the row of a relationship, from the keys of its ends and its properties."""
-        mapping, values = self.mapped.mapping, dict[str, Any]()
+        mapping = self.mapped.mapping
+        values = dict[str, Any]()
         for end, key in zip(mapping.ends, keys, strict=True):
             values |= zip(end.columns, key.split(KEY_SEPARATOR, len(end.columns) - 1), strict=True)
         stored = (values.get(n, properties.get(mapping.column(n).name)) for n in self.columns)

@@ -49,7 +49,8 @@ class RowScreen:
     def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
         table = sql_table(mapped)
         mapping = mapped.mapping
-        self.names, self._mapping = RowNames(mapped, members), mapping
+        self.names = RowNames(mapped, members)
+        self._mapping = mapping
         references = (*mapping.ends, *mapping.references)
         used = {*mapping.key, *(name for one in references for name in one.columns)}
         self._used = {name for name in table.header if name in used or mapping.column(name).name}

@@ -71,10 +71,14 @@ class Session:
     def __init__(
         self, memory: JobContext, source: Replication, graph: FencedGraph, stored: StoredPosition
     ) -> None:
-        self._memory, self._progress = memory, memory.progress
-        self._source, self._graph, self._stored = source, graph, stored
+        self._memory = memory
+        self._progress = memory.progress
+        self._source = source
+        self._graph = graph
+        self._stored = stored
         self._applied = AppliedMapping.decode(stored.applied) if stored.applied else None
-        self._history, self._database = source.identify(), source.database_id()
+        self._history = source.identify()
+        self._database = source.database_id()
         earlier = History.parse(stored.history)
         self._is_same_source = earlier.source == self._history.source and (
             self._applied is None or self._applied.source == self._database
@@ -118,10 +122,13 @@ class Session:
     @contextmanager
     def _planned(self, mode: Reading) -> Iterator[tuple[FollowPlan, FollowedPlan, int]]:
         """Plan, and yield the slot's position too. The copied rows last until the block ends."""
-        memory, graph, stored = self._memory, self._graph, self._stored
+        memory = self._memory
+        graph = self._graph
+        stored = self._stored
         since = memory.copying_since
         gives_way = since is None or time.monotonic() < since + _GIVING_WAY_SECONDS_MAX
-        schema, is_strict = schema_version(graph), not stored.history
+        schema = schema_version(graph)
+        is_strict = not stored.history
         with SourceSnapshot(
             self._source,
             graph,
@@ -155,7 +162,8 @@ class Session:
         followed = self._memory.followed
         assert followed is not None
         if outline := self._outline(followed.digest):
-            followed.watch, followed.schema = outline.watch, outline.schema
+            followed.watch = outline.watch
+            followed.schema = outline.schema
             followed.applier.dead_letters.tables = outline.applier.dead_letters.tables
         return outline is not None
 
@@ -185,7 +193,8 @@ class Session:
 
     def _continued(self) -> ChangeStream | None:
         """Resume the stream at the graph's position. Returns None if a refresh is needed."""
-        memory, stored = self._memory, self._stored
+        memory = self._memory
+        stored = self._stored
         slot_position = self._source.slot_position()
         memory.has_slot = slot_position is not None
         memory.refresh_reason = memory.refresh_reason or self._gap(slot_position)
@@ -209,7 +218,9 @@ class Session:
 
     def _refreshed(self) -> ChangeStream:
         """Replace the slot, make the graph equal to its snapshot, and stream from there."""
-        memory, source, graph = self._memory, self._source, self._graph
+        memory = self._memory
+        source = self._source
+        graph = self._graph
         self._progress.enter("refreshing", memory.refresh_reason)
         with graph.writing():
             graph.store(position=0)
@@ -227,7 +238,9 @@ class Session:
                     drop_publication(source.sql, source.slot)
                     graph.forget()
             raise
-        memory.refresh_reason, memory.has_slot, memory.failed_readings = "", True, 0
+        memory.refresh_reason = ""
+        memory.has_slot = True
+        memory.failed_readings = 0
         memory.unreadable = UnreadableTables()
         self._progress.count_refresh()
         stream = self._stream(position)
@@ -236,12 +249,14 @@ class Session:
 
     def _refresh(self) -> int:
         """Copy the tables at a new slot's position, apply them, and return that position."""
-        memory, is_read = self._memory, False
+        memory = self._memory
+        is_read = False
         memory.copying_since = memory.copying_since or time.monotonic()
         version = self._catalog_version()
         try:
             with self._planned(Reading.NEW_SLOT) as (plan, followed, position):
-                is_read, memory.copying_since = True, None
+                is_read = True
+                memory.copying_since = None
                 self._source.release_snapshot()
                 self._apply(plan, followed, position)
                 return position
@@ -262,7 +277,9 @@ class Session:
 
     def _apply(self, plan: FollowPlan, followed: FollowedPlan, position: int) -> None:
         """Migrate the graph to a plan, write the difference, and store the position."""
-        graph, progress, tables = self._graph, self._progress, plan.plan.tables
+        graph = self._graph
+        progress = self._progress
+        tables = plan.plan.tables
         if not self._stored.history:
             for one in tables:
                 progress.report_once(describe(one, shows_values=progress.shows_values))
@@ -298,7 +315,8 @@ class Session:
         fields = {"position": position, "last_commit": commit_mark(position), **self._identity()}
         fields |= {"digest": plan.digest, "owns": owned, "applied": applied.encode()}
         summary = refresh.write(difference, options, fields)
-        self._applied, self._memory.followed = applied, followed
+        self._applied = applied
+        self._memory.followed = followed
         self._stored = replace(self._stored, history=str(self._history))
         if not is_constrained:
             self._constrain(plan, is_final=False)

@@ -114,7 +114,8 @@ class LogMarker:
 
     def __init__(self, address: SourceAddress, slot: str) -> None:
         """Write a message to the source's log, and note its position. Raises ``FileProblem``."""
-        self._address, self._slot = primary_of(address), slot
+        self._address = primary_of(address)
+        self._slot = slot
         self._connection: Any = None
         try:
             query = "SELECT pg_logical_emit_message(true, 'rayft', '')::text"
@@ -167,7 +168,8 @@ def wait_for_position(
     deadline = time.monotonic() + timeout
     while True:
         try:
-            was_confirmed, stored = is_confirmed(), _position_of(graph, slot)
+            was_confirmed = is_confirmed()
+            stored = _position_of(graph, slot)
             if stored is None:
                 state = "it follows no such slot"
             elif was_confirmed and stored.position >= position:

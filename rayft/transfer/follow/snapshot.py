@@ -54,7 +54,8 @@ class CatalogWatch:
     """Notices when the definitions of a source's tables change."""
 
     def __init__(self, source: Replication, tables: Sequence[int]) -> None:
-        self._tables, self._types = tables, used_types(source.sql, tables)
+        self._tables = tables
+        self._types = used_types(source.sql, tables)
         self.version = self.read(source)
 
     def read(self, source: Replication) -> CatalogVersion:
@@ -126,8 +127,12 @@ class SourceSnapshot(ExternalSources):
         gives_way: bool = True,
     ) -> None:
         super().__init__(SourceLogin(), graph, shows_values=progress.shows_values)
-        self.source, self.mode, self.is_strict = source, mode, is_strict
-        self._progress, self._check, self._gives_way = progress, check, gives_way
+        self.source = source
+        self.mode = mode
+        self.is_strict = is_strict
+        self._progress = progress
+        self._check = check
+        self._gives_way = gives_way
         self.unreadable = unreadable
         self._request: TableRequest | None = None
         self._looked_at = time.monotonic()
@@ -198,8 +203,10 @@ class SourceSnapshot(ExternalSources):
         return exported
 
     def _publish(self, chosen: Sequence[Relation]) -> list[str]:
-        sql, oids = self.source.sql, [relation.oid for relation in chosen]
-        publication, described = read_publication(sql, self.source.slot), read_members(sql, oids)
+        sql = self.source.sql
+        oids = [relation.oid for relation in chosen]
+        publication = read_publication(sql, self.source.slot)
+        described = read_members(sql, oids)
         fit: list[Member] = []
         for relation in chosen:
             members = _members_of(relation, described)

@@ -25,7 +25,8 @@ def run_steps(graph: FencedGraph, applied: AppliedMapping) -> AppliedMapping:
     with graph.writing(is_atomic=False):
         graph.store(applied=applied.encode())
         while applied.steps:
-            statement, count = _statement(applied.steps[0]), _ENTITIES_A_STATEMENT
+            statement = _statement(applied.steps[0])
+            count = _ENTITIES_A_STATEMENT
             while count == _ENTITIES_A_STATEMENT:
                 ((count,),) = graph.run(statement, {}, "step")
                 graph.count_written(count)
@@ -44,7 +45,8 @@ def drop_constraints(graph: FencedGraph, names: Sequence[str]) -> None:
 def _statement(step: Step) -> str:
     """Return a statement that applies a step to a limited number of remaining entities."""
     own, name, new = map(quoted_name, (step.scope.name, step.name, step.new_name))
-    kept, condition = "a, x, b" if step.scope.ends else "x", "true"
+    kept = "a, x, b" if step.scope.ends else "x"
+    condition = "true"
     match step.action:
         case "delete":
             change = "DELETE x" if step.scope.ends else "DETACH DELETE x"
@@ -53,11 +55,14 @@ def _statement(step: Step) -> str:
         case "rename":
             change = f"SET x:{new} REMOVE x:{own}"
         case "remove label":
-            condition, change = f"x:{name}", f"REMOVE x:{name}"
+            condition = f"x:{name}"
+            change = f"REMOVE x:{name}"
         case "remove property":
-            condition, change = f"x.{name} IS NOT NULL", f"REMOVE x.{name}"
+            condition = f"x.{name} IS NOT NULL"
+            change = f"REMOVE x.{name}"
         case "rename property":
-            condition, change = f"x.{name} IS NOT NULL", f"SET x.{new} = x.{name} REMOVE x.{name}"
+            condition = f"x.{name} IS NOT NULL"
+            change = f"SET x.{new} = x.{name} REMOVE x.{name}"
     some = f"WITH {kept} LIMIT {_ENTITIES_A_STATEMENT}"
     return f"MATCH {pattern_of(*step.scope)} WHERE {condition} {some} {change} RETURN count(*)"
 

@@ -79,7 +79,10 @@ class ChangeStream:
         position: int,
         is_current: Callable[[], bool],
     ) -> None:
-        self._source, self._graph, self._plan, self._progress = source, graph, plan, progress
+        self._source = source
+        self._graph = graph
+        self._plan = plan
+        self._progress = progress
         self._is_current = is_current
         self._decoder = PgoutputDecoder()
         self._gatherer = TransactionGatherer(plan.applier, position)
@@ -87,7 +90,8 @@ class ChangeStream:
         self._write_began_at = time.monotonic() - _GATHER_SECONDS
         self._write_ended_at = self._checked_at = self._write_began_at
         # Once a refresh is due: its reason, and the position up to which the stream goes on.
-        self._refresh_reason, self._last_position = "", math.inf
+        self._refresh_reason = ""
+        self._last_position = math.inf
 
     @property
     def is_draining(self) -> bool:
@@ -98,11 +102,14 @@ class ChangeStream:
         self._source.start(slot_position if last_commit else self.position)
         if not last_commit:
             return
-        replay, message, size = Replay(slot_position, self.position, last_commit), None, 0
+        replay = Replay(slot_position, self.position, last_commit)
+        message = None
+        size = 0
         while not replay.is_over:
             self._graph.check_stop()
             if data := self._source.receive(_POLL_SECONDS):
-                message, size = self._decode(data), len(data)
+                message = self._decode(data)
+                size = len(data)
                 replay.add(message)
         if not replay.is_same_log:
             raise RefreshNeeded("the source was restored or replaced")
@@ -126,7 +133,8 @@ class ChangeStream:
 
         Raises ``RefreshNeeded`` or ``Interrupted``, which end the session.
         """
-        batch, now = self._gatherer.batch, time.monotonic()
+        batch = self._gatherer.batch
+        now = time.monotonic()
         pause = _GATHER_SECONDS if batch.transactions or self._refresh_reason else _IDLE_SECONDS
         is_due = batch.position > self.position and now - self._write_began_at >= pause
         # A batch takes all that has arrived. So a subscriber that is behind makes larger batches,
@@ -153,7 +161,8 @@ class ChangeStream:
         return message
 
     def _gather(self, data: bytes) -> None:
-        message, batch = self._decode(data), self._gatherer.batch
+        message = self._decode(data)
+        batch = self._gatherer.batch
         try:
             self._gatherer.add(message, len(data))
             if isinstance(message, TableLayout) and message.table not in self._plan.applier.members:
@@ -214,7 +223,9 @@ class ChangeStream:
 
     def _commit(self, batch: TransactionBatch, *, is_checked: bool = False) -> Difference:
         """Compute a batch's writes, and commit them in one transaction with its position."""
-        applier, graph, difference = self._plan.applier, self._graph, Difference()
+        applier = self._plan.applier
+        graph = self._graph
+        difference = Difference()
         dead_letters = applier.dead_letters
         sql = self._source.sql
         if batch.transactions:

@@ -27,9 +27,11 @@ def replaced_tables(
 ) -> Iterator[int]:
     """Yield the OIDs of the tables whose name and rows another table has now."""
     tables = [one for one in catalog if one.is_table]
-    by_oid, by_name = {one.oid: one for one in tables}, {one.qualified_name: one for one in tables}
+    by_oid = {one.oid: one for one in tables}
+    by_name = {one.qualified_name: one for one in tables}
     for record in earlier.tables:
-        old, new = by_oid.get(record.oid), by_name.get(record.qualified_name)
+        old = by_oid.get(record.oid)
+        new = by_name.get(record.qualified_name)
         if old and new and old is not new and _is_copy(connection, old, new, record.key):
             yield record.oid
 

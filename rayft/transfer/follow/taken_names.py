@@ -31,7 +31,9 @@ class TakenNames:
     """
 
     def __init__(self, graph: JobHandle, lineage: Lineage, notes: list[str]) -> None:
-        self._graph, self._lineage, self._notes = graph, lineage, notes
+        self._graph = graph
+        self._lineage = lineage
+        self._notes = notes
         self._links = {scope for old in lineage.earlier.tables for _, scope in old.links()}
         self._former_labels: dict[str, str] = {}
         self._listed = cache(lambda query: {name for (name,) in rows_if_allowed(graph, query)})
@@ -44,7 +46,8 @@ class TakenNames:
         for (_, mapping), old in zip(tables, olds, strict=True):
             if mapping.labels and old and old.labels:
                 self._former_labels[mapping.labels[0]] = old.labels[0]
-        found, renamed = [], dict[tuple[str, str], str]()
+        found = []
+        renamed = dict[tuple[str, str], str]()
         for (table, proposed), old in zip(tables, olds, strict=True):
             mapping = proposed
             if mapping.ends and (old is None or old.scope.name):

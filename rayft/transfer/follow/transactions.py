@@ -71,7 +71,9 @@ class TransactionGatherer:
             if isinstance(message, Truncate) or message.table in members:
                 self._add_change(message, size_bytes)
         elif isinstance(message, Begin):
-            self._open, self._open_bytes, self._has_changes = [], 0, False
+            self._open = []
+            self._open_bytes = 0
+            self._has_changes = False
             self._committed_at = message.committed_at
         elif isinstance(message, Commit):
             self._commit(message.position)

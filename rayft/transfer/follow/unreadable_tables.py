@@ -24,7 +24,8 @@ class UnreadableTables:
 
     def count_failure(self) -> bool:
         """Count a failed reading against the table whose copy has failed, if there is one."""
-        oid, self._latest = self._latest, 0
+        oid = self._latest
+        self._latest = 0
         self._failures[oid] += 1
         return bool(oid)
 

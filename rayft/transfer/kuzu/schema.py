@@ -86,7 +86,9 @@ def read_export(folder: Path) -> tuple[list[DeclaredTable], list[str]]:
 
 def parts(text: str, separator: str = ",") -> list[str]:
     """Split text at each ``separator`` that is outside quotes and parentheses."""
-    found, start, depth = [], 0, 0
+    found = []
+    start = 0
+    depth = 0
     for mark in _MARKS.finditer(text):
         depth += (mark[0] == "(") - (mark[0] == ")")
         if mark[0] == separator and not depth:
@@ -114,7 +116,8 @@ def _declared(text: str, nodes: dict[str, DeclaredTable]) -> Iterator[DeclaredTa
     table = _TABLE.fullmatch(text)
     if table is None:
         raise ValueError("it does not define a table")
-    name, body = table[2].strip("`"), parts(table[3])
+    name = table[2].strip("`")
+    body = parts(table[3])
     rules = (_ENDS, _KEY, _MULTIPLICITY)
     types = members([part for part in body if not any(rule.fullmatch(part) for rule in rules)])
     if table[1] == "NODE":

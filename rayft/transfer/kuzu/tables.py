@@ -31,7 +31,8 @@ class KuzuTable(Table):
     def __init__(self, declared: DeclaredTable, nested: bool) -> None:
         self.allows_nested = nested
         self._declared = declared
-        path, types = declared.path, declared.types
+        path = declared.path
+        types = declared.types
         self._file: ParquetTable | TextFile
         if path.suffix == ".parquet":
             self._file = ParquetTable([path], nested=True)
@@ -42,7 +43,8 @@ class KuzuTable(Table):
                 )
         else:
             self._file = TextFile(path)
-            count, self.is_counted = self._file.lines - 1, False
+            count = self._file.lines - 1
+            self.is_counted = False
         header = [name for one, kind in types.items() for name, _ in self._flat(one, kind, ())]
         name = declared.name if path.stem.startswith(("nodes_", "rels_")) else path.stem
         super().__init__(name, str(path), header, count, [path])
@@ -57,7 +59,8 @@ class KuzuTable(Table):
             )
 
     def blocks(self) -> Iterator[TableBlock]:
-        file, types = self._file, self._declared.types
+        file = self._file
+        types = self._declared.types
         for block in file.blocks() if isinstance(file, ParquetTable) else self._parsed(file):
             columns = zip(types.items(), block.columns, strict=True)
             block.columns = [
@@ -79,7 +82,8 @@ class KuzuTable(Table):
 
     def _parsed(self, file: TextFile) -> Iterator[TableBlock]:
         """Yield the blocks of a CSV file with typed cells, without the header and bad rows."""
-        options, types = self._declared.options, self._declared.types
+        options = self._declared.options
+        types = self._declared.types
         dialect = DIALECTS["legacy" if "\\" in options.get("escape", "") else "csv"]
         delimiter = options.get("delim", ",").replace("\\t", "\t")
         header_line = int(options.get("header", "").lower() == "true")

@@ -110,7 +110,8 @@ class SourceAddress:
         query = _HIDDEN if self.query else ""
         if self.is_database:
             pairs = [(n, v) for n, v in self.parameters.items() if v and not _SECRET_NAME.search(n)]
-            user, query = quote(self.user, safe=""), "&".join(f"{n}={quote(v)}" for n, v in pairs)
+            user = quote(self.user, safe="")
+            query = "&".join(f"{n}={quote(v)}" for n, v in pairs)
         return f"{self.scheme}://{user and user + '@'}{self.host}{self.path}{query and '?' + query}"
 
     def without_secrets(self, text: str) -> str:

@@ -103,9 +103,11 @@ class CellReader:
         name = self._kind.name
         is_array = self._kind.is_array
         if arrow.types.is_decimal(array.type):
-            array, name = array.cast(arrow.string()), DECIMAL
+            array = array.cast(arrow.string())
+            name = DECIMAL
         if name == DECIMAL and wanted in ("double", "double[]"):
-            array, name = array.cast(arrow.string()), _FLOAT_DECIMAL
+            array = array.cast(arrow.string())
+            name = _FLOAT_DECIMAL
         elif name == FLAG and wanted == "long":
             name = DECIMAL
         elif name == GEOMETRY and wanted not in (GEOMETRY, "point"):
@@ -185,7 +187,8 @@ class CellReader:
             sign = "-" if text.startswith("-") else ""
             name = "localtime"
             if sign or int(hours) >= 24:
-                text, name = f"PT{sign}{hours}H{sign}{minutes}M{sign}{seconds}S", "duration"
+                text = f"PT{sign}{hours}H{sign}{minutes}M{sign}{seconds}S"
+                name = "duration"
         return parse_scalar(text, name, DEFAULT_READING)
 
     def _geometry(self, text: str) -> Any:
@@ -214,7 +217,8 @@ class CellReader:
 
     def _decimal(self, text: str) -> int | float | str:
         exact = Decimal(text)
-        is_integer, number = exact.as_tuple().exponent == 0, float(exact)
+        is_integer = exact.as_tuple().exponent == 0
+        number = float(exact)
         if is_integer and INT64_MIN <= exact <= INT64_MAX:
             return int(exact)
         # Keep the number as text and do not round it, because it may be a key.

@@ -144,5 +144,6 @@ class ExternalSources:
             file, notes = (path.resolve(), []) if is_metadata else current_metadata(folder)
             table = reader.iceberg(folder.name, location, self.downloads.shown(str(file)))
             table.notes += notes
-        table.origin, table.sources = str(path), [path]
+        table.origin = str(path)
+        table.sources = [path]
         return table

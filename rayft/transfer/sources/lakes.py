@@ -66,7 +66,8 @@ class LakeReader:
             return self._of_iceberg(identifier.rpartition(".")[2], str(address), table)
 
     def _of_iceberg(self, name: str, origin: str, table: Any) -> Table:
-        scan, schema = table.scan(), table.schema()
+        scan = table.scan()
+        schema = table.schema()
         reader = _iceberg("io.pyarrow").ArrowScan(table.metadata, table.io, schema, scan.row_filter)
         # Scan one file at a time. Given all files, pyiceberg reads them into memory as fast as it
         # can.

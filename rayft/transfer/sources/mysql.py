@@ -211,7 +211,8 @@ class MysqlConnection:
             yield arrow.Table.from_arrays(arrays, names)
 
     def columns(self, relation: Relation) -> list[SelectedColumn]:
-        selected, declared = "*", {}
+        selected = "*"
+        declared = {}
         # List the columns, because SELECT * omits invisible ones, which may be keys.
         if relation.qualified_name:
             declared = {row[0]: row[1:3] for row in self._rows(f"SHOW COLUMNS FROM {relation.sql}")}
@@ -224,11 +225,13 @@ class MysqlConnection:
             type_name = self._type_names.get(code, "")
             sql, kind = _TYPES.get(type_name, ("{}", ""))
             if length == 1 and type_name in ("TINY", "BIT"):  # BOOLEAN is TINYINT(1)
-                sql, kind = "{} + 0", FLAG
+                sql = "{} + 0"
+                kind = FLAG
             type_text, allows_null = declared.get(name, ("", "YES"))
             # MariaDB sends a vector as bytes, and only its catalog tells it from a VARBINARY.
             if code == _VECTOR_CODE or type_text.startswith("vector("):
-                sql, kind = "HEX({})", EMBEDDING
+                sql = "HEX({})"
+                kind = EMBEDDING
             elif _TEXT_TYPES.match(type_text):  # the protocol has the same codes for binary data
                 kind = "string"
             is_whole = kind == DECIMAL and not scale

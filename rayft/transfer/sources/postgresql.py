@@ -316,7 +316,8 @@ class PostgresConnection:
         return {row[0]: row[1:] for row in self._rows(_ALL_TYPES)}
 
     def _column(self, name: str, oid: int, modifier: int = _NO_MODIFIER) -> SelectedColumn:
-        sql, depth = f"q.{quoted(name)}", 0
+        sql = f"q.{quoted(name)}"
+        depth = 0
         type_name, base, element, of_domain = self._types[oid]
         while base or element:
             depth += not base
@@ -326,7 +327,8 @@ class PostgresConnection:
             return SelectedColumn(name, f"{sql}::real[]", SourceType(EMBEDDING))
         casts, kind = _TYPES.get(type_name if depth <= 1 else "", ("text", OTHER))
         scale = (modifier - _SCALE_OFFSET) & _SCALE_BITS
-        is_numeric, has_modifier = type_name == "numeric", modifier != _NO_MODIFIER
+        is_numeric = type_name == "numeric"
+        has_modifier = modifier != _NO_MODIFIER
         declared = SourceType(
             kind,
             is_array=bool(depth),

@@ -79,7 +79,8 @@ class SpooledTable(Table):
         nested: bool,
     ) -> None:
         super().__init__(name, origin, (), 0)
-        self.header, self.raw_header = list(types), list(types)
+        self.header = list(types)
+        self.raw_header = list(types)
         self.allows_nested = nested
         self.column_types = {
             column: NATIVE if kind.is_array else _COLUMN_TYPES[kind.name]

@@ -67,7 +67,9 @@ class SqlTable(SpooledTable):
     ) -> None:
         types = {column.name: column.type for column in selected}
         super().__init__(relation.name, origin, types, pieces, spool, nested)
-        self.relation, self.catalog, self.selected = relation, catalog, selected
+        self.relation = relation
+        self.catalog = catalog
+        self.selected = selected
         self.source_table = relation.qualified_name
         self.part = relation.qualified_name or relation.name
         self.notes += relation.notes
@@ -87,7 +89,8 @@ class SqlTable(SpooledTable):
 
     def may_be_whole(self, name: str) -> bool:
         """Whether a decimal column is meant for integers. A key without a declared scale may be."""
-        kind, relation = self.selected[self.header.index(name)].type, self.relation
+        kind = self.selected[self.header.index(name)].type
+        relation = self.relation
         referring = (column for key in relation.foreign_keys for column in key.columns)
         keys = {*relation.primary_key, *relation.referred_columns, *referring}
         return kind.is_whole or (kind.has_any_scale and name in keys)
