@@ -15,6 +15,10 @@ from rayft.transfer.entities import FileProblem
 
 # The options that change which tables and columns a file has.
 _RESHAPING_FLAGS: Final = frozenset({"encoding", "delimiter", "unnest", "split", "table"})
+# The options of choices that a load may need several times, with different values.
+_REPEATABLE_FLAGS: Final = frozenset(
+    {"column", "convention", "from", "id", "kind", "leave-out", "reference", "to", "unnest"}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,10 +85,10 @@ class OpenQuestions(FileProblem):
         self.doubts = tuple(doubts)
         count = len(self.questions)
         wanted = "this question" if count == 1 else f"these {count} questions"
-        again = either(
-            command="run the command again",
-            python="call again (an argument that you need twice takes a list of both values)",
-        )
+        again = either(command="run the command again", python="call again")
+        choices = (choice for question in self.questions for choice in question.choices)
+        if any(flag in _REPEATABLE_FLAGS for choice in choices for flag, _ in choice.flags):
+            again += either(command="", python=" (to give an argument twice, pass a list)")
         lines = [f"{outcome}. Answer {wanted}, and {again}:"]
         for question in self.questions:
             lines += question.lines()

@@ -27,6 +27,9 @@ def test_no_question_is_asked(command: Command, text: str) -> None:
 def test_rows_that_were_relationships_are_not_doubled_as_nodes(command: Command) -> None:
     command.write({"games.csv": "winner,loser\nAda,Bob\nBob,Cy\n"})
     command("games.csv --from winner --to loser")
+    command("games.csv")
+    assert not command.nodes("Game")
+    command.graph.run("DROP SOURCE ''", {})  # as in a graph from before sources were recorded
     command("games.csv", status=1)
     assert "add --from games.winner --to games.loser" in command.said
     assert not command.nodes("Game")

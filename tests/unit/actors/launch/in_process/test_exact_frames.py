@@ -127,7 +127,7 @@ def test_a_partial_overlap_of_frames_needs_a_choice(db, choice, expected):
     for _ in range(2):
         db.import_nodes([{"x": 10}, {"x": 1}], label)
     tuesday = [{"x": 10}, {"x": 2}]
-    with pytest.raises(rayft.FrameError, match=r"append=True.*skip_existing=True"):
+    with pytest.raises(rayft.FrameError, match=r"(?s)append=True.*skip_existing=True"):
         db.import_nodes(tuesday, label)
     assert total(db, label) == 11
     db.import_nodes(tuesday, label, **{choice: True})
