@@ -109,7 +109,16 @@ class ChangeWaiters:
 
     def _feed(self) -> feeds.ReplicaFeed:
         if self.replica_feed is None:
-            self.replica_feed = feeds.ReplicaFeed(self._replica, self._executor, self._host)
+            executor = self._executor
+            self.replica_feed = feeds.ReplicaFeed(
+                self._replica,
+                executor.binder,
+                executor.bind,
+                executor.responder,
+                executor.scheduler,
+                executor.runtime,
+                self._host.post,
+            )
         return self.replica_feed
 
     def wake(self) -> None:

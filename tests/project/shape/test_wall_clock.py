@@ -32,6 +32,7 @@ USES = {
         "database/execution/statement_context.py",
         "database/readers/moving.py",
         "database/state_machine/call_in_transactions.py",
+        "database/state_machine/embedded_replicas/feed.py",
     ],
     "the ages of [jobs]": ["database/state_machine/job_board.py"],
     "the lag of an archive": [

@@ -23,6 +23,7 @@ from rayft.actors.database.rpc.requests import (
     Request,
     ShowJobs,
     ShowMyself,
+    ShowReplicas,
     Statement,
     StorageInfo,
 )
@@ -37,6 +38,7 @@ TOLD: dict[type, Any] = {
     RaftInfo: [True, 7],
     ShowJobs: [],
     ShowMyself: [],
+    ShowReplicas: [],
     StorageInfo: [[1, "vertex_count", 40], [1, "edge_count", 50], [1, "health", "ails"]],
     Administer: [
         ["id", "role", "health", "lag"],

@@ -6,7 +6,7 @@ leader keeps no entry for a replica: if the log has been compacted, the replica 
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Final, Protocol
 
 from msgspec import MsgspecError, msgpack, structs
 
@@ -14,13 +14,19 @@ from rayft.actors.base import formats, limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.execution.binding import Binder
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.database import ServerDatabase, View
+from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.replica_copies import (
+    AppliedLog,
     PositionSigner,
     check_has_graph,
     copy_bytes,
 )
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.execution.scheduler import Scheduler
 from rayft.actors.database.rpc.replica_messages import (
     CommitsFound,
     CommitsWanted,
@@ -33,8 +39,6 @@ from rayft.actors.database.rpc.requests import AwaitChanges
 from rayft.actors.database.state_machine.committed_entries import EntriesAsked, EntriesFound
 from rayft.actors.database.state_machine.embedded_replicas.log_search import commits_after
 from rayft.actors.database.state_machine.embedded_replicas.reports import ReplicaReports
-from rayft.actors.database.state_machine.host import Host
-from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.bolt.packer import pack
 from rayft.graph.cypher.functions.registry import arities
@@ -48,17 +52,43 @@ _SHORT_BYTES_MAX: Final = 32 * 1024
 _SHORT_ENTRIES_MAX: Final = 64
 
 
+class FollowedLog(AppliedLog, Protocol):
+    """The further members of a server's ``Replica`` that the feed needs."""
+
+    format: int
+    databases: Databases
+
+    def unchanged_since(self, database: ServerDatabase) -> int: ...
+
+    def committed_view(self, database: ServerDatabase) -> View: ...
+
+
 @confined_to(MACHINE)
 class ReplicaFeed:
-    """Finds the commits that embedded replicas lack."""
+    """Finds the commits that embedded replicas lack.
 
-    def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
-        self._replica = replica
-        self._executor = executor
-        self._guard = executor.guard
-        self._responder = executor.responder
-        self._host = host
-        self.reports = ReplicaReports(executor.guard, executor.runtime.clock)
+    ``bind`` resolves a request's database, and ``post`` asks the server loop for log entries.
+    """
+
+    def __init__(
+        self,
+        log: FollowedLog,
+        binder: Binder,
+        bind: Callable[[RequestContext], None],
+        responder: Responder,
+        scheduler: Scheduler,
+        runtime: Runtime,
+        post: Callable[[EntriesAsked], None],
+    ) -> None:
+        self._log = log
+        self._binder = binder
+        self._guard = binder.guard
+        self._bind = bind
+        self._responder = responder
+        self._scheduler = scheduler
+        self._runtime = runtime
+        self._post = post
+        self.reports = ReplicaReports(binder.guard, runtime.clock)
 
     def has_seen_all(self, context: RequestContext) -> bool:
         """Whether a request's position follows the last write of its database."""
@@ -69,18 +99,18 @@ class ReplicaFeed:
         return position is not None and self._is_newest(position, context)
 
     def _is_newest(self, position: LogPosition, context: RequestContext) -> bool:
-        replica = self._replica
+        log = self._log
         return (
             self._is_in_this_log(position, context.database.record)
-            and position.term == replica.applied_term
-            and replica.unchanged_since(context.database) <= position.index
+            and position.term == log.applied_term
+            and log.unchanged_since(context.database) <= position.index
         )
 
     def _is_in_this_log(self, position: LogPosition, database: DatabaseRecord) -> bool:
         return (
-            position.cluster_id == self._replica.cluster_id
+            position.cluster_id == self._log.cluster_id
             and position.database == database.number
-            and position.index <= self._replica.command_index
+            and position.index <= self._log.command_index
         )
 
     def answer(self, context: RequestContext, waited: float) -> None:
@@ -93,10 +123,10 @@ class ReplicaFeed:
             self._responder.fail(context, error)
 
     def _answer(self, context: RequestContext, waited: float) -> None:
-        replica = self._replica
+        log = self._log
         # The rights must be those of the state that is sent, which may be newer than the read's.
         self._guard.check(context.request)
-        self._executor.bind(context)
+        self._bind(context)
         record = context.database.record
         self._check_can_be_followed(record)
         wanted = _wanted(context)
@@ -107,16 +137,16 @@ class ReplicaFeed:
         ):
             position = None
         is_newest = position is not None and self._is_newest(position, context)
-        lag_entries = replica.command_index - position.index if position and not is_newest else 0
+        lag_entries = log.command_index - position.index if position and not is_newest else 0
         self.reports.add(context, wanted, lag_entries)
-        root = replica.committed_view(context.database).root
+        root = log.committed_view(context.database).root
         state = CommitsFound(
             record.name,
             context.request.group,
-            replica.command_index,
+            log.command_index,
             root.node_count,
             root.relationship_count,
-            epoch_nanos(self._executor.runtime.now()),
+            epoch_nanos(self._runtime.now()),
             waited,
             self._settings(record),
         )
@@ -127,7 +157,7 @@ class ReplicaFeed:
         if position is None:
             self._responder.reply(context, _reply(context, without_position()))
         elif is_newest:
-            newest = structs.replace(position, index=state.index, search_after=replica.whole_index)
+            newest = structs.replace(position, index=state.index, search_after=log.whole_index)
             found = structs.replace(state, position=signer.signed(newest))
             self._responder.reply(context, _reply(context, found))
         else:
@@ -149,22 +179,22 @@ class ReplicaFeed:
                 len(entries) <= _SHORT_ENTRIES_MAX
                 and sum(len(e.data) for e in entries) <= _SHORT_BYTES_MAX
             )
-            self._executor.scheduler.run(
+            self._scheduler.run(
                 lambda context, _: _reply(context, search(found)), context, short=is_short
             )
 
-        self._host.post(EntriesAsked(position.search_after, _SEARCHED_BYTES_MAX, on_entries))
+        self._post(EntriesAsked(position.search_after, _SEARCHED_BYTES_MAX, on_entries))
 
     def _check_can_be_followed(self, record: DatabaseRecord) -> None:
         check_has_graph(record)
-        if self._replica.format < formats.EMBEDDED_REPLICAS:
+        if self._log.format < formats.EMBEDDED_REPLICAS:
             raise GraphError(
                 "Embedded replicas need this version on all servers, but a server runs an older "
                 "one, or has not been seen since the upgrade. SHOW SERVERS shows the versions. "
                 "Nothing was done.",
                 code=codes.DATABASE_UNAVAILABLE,
             )
-        if record.number in self._replica.upgrade.unmigrated:
+        if record.number in self._log.databases.old_data.unmigrated:
             raise GraphError(
                 f"The data of '{record.name}' is being upgraded, and cannot be copied until that "
                 "has ended. SHOW SERVERS shows the progress. Nothing was done.",
@@ -172,8 +202,8 @@ class ReplicaFeed:
             )
 
     def _settings(self, record: DatabaseRecord) -> EngineSettings:
-        settings = self._executor.settings
-        engine = self._executor.binder.engine(record)
+        settings = self._binder.settings
+        engine = self._binder.engine(record)
         built_in = arities(libraries=False)
         return EngineSettings(
             engine_versions(),
