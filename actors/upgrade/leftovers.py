@@ -1,4 +1,7 @@
-"""Removes the vector indexes that releases up to 0.6.0 saved, which no erasure would reach."""
+"""Deletes the files of vector indexes that releases up to 0.6.0 saved.
+
+ERASE DELETED DATA would not reach the data in these files.
+"""
 
 import re
 from contextlib import suppress

@@ -54,6 +54,7 @@ MIGRATIONS: Final = (
 
 
 def files_format(meta: SnapshotMeta) -> int:
+    """Return the format up to which a snapshot's files have been converted."""
     return int(meta.databases[0].get(FILES_FORMAT, meta.log_format))
 
 
@@ -89,7 +90,7 @@ def begin_migrations(replica: Replica, old_format: int, new_format: int) -> None
 
 
 def with_directory(meta: SnapshotMeta, roots: Roots) -> tuple[SnapshotMeta, Roots]:
-    """Give a list of databases to the snapshot of a release that had only one."""
+    """Add a directory of databases to a snapshot from a release that had only one database."""
     if meta.databases:
         return meta, roots
     root = opened(roots[FIRST.number])

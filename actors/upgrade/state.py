@@ -33,7 +33,10 @@ else:
 
 
 class Upgrade:
-    """A replica's ``OldData``. Only the state machine's thread changes it."""
+    """One replica's record of the data that still needs migration from an older release.
+
+    It implements the interface ``OldData``. Only the state machine's thread changes it.
+    """
 
     def __init__(self) -> None:
         # The graphs that may have date-times without offsets, each with the unique indexes whose
@@ -51,7 +54,7 @@ class Upgrade:
     # ----------------------------------------------------------------- snapshots and the log
 
     def stored(self, log_format: int) -> dict[str, Any]:
-        """The fields for the first page of a snapshot."""
+        """Return this object's state, as fields for the first page of a snapshot."""
         fields: dict[str, Any] = {}
         if self._files_format < log_format:
             fields[FILES_FORMAT] = self._files_format
@@ -62,7 +65,7 @@ class Upgrade:
         return fields
 
     def restore(self, replica: Replica, meta: SnapshotMeta) -> None:
-        """The inverse of ``stored``, before any graph is opened."""
+        """Load this object's state from a snapshot. Call this before any graph is opened."""
         first = meta.databases[0]
         self._files_format = files_format(meta)
         self.unmigrated = {number: set() for number in first.get("unmigrated", ())}
@@ -72,14 +75,18 @@ class Upgrade:
         begin_migrations(replica, meta.log_format, formats.NEWEST)
 
     def record_format(self, replica: Replica, new_format: int) -> None:
-        """Call this before a log entry raises the format."""
+        """Begin the migrations that a new format needs, before a log entry raises the format."""
         begin_migrations(replica, replica.format, new_format)
 
     def decoding(self, log_format: int) -> AbstractContextManager[None]:
-        """The context in which the write sets of a log are applied."""
+        """Return the context manager in which write sets of this log format must be applied."""
         return marking_old_values() if log_format < formats.ZONE_OFFSETS else nullcontext()
 
     def apply(self, replica: Replica, command: entries.ZoneCommand, ours: bool) -> None:
+        """Apply a log entry of the time zone migration.
+
+        ``ours`` says that this server proposed it.
+        """
         entries.apply(replica, command, ours=ours)
 
     # ----------------------------------------------------------------- graphs that come and go
@@ -94,7 +101,7 @@ class Upgrade:
     def record_copied(
         self, databases: Databases, database: ServerDatabase, source: int, index: int | None
     ) -> None:
-        """Have a graph migrated that is a copy of old date-times, by the rules of their source.
+        """Mark a new database for migration if it was copied from a graph with old date-times.
 
         The source is the number of a database, and ``index`` that of its past state, if any.
         """
@@ -120,24 +127,28 @@ class Upgrade:
         entries.record_arrival(replica, parent, is_checked=is_checked)
 
     def forget(self, number: int) -> None:
+        """Drop the migration state of a graph that is gone or fully migrated."""
         self.unmigrated.pop(number, None)
         self.fixed_rules.pop(number, None)
 
     # ----------------------------------------------------------------- reading
 
     def correct(self, number: int, root: Root) -> None:
+        """Correct the old date-times of a graph that was just opened, so that all servers agree."""
         if number in self.unmigrated:
             values.doubt_indexes(root)
             if (fixed := self.fixed_rules.get(number)) is not None:
                 values.restate_by(root, fixed.differing)
 
     def restated(self, number: int, encoded: bytes) -> bytes:
+        """Return a trigger's encoded values, with offsets added to their old date-times."""
         fixed = self.fixed_rules.get(number)
         return encoded if fixed is None else values.restated_values(encoded, fixed.rules)
 
     def past_correction(
         self, past: Past, index: int, *, is_retained: bool
     ) -> Callable[[Root], ZoneRules] | None:
+        """Return a function that corrects the old date-times of a past state, or None."""
         if not past.has_old_zones(index):
             return None
         doubts = past.doubts.setdefault(index, {}) if is_retained else None

@@ -1,1 +1,1 @@
-"""Which hosts may serve a cluster, what each one reports, and what an operator does next."""
+"""Decides which hosts may serve a cluster, and diagnoses a cluster from its hosts' reports."""

@@ -1,1 +1,1 @@
-"""Messages between actors: requests, replies, messages of peers, and how they travel."""
+"""The messages between gateways and servers, their encoding, and the channels that carry them."""

@@ -1,4 +1,4 @@
-"""A Raft server as a Ray actor: the mailbox of a ``ServerProcess``.
+"""The Ray actor of a Raft server, which passes each call on to a ``ServerProcess``.
 
 By default, messages of servers and gateways arrive through sockets (``rpc/channels.py``), and the
 timer needs no call. With ``--transport=ray``, or while there is no socket, they are calls of the

@@ -1,1 +1,1 @@
-"""Readers of the form in which release 0.3.0 stored a root."""
+"""Reads and converts graphs in the storage format of release 0.3.0."""

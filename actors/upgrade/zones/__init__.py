@@ -1,1 +1,1 @@
-"""Gives offsets to the date-times that releases up to 0.9.0 stored without one."""
+"""Adds UTC offsets to the date-times that releases up to 0.9.0 stored without one."""

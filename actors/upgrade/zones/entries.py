@@ -30,6 +30,7 @@ ZoneCommand = ZoneRulesFixed | ZonesRestated | ZonesMigrated
 
 
 def apply(replica: Replica, command: ZoneCommand, *, ours: bool) -> None:
+    """Apply one log entry of the migration. ``ours`` says that this server has proposed it."""
     if isinstance(command, ZoneRulesFixed):
         _fix_rules(replica, command, ours=ours)
     else:
@@ -75,6 +76,7 @@ def _migrate(replica: Replica, command: ZonesRestated | ZonesMigrated, *, ours: 
 
 
 def record_arrival(replica: Replica, parent: ServerDatabase, *, is_checked: bool) -> None:
+    """Mark a restored or moved database and its branches for migration, if they have old values."""
     databases = replica.databases
     # The values of an image are decoded at once, so they no longer show whether they were old.
     is_image = bool(replica.restore_parts.parts)
@@ -125,7 +127,7 @@ def stored_rules(fixed_rules: dict[int, values.FixedRules]) -> list[tuple[str, l
 
 
 def loaded_rules(stored: list[tuple[str, list[int]]]) -> dict[int, values.FixedRules]:
-    """The inverse of ``stored_rules``."""
+    """Decode the result of ``stored_rules`` into the rules of each graph."""
     found: dict[int, values.FixedRules] = {}
     for packed, numbers in stored:
         found |= dict.fromkeys(numbers, values.FixedRules.unpack(bytes.fromhex(packed)))
@@ -133,7 +135,7 @@ def loaded_rules(stored: list[tuple[str, list[int]]]) -> dict[int, values.FixedR
 
 
 def give_rules(root: Root, command: ZonesMigrated) -> None:
-    """Settle the old values that a graph has outside of its properties."""
+    """Correct the old date-times in a graph's captured changes and triggers."""
     root.changes = root.changes.with_zone_rules(command.rules)
     if command.with_triggers:
         root.triggers = values.restated_triggers(root.triggers, command.rules)

@@ -1,1 +1,1 @@
-"""Keeps a server's files sound and small while it serves: repair, free space, and erasure."""
+"""Maintains a running server's files: repairs damage, frees disk space, and erases deleted data."""
