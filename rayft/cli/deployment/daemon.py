@@ -70,13 +70,13 @@ STABLE_UPTIME_SECONDS = 60.0
 WAKE_SECONDS = 1.0
 POLL_SECONDS = 0.1
 _MAY_RUN = "Stopped waiting. The server may go on starting; rayft stop ends it."
-_TAKEN_BACK = (
+_START_UNDONE = (
     "rayft start: the server has failed, and is not started again. What this host starts at boot, "
     "and with a plain rayft start, has not changed."
 )
 NAME = b"ray::rayft"  # the process name (at most 15 characters). ``ray stop`` matches its prefix
 ENDED = "the server's command has ended"
-_HEARD = {signal.SIGTERM, signal.SIGINT, signal.SIGCHLD}
+_HANDLED_SIGNALS = {signal.SIGTERM, signal.SIGINT, signal.SIGCHLD}
 
 
 class _Progress(Enum):
@@ -90,7 +90,7 @@ class _Progress(Enum):
 
 @dataclass(frozen=True, slots=True)
 class DaemonFiles:
-    """The record file and the log file of one server's daemon."""
+    """The files of one server's daemon: its log, and a locked record with its process id."""
 
     record: Path
     log: Path
@@ -118,7 +118,7 @@ class DaemonFiles:
             return None
         return file
 
-    def is_kept(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the daemon is running, judged by the lock on its record."""
         if not self.record.exists():
             return False
@@ -141,11 +141,11 @@ class DaemonFiles:
         return read_hints(self.record)
 
     def only_reports(self) -> bool:
-        """Whether the daemon's command was refused, and only tells other hosts about its data."""
-        return any(as_text(line).startswith(REPORTS) for line in self.said().splitlines())
+        """Whether the server was refused, so that its host only reports its data to others."""
+        return any(as_text(line).startswith(REPORTS) for line in self.output().splitlines())
 
-    def said(self) -> str:
-        """The output of the daemon's current command so far."""
+    def output(self) -> str:
+        """Return what the daemon's current command has printed so far."""
         try:
             return self.log.read_text("utf-8", "replace")
         except OSError:
@@ -200,11 +200,11 @@ def start(always: bool, given: Sequence[str]) -> int:
             f"ray up, run rayft config --force --name {directory.cluster_name}.",
             file=sys.stderr,
         )
-        if plan.servers[0].channel_port and not files.is_kept():
+        if plan.servers[0].channel_port and not files.is_running():
             # It only reports. Otherwise empty hosts with the new name would begin another cluster.
             _start_daemon(request, files)
         return BAD_CONFIGURATION_STATUS
-    if not files.is_kept():
+    if not files.is_running():
         return _start_daemon(request, files)
     _compare(files, plan.listed_id, arguments)
     return _wait_and_record(request, files)
@@ -224,7 +224,7 @@ class _StartRequest:
         return [at_boot.FLAG, *self.arguments] if self.is_at_boot else self.arguments
 
     def is_recorded(self) -> bool:
-        """Whether the host's records name this very start already, as they do when cron runs it."""
+        """Whether this start is already saved for repetition, as it is when cron runs it."""
         root = self.plan.durability_directory
         if self.is_at_boot:
             directory = at_boot.boot_directory()
@@ -235,7 +235,7 @@ class _StartRequest:
         return directory == root and recorded is not None and recorded.arguments == self.flags
 
     def record(self) -> None:
-        """Make this the start that a boot and a plain ``rayft start`` repeat."""
+        """Save this start, so that a boot and a plain ``rayft start`` repeat it."""
         root = self.plan.durability_directory
         dropped = last_start.remember(self.flags, root)
         problem = at_boot.remember(self.arguments, root) if self.is_at_boot else ""
@@ -260,12 +260,12 @@ def _end_reports(plan: LaunchPlan) -> None:
     listed = plan.listing.coordination if plan.listing else plan.coordination
     others = {one.server_id for one in listed.members} - {plan.listed_id}
     for server_id, files in _daemons(plan.durability_directory).items():
-        if server_id not in others and files.is_kept() and files.only_reports():
+        if server_id not in others and files.is_running() and files.only_reports():
             _stop_daemon(files)
 
 
 def _start_daemon(request: _StartRequest, files: DaemonFiles) -> int:
-    """Start a daemon, and return the exit status. If its server fails, the start is taken back.
+    """Start a daemon, and return the exit status. If its server fails, the start is undone.
 
     A start that is recorded already keeps trying instead, because an address or a volume may appear
     late during a boot.
@@ -288,20 +288,20 @@ def _start_daemon(request: _StartRequest, files: DaemonFiles) -> int:
         start_new_session=True,
     )
 
-    def take_back() -> None:
+    def undo_start() -> None:
         daemon.terminate()
         with suppress(subprocess.TimeoutExpired):
             daemon.wait(STOP_SECONDS_MAX + STOP_MARGIN_SECONDS)
-        if files.is_kept():
+        if files.is_running():
             return
         for file in new_files:
             file.unlink(missing_ok=True)
         for folder in new_folders:
             with suppress(OSError):  # whatever the server has written there stays
                 folder.rmdir()
-        print(_TAKEN_BACK, file=sys.stderr)
+        print(_START_UNDONE, file=sys.stderr)
 
-    return _wait_and_record(request, files, daemon, on_failure=None if keeps_trying else take_back)
+    return _wait_and_record(request, files, daemon, on_failure=None if keeps_trying else undo_start)
 
 
 def _check_ports(plan: LaunchPlan) -> None:
@@ -311,7 +311,7 @@ def _check_ports(plan: LaunchPlan) -> None:
         for root in dict.fromkeys((last_start.last_directory(), at_boot.boot_directory()))
         if root is not None
         for server_id, files in _daemons(root).items()
-        if files.is_kept()
+        if files.is_running()
     ]
     port = plan.servers[0].channel_port
     try:
@@ -340,14 +340,14 @@ def _wait_and_record(
 ) -> int:
     """Wait for a daemon's server, and record the start unless it fails. Returns the exit status."""
     member = request.plan.servers[0].member
-    there = ["ready: ", WAITS]
+    markers = ["ready: ", WAITS]
     if member == request.plan.coordination.members[0]:
         # ``ray up`` starts the other servers only after the first one. So wait only until the first
         # server listens, not until the cluster is ready.
-        there.append(f"server {member.server_id}: Bolt on ")
+        markers.append(f"server {member.server_id}: Bolt on ")
     progress = _Progress.STARTING  # an interrupted wait leaves the daemon running
     try:
-        progress = _wait_until_there(files, tuple(there), new_daemon)
+        progress = _wait_for_start(files, tuple(markers), new_daemon)
     finally:
         if progress in (_Progress.STARTED, _Progress.STARTING):
             request.record()
@@ -389,7 +389,7 @@ def _root_of(arguments: Sequence[str]) -> Path:
         return root
     roots = filter(None, [root, last_start.last_directory(), at_boot.boot_directory()])
     used = [one for one in roots if _daemons(one)]
-    running = [one for one in used if any(files.is_kept() for files in _daemons(one).values())]
+    running = [one for one in used if any(files.is_running() for files in _daemons(one).values())]
     return (*running, *used, last_start.last_directory() or root)[0]
 
 
@@ -442,10 +442,10 @@ def _compare(files: DaemonFiles, server_id: int, arguments: Sequence[str]) -> No
         print("  To use the new ones now, run rayft stop, and then this command again.")
 
 
-def _wait_until_there(
-    files: DaemonFiles, there: tuple[str, ...], new_daemon: subprocess.Popen[bytes] | None
+def _wait_for_start(
+    files: DaemonFiles, markers: tuple[str, ...], new_daemon: subprocess.Popen[bytes] | None
 ) -> _Progress:
-    """Wait until the command prints one of ``there`` or fails. A new daemon's output is echoed."""
+    """Wait until the command prints one of ``markers`` or fails. Echoes a new daemon's output."""
     deadline = time.monotonic() + START_SECONDS_MAX
     shown = 0
     while True:
@@ -453,15 +453,15 @@ def _wait_until_there(
         # Test the lock only once the daemon has written its record. The test takes the lock
         # briefly, which could make a starting daemon give up.
         has_exited = new_daemon is not None and new_daemon.poll() is not None
-        gone = (begun or has_exited) and not files.is_kept()
-        lines = files.said().splitlines() if begun else []
+        gone = (begun or has_exited) and not files.is_running()
+        lines = files.output().splitlines() if begun else []
         if new_daemon is not None:
             for line in lines[shown:]:
                 print(line, flush=True)
         shown = len(lines)
         if any(as_text(line).startswith(REPORTS) for line in lines):
             return _Progress.REFUSED
-        if any(as_text(line).startswith(there) for line in lines):
+        if any(as_text(line).startswith(markers) for line in lines):
             return _Progress.STARTED
         if any(line.startswith(ENDED) for line in lines) or gone:
             return _Progress.FAILED
@@ -493,11 +493,11 @@ def stop(arguments: Sequence[str]) -> int:
         at_boot.forget()
         print("the server does not start at boot until the next rayft start")
     for server_id, files in daemons.items():
-        if not files.is_kept():
+        if not files.is_running():
             print(f"server {server_id} is not running")
             continue
         _stop_daemon(files)
-        if files.is_kept():
+        if files.is_running():
             print(f"server {server_id} is still stopping; see {files.log}", file=sys.stderr)
             status = NOT_DONE_STATUS
         else:
@@ -510,7 +510,7 @@ def _stop_daemon(files: DaemonFiles) -> None:
     with suppress(KeyError, ProcessLookupError):  # it has just ended by itself
         os.kill(int(files.read()["pid"]), signal.SIGTERM)
     deadline = time.monotonic() + STOP_SECONDS_MAX + STOP_MARGIN_SECONDS
-    while files.is_kept() and time.monotonic() < deadline:
+    while files.is_running() and time.monotonic() < deadline:
         time.sleep(POLL_SECONDS)
 
 
@@ -526,7 +526,7 @@ def keep(arguments: Sequence[str]) -> int:
     lock = files.lock()
     if lock is None:
         return 0  # another process has started the server first
-    signal.pthread_sigmask(signal.SIG_BLOCK, _HEARD)
+    signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED_SIGNALS)
     set_name(NAME)
     daemon = _Daemon(list(arguments), files)
     child = daemon.begin()
@@ -583,7 +583,7 @@ class _Daemon:
     def _wait_for(self, child: subprocess.Popen[bytes]) -> int | None:
         """Return None when the command exits, or the sender's process id on a stop signal."""
         while child.poll() is None:
-            heard = _next_signal(WAKE_SECONDS, _HEARD)
+            heard = _next_signal(WAKE_SECONDS, _HANDLED_SIGNALS)
             if heard is not None and heard[0] != signal.SIGCHLD:
                 return heard[1]
         return None
@@ -640,5 +640,5 @@ def is_ray_stop(process: int) -> bool:
 
 def _as_child_of_daemon() -> None:
     """In the child process: unblock signals, and arrange to stop if the daemon dies."""
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, _HEARD)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, _HANDLED_SIGNALS)
     end_with_parent()

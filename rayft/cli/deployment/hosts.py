@@ -54,7 +54,7 @@ CONNECT_SECONDS_MAX = 10
 COMMAND_SECONDS_MAX = 1800.0
 SHOWN_LINES_MAX = 12
 # A file on each worker with the hash of its last setup commands, beside the files from ``ray up``.
-MARK = "~/.rayft_setup"
+SETUP_MARKER = "~/.rayft_setup"
 # A file on a new worker that tells pip which version of Ray to install. Setup removes it again.
 CONSTRAINTS = "~/.rayft_constraints.txt"
 LOCK = "~/.rayft_workers.lock"  # on the head's host
@@ -104,7 +104,7 @@ class _ClusterFile(Struct):
 
 @dataclass(frozen=True, slots=True)
 class Launch:
-    """The host settings in the ``cluster.yaml`` that ``ray up`` leaves on the head."""
+    """The settings for starting workers, read from the ``cluster.yaml`` of ``ray up``."""
 
     head: str  # "" in a cloud
     workers: tuple[str, ...]
@@ -226,7 +226,7 @@ class Shell:
             status = process.wait()
             timer.cancel()
         if status:
-            raise HostFailed(_last_words(lines) or f"{shlex.split(command)[0]}: status {status}")
+            raise HostFailed(_last_lines(lines) or f"{shlex.split(command)[0]}: status {status}")
         return "\n".join(lines)
 
     def copy(self, source: str, target: str, options: Sequence[str] = ()) -> bool:
@@ -245,7 +245,7 @@ class Shell:
             timeout=COMMAND_SECONDS_MAX,
         )
         if done.returncode:
-            raise HostFailed(f"cannot copy {source}: {_last_words(done.stderr.splitlines())}")
+            raise HostFailed(f"cannot copy {source}: {_last_lines(done.stderr.splitlines())}")
         # These codes of rsync mean a file sent, a directory or a link created, and a deletion.
         # Other lines only concern times and owners.
         return any(line[:2] in ("<f", "cd", "cL", "*d") for line in done.stdout.splitlines())
@@ -275,7 +275,7 @@ def _program(name: str) -> str:
     return path
 
 
-def _last_words(lines: Sequence[str]) -> str:
+def _last_lines(lines: Sequence[str]) -> str:
     return "\n    ".join([line for line in lines if line.strip()][-SHOWN_LINES_MAX:])
 
 
@@ -331,7 +331,9 @@ def _set_up(launch: Launch, shell: Shell, head: HostFacts, report: Callable[[str
     """Copy the files and run the setup commands, if there is anything new in either."""
     commands = hashlib.sha256(json.dumps(launch.setup).encode()).hexdigest()
     parents = {shlex.quote(os.path.dirname(p).replace("~", ".", 1)) for p in launch.file_mounts}
-    done = shell.run(f"mkdir -p . {' '.join(sorted(parents))}; cat {MARK} 2>/dev/null || true")
+    done = shell.run(
+        f"mkdir -p . {' '.join(sorted(parents))}; cat {SETUP_MARKER} 2>/dev/null || true"
+    )
     excluding = [f"--exclude={pattern}" for pattern in launch.rsync_exclude]
     options = {FILES: [*REPLACING_SOURCE, *excluding]} if launch.replaces_source else {}
     changed = [
@@ -341,12 +343,12 @@ def _set_up(launch: Launch, shell: Shell, head: HostFacts, report: Callable[[str
     ]
     if commands in done and not any(changed):
         return
-    shell.run(f"rm -f {MARK}")
+    shell.run(f"rm -f {SETUP_MARKER}")
     exports = _versions_for_new_host(shell, head)
     for command in launch.setup:
         report(command)
         shell.run(command, exports=exports)
-    shell.run(f"rm -f {CONSTRAINTS}; echo {commands} > {MARK}")
+    shell.run(f"rm -f {CONSTRAINTS}; echo {commands} > {SETUP_MARKER}")
 
 
 def _versions_for_new_host(shell: Shell, head: HostFacts) -> str:

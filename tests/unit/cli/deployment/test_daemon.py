@@ -130,14 +130,14 @@ def test_a_joining_host_finds_its_id_among_any(tmp_path: Path) -> None:
 
 def test_a_record_is_true_while_it_is_locked(tmp_path: Path) -> None:
     files = DaemonFiles.of(tmp_path, 1)
-    assert not files.is_kept()
+    assert not files.is_running()
     lock = files.lock()
     assert lock is not None
     os.write(lock, b'{"pid": 7}')
-    assert files.is_kept() and files.read() == {"pid": 7}
+    assert files.is_running() and files.read() == {"pid": 7}
     assert not files.clear()
     os.close(lock)  # as when the process is killed
-    assert not files.is_kept()
+    assert not files.is_running()
     assert files.clear() and files.read() == {}
 
 
