@@ -45,7 +45,10 @@ class _Intent(msgspec.Struct, frozen=True):
 
 
 class Lease:
-    """This program's lease on a folder, for a ``with`` block. Methods raise ``BackupRefused``."""
+    """This program's lease on a backup folder, which it holds during a ``with`` block.
+
+    The methods raise ``BackupRefused``.
+    """
 
     def __init__(
         self,
@@ -111,6 +114,7 @@ class Lease:
         return len(expired) == len(others)
 
     def _announce(self, intent: _Intent) -> None:
+        """Write an intent to the lease file, which also renews the lease."""
         now = self._clock()
         if now - self._renewed_at > LIFE_SECONDS / 2:
             raise BackupRefused(
@@ -124,6 +128,7 @@ class Lease:
         self._renewed_at = now
 
     def _others(self) -> dict[str, _Intent]:
+        """Read the lease files of all other programs, keyed by file name."""
         location = self.location
         others = {}
         sizes = location.sizes()

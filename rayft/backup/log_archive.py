@@ -79,9 +79,10 @@ ReportedJob = AbstractContextManager[JobProgress | None]
 
 
 class LogArchiver:
-    """Archives one cluster's log. ``report`` is called when it fails, and when it recovers.
+    """Copies one Raft group's committed log entries into log files in a backup folder.
 
-    The archiver's thread runs within ``job``.
+    ``report`` is called when archiving fails, and when it recovers. The archiver's thread runs
+    within the context manager ``job``.
     """
 
     def __init__(
@@ -237,6 +238,7 @@ class LogArchiver:
     # ----------------------------------------------------------------- following
 
     def _follow(self) -> None:
+        """Fetch new entries from the leader and write them, until the leader has no more."""
         if self._head is None:
             self._resume()
         self._write()  # retry entries whose write has failed

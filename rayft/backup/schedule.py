@@ -138,6 +138,7 @@ class BackupSchedule:
         return head
 
     def _free_space(self, lease: Lease, newest: str, policy: RetentionPolicy) -> None:
+        """Delete the expired backups, and then the blocks that no backup needs."""
         what = "old backups could not be deleted"
         try:
             self._delete_expired(newest, policy)
@@ -149,6 +150,7 @@ class BackupSchedule:
             self._progress.record_error(f"{what}: {error}")
 
     def _delete_expired(self, newest: str, policy: RetentionPolicy) -> None:
+        """Delete the backups and log files that the retention policy no longer keeps."""
         backups = backup_outlines(self._location)
         logs = log_heads(self._location)
         for reason in (*backups.unreadable.values(), *logs.unreadable.values()):

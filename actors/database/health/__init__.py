@@ -1,1 +1,4 @@
-"""How well the servers of a group work, and which of them should lead. See DESIGN.md."""
+"""Measures the health of a group's servers, and decides which of them should lead.
+
+``DESIGN.md`` describes the measurements and the decisions.
+"""

@@ -1,1 +1,4 @@
-"""The jobs that run outside a cluster, such as backups, and whether they work. See DESIGN.md."""
+"""Tracks the jobs that run outside a cluster, such as backups, and judges their health.
+
+``DESIGN.md`` describes how jobs report to the cluster.
+"""

@@ -1,4 +1,4 @@
-"""Memgraph's commands that show roles and privileges, with its columns."""
+"""Executes Memgraph's commands that show roles and privileges, with Memgraph's result columns."""
 
 from typing import Any, Final
 

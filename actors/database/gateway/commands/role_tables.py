@@ -1,4 +1,7 @@
-"""Commands that show roles and privileges, as rows or as the commands that would make them."""
+"""Executes the commands that show roles and privileges, such as SHOW ROLES and SHOW PRIVILEGES.
+
+Privileges are shown as rows, or as the commands that would create them.
+"""
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping

@@ -1,1 +1,1 @@
-"""Neo4j's HTTP Query API, and the page for browsers."""
+"""The gateway's implementation of Neo4j's HTTP Query API, and its page for browsers."""

@@ -1,4 +1,4 @@
-"""Gives each HTTP request on the Bolt port to the Query API, to a WebSocket, or to the pages."""
+"""Routes each HTTP request on the Bolt port to the Query API, a WebSocket, or the pages."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence

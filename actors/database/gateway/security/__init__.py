@@ -1,1 +1,1 @@
-"""Authentication and the audit log."""
+"""Authenticates a gateway's clients by password or token, and writes the audit log."""
