@@ -1,4 +1,7 @@
-"""Imports the ``neo4j`` package without pandas and pyarrow: see ``without_pandas.py``."""
+"""Imports the ``neo4j`` driver without loading pandas and pyarrow.
+
+``without_pandas.py`` explains why and how.
+"""
 
 import sys
 

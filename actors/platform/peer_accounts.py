@@ -52,7 +52,7 @@ class _Socket(NamedTuple):
 
 
 class Account(Enum):
-    """Who has made a connection."""
+    """Says whether a connection comes from this process's own user, or from someone else."""
 
     OWNER = auto()  # the user of this process, or root
     OTHER = auto()  # another user, another machine, or a program that has closed its socket

@@ -8,6 +8,8 @@ from collections.abc import Callable
 
 
 class _Last:
+    """An ``atexit`` handler that does nothing when called, and runs a function when it is freed."""
+
     def __init__(self, function: Callable[[], None]) -> None:
         self._function = function
         self._is_finalizing = sys.is_finalizing

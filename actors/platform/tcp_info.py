@@ -1,4 +1,4 @@
-"""Reads the round trip that Linux has measured for a TCP connection."""
+"""Reads the round-trip time that Linux has measured for a TCP connection."""
 
 import socket
 import struct

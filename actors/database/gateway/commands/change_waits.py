@@ -1,4 +1,7 @@
-"""The procedure ``rayft.changes.wait``, which the leader answers (``change_waiters.py``)."""
+"""Implements the procedure ``rayft.changes.wait``, which waits for a database's next commit.
+
+The gateway forwards the call to the leader (``state_machine/change_waiters.py``).
+"""
 
 from math import ceil
 from typing import Any, Final

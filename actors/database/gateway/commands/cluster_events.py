@@ -1,4 +1,4 @@
-"""``rayft.cluster.events``: the recent elections, losses and restarts of servers.
+"""Implements ``rayft.cluster.events``, which lists recent elections, failures and restarts.
 
 Each gateway remembers what it has seen since it started (``cluster/view.py``). The answer comes
 from the gateway that remembers furthest back, so it outlives the crash of any one host. Gateways

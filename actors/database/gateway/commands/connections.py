@@ -1,4 +1,4 @@
-"""``dbms.listConnections`` and ``dbms.killConnections``, for the gateways of the whole cluster.
+"""Implements ``dbms.listConnections`` and ``dbms.killConnections`` across all gateways.
 
 Administrators see and end all connections, and other users their own. A gateway that is silent for
 a second is left out.

@@ -1,4 +1,4 @@
-"""The rows of SHOW DATABASES and SHOW ALIASES.
+"""Builds the result rows of SHOW DATABASES and SHOW ALIASES.
 
 A gateway stores no list of databases, and asks a server for each of these commands. Tools for Neo4j
 also expect a database ``system``, which has no graph.

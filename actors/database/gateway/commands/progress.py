@@ -1,4 +1,4 @@
-"""``gds.listProgress``: the algorithms and projections that run on any server.
+"""Implements ``gds.listProgress``, which lists running graph algorithms and projections.
 
 A server reports a job with the transaction that runs it, so users see the jobs of the transactions
 that SHOW TRANSACTIONS shows them. A job that has ended is not kept.

@@ -1,4 +1,4 @@
-"""SHOW QUERY STATISTICS and RESET QUERY STATISTICS, for the whole cluster.
+"""Executes SHOW QUERY STATISTICS and RESET QUERY STATISTICS for the whole cluster.
 
 All servers are asked at once. SHOW leaves out a server that is silent for a second, or whose
 release keeps no totals.

@@ -1,4 +1,4 @@
-"""SHOW TRANSACTIONS, TERMINATE TRANSACTIONS and SHOW TRANSACTION OUTCOME, for the whole cluster.
+"""Executes SHOW TRANSACTIONS, TERMINATE TRANSACTIONS and SHOW TRANSACTION OUTCOME cluster-wide.
 
 The servers track the running transactions (``execution/running_transactions.py``), and the gateways
 track their clients. All are queried concurrently, and any that does not answer within a second is

@@ -1,4 +1,4 @@
-"""Commands that change users, roles and privileges.
+"""Executes the commands that change users, roles and privileges, such as CREATE USER.
 
 Passwords are hashed here, so no server ever sees one. When a command returns, every server that is
 up knows of the change, so a client may log on anywhere at once.

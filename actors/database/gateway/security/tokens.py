@@ -1,4 +1,4 @@
-"""Logins with the JSON Web Tokens of an OpenID Connect issuer: Bolt's scheme ``bearer``.
+"""Verifies logins with JSON Web Tokens from an OpenID Connect issuer (Bolt's scheme ``bearer``).
 
 The gateway verifies a token, and takes the user's name and roles from its claims. Those travel with
 each request (``requests.TokenUser``); the token itself never leaves the gateway. Such a user is not
