@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from little_cluster import GATEWAY, Server
+from msgspec import msgpack
 from reader_cluster import ClientTransaction, Pending, ReaderCluster, rows_of
 
 from rayft.actors.base import limits
@@ -30,6 +31,7 @@ from rayft.actors.database.gateway.cluster.termination import NOWHERE, stop_retr
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.readers import messages, sizing
 from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.replica_messages import CopyHead
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND, ROW
@@ -39,11 +41,12 @@ from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.actors.raft.messages import TransferLeadership
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
-from rayft.bolt.packer import Packer
+from rayft.bolt.packer import Packer, pack
 from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.codegen.policy import Generated
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.snapshot import read_snapshot
 from tests.servers.life.disks import damaged_places
 from tests.support.make_request import Autocommit, make_request
 
@@ -276,6 +279,20 @@ def test_a_backup_is_made_by_a_reader() -> None:
     rows = rows_of(transaction.start(steps).result().reply)
     head = read_backup_head(FileReader(*read_parts([part for (part,) in rows]), MAGIC))
     assert head.nodes == 300 and transaction.is_in_reader
+
+
+def test_a_reader_makes_the_copy_of_an_embedded_replica() -> None:
+    cluster, server = filled()
+    cluster.checkpoint(server)
+    cluster.pass_time(0.2)
+    transaction = cluster.begin(server, autocommit=True)
+    statement = requests.Statement("BACKUP DATABASE", pack({"replica": True}))
+    (head,), *rows = rows_of(transaction.start(transaction.steps.back_up(statement)).result().reply)
+    position = msgpack.decode(head, type=CopyHead).position
+    replica = server.machine.replica
+    assert (position.cluster_id, position.term) == (replica.cluster_id, replica.applied_term)
+    assert position.index == position.search_after == replica.applied_index
+    assert read_snapshot(part for (part,) in rows).node_count == 300 and transaction.is_in_reader
 
 
 @pytest.mark.parametrize("checkpointed", [False, True])
