@@ -50,8 +50,7 @@ def _key_question(
         if rule.is_unique and (rule.owner, rule.properties) == (label, tuple(key))
     ]
     if not details:
-        flags = ("id", f"{table}.none"), ("append", True)
-        choices.append(Choice("no, these are further rows", flags))
+        choices.append(Choice("no, these are further rows", (("id", f"{table}.none"),)))
     return Question(text, tuple(choices), tuple(details))
 
 

@@ -156,7 +156,9 @@ class DifferenceWriter:
             nodes = ids[np.isin(components, numbers)] if of_nodes else ids[:0]
             removals, parameters = self._label_removals(nodes)
             self._write(f"{removals}{_MERGE}", rows=data, **parameters)
-        for rows in groups:
+        # Provenance comes first. After an interruption, a value without it would pass for one that
+        # the entity's earlier source has given.
+        for rows in sorted(groups, key=lambda rows: ROWS not in rows.differs):
             changed = rows.changed
             done = joined_ids([ids, self._released[of_nodes]]) if ROWS in rows.differs else ids
             self._update(rows, changed[~np.isin(rows.ids[changed], done)])

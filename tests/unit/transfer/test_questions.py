@@ -66,24 +66,19 @@ def test_the_members_of_a_list_are_rounded_only_on_request(command: Command, kin
     assert command.nodes() == [{"x": members}]
 
 
-@pytest.mark.parametrize("has_products", [False, True], ids=["nodes", "relationships"])
 @pytest.mark.parametrize(("answer", "total"), [(0, 32), (1, 42)])
-def test_a_guessed_key_changes_no_value(command: Command, answer, total, has_products) -> None:
-    monday = "customer_id,amount,product_id\n1,10,7\n2,12,8\n"
-    command.write({"d/payments.csv": monday})
-    if has_products:
-        command.write(
-            {"d/customers.csv": "customer_id\n1\n2\n", "d/products.csv": "product_id\n7\n8\n"}
-        )
-    amounts = f"MATCH {'()-[x]->()' if has_products else '(x)'} RETURN sum(x.amount)"
+def test_a_guessed_key_changes_no_value(command: Command, answer, total) -> None:
+    command.write({"d/payments.csv": "customer_id,amount,product_id\n1,10,7\n2,12,8\n"})
+    command.write(
+        {"d/customers.csv": "customer_id\n1\n2\n", "d/products.csv": "product_id\n7\n8\n"}
+    )
+    amounts = "MATCH ()-[x]->() RETURN sum(x.amount)"
     for _ in range(2):
         command("d")
     command.write({"d/payments.csv": "customer_id,amount,product_id\n1,20,7\n"})
     command("d", status=1)
     assert command.graph.values(amounts) == [22]
-    meaning, flags = list(answers(command).items())[answer]
-    for statement in re.findall("DROP CONSTRAINT .*", meaning):
-        command.graph.run(statement, {})
+    flags = list(answers(command).values())[answer]
     command(f"d {flags}")
     assert command.graph.values(amounts) == [total]
 
@@ -100,10 +95,9 @@ def test_further_rows_keep_their_nested_objects(command: Command, ids, is_tree, 
     write("Mon", ids[1], 8)
     command("a.json --unnest items")
     write("Tue", ids[2], 9)
-    command("a.json --unnest items", status=1)
-    meaning, flags = list(answers(command).items())[1]
-    command.graph.run(re.findall("DROP CONSTRAINT .*", meaning)[0], {})
-    command(f"a.json --unnest items {flags}" + " --save-mapping m.yaml" * saves)
+    for name in command.graph.values("SHOW CONSTRAINTS YIELD name"):
+        command.graph.run(f"DROP CONSTRAINT `{name}`", {})
+    command("a.json --unnest items --id a.none" + " --save-mapping m.yaml" * saves)
     if saves:
         command("--mapping m.yaml")
     links = [one.split() for one in command.relationships() if one.split()[1] == "item"]

@@ -55,7 +55,7 @@ class Days:
         self.has_unnamed = seed % 2 == 1
         self.sources = [*SOURCES]
         if self.has_unnamed:
-            self.sources[1] = SOURCES[1]._replace(part="")
+            self.sources[1] = SOURCES[1]._replace(name="")
         self.nodes: list[list[Row]] = []
         self.rows: dict[Source, dict[int, dict[str, Any]]] = {one: {} for one in self.sources}
         self.knows: dict[Source, list[dict[str, int]]] = {one: [] for one in self.sources}

@@ -301,6 +301,17 @@ def test_a_killed_refresh_is_finished_by_the_next(db: rayft.Database) -> None:
     assert writes > 3
 
 
+def test_a_source_that_is_killed_while_it_joins_keeps_its_values(db: rayft.Database) -> None:
+    def refresh(born: int | None) -> None:
+        db.refresh_nodes([{"id": 1, "born": born}], "Person", key="id", part="crm")
+
+    db.import_nodes([{"id": 1}], "Person", key="id", part="shop")
+    assert is_killed(lambda: refresh(1815), 1)
+    refresh(1815)
+    refresh(None)
+    assert values(db, "MATCH (n) RETURN n.born") == [None]
+
+
 @pytest.mark.parametrize("first", ["crm", "shop"])
 @pytest.mark.parametrize("mode", ["overwrite", "discard", "combine"])
 def test_apoc_merges_keep_the_node_for_both_sources(
