@@ -161,8 +161,8 @@ def test_foreign_bytes_and_another_version() -> None:
     image = b"".join(write_snapshot(Root.empty()))
     with pytest.raises(CorruptionError, match="not a snapshot"):
         read_snapshot([b"x" * 100])
-    newer = image[:8] + struct.pack("<H", VERSION + 1) + image[10:]
-    with pytest.raises(CorruptionError, match=f"version {VERSION + 1}.*upgrade"):
+    newer = image[:8] + struct.pack("<H", VERSION + 2) + image[10:]
+    with pytest.raises(CorruptionError, match=f"version {VERSION + 2}.*upgrade"):
         read_snapshot([newer])
 
 
