@@ -348,13 +348,7 @@ def carried_out(
     copied = [source for one in plan.tables if not one.table.paths for source in one.table.sources]
     shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(copied)])))[:200]
     if any(key != name and files == shown for key, files in cut_off.items()):
-        text = (
-            f"an import of {shown} was interrupted or still runs, and the rows, the options or the "
-            "release of Rayft have changed since."
-        )
-        undo = Choice("delete what it imported, and begin again", (("undo", True),))
-        forget = Choice("keep that data, and update it", (("forget", True),))
-        raise OpenQuestions([Question(text, (undo, forget))])
+        raise OpenQuestions([_changed_import_question(shown)])
     rows = KeyedRows(plan.sources)
     if not goes_on(cluster, [name, *(script.name for script in scripts)]):
         if questions := plan.duplicate_questions(cluster):
@@ -384,6 +378,17 @@ def carried_out(
     finally:
         for run in runs:
             run.forget()
+
+
+def _changed_import_question(files: str) -> Question:
+    """Ask what becomes of an unfinished import of the same files that cannot be resumed."""
+    text = (
+        f"an import of {files} was interrupted or still runs, and the rows, the options or the "
+        "release of Rayft have changed since."
+    )
+    undo = Choice("delete what it imported, and begin again", (("undo", True),))
+    forget = Choice("keep that data, and update it", (("forget", True),))
+    return Question(text, (undo, forget))
 
 
 def goes_on(cluster: JobHandle, names: Sequence[str]) -> bool:

@@ -82,7 +82,7 @@ export async function run(statement, values = {}, options = {}) {
 
 /**
  * Sends files, each {name, content}, to the importer, and returns {proposal} or {report}.
- * `transfer/upload.py` reads them.
+ * `transfer/web/upload.py` reads them.
  */
 export async function upload(database, files, request, { signal, onProgress }) {
   const sizes = files.map(({ name, content }) => ({ name, size: content.byteLength }));
@@ -101,7 +101,7 @@ export async function upload(database, files, request, { signal, onProgress }) {
   );
 }
 
-/** Has the server's exporter write typed rows in a format. `transfer/download.py` reads them. */
+/** Has the server's exporter write typed rows in a format. `transfer/web/download.py` reads them. */
 export async function exported(format, fields, rows) {
   const body = new Blob([{ format, fields }, ...rows].map((line) => `${JSON.stringify(line)}\n`));
   const answer = await post("/export", { body });

@@ -1,5 +1,5 @@
 // Shows what an import would do: its changes to the graph, and the first rows of each table.
-// `transfer/upload_preview.py` makes the values.
+// `transfer/web/upload_preview.py` makes the values.
 
 import { button, h } from "../common/dom.js";
 import { schemaPanel } from "../schema/schema_picture.js";

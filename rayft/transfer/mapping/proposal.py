@@ -241,24 +241,8 @@ class _Proposer:
             if not draft.kind and not draft.is_open:
                 self._settle_kind(draft)
         self._documents.fill_pools()
-        kept = self._options.keep_column
         for draft in drafts:
-            self._set_type_column(draft)
-            for text, choices in self._documents.doubts(draft, lambda: self._targets):
-                self._ask(draft, text, choices, is_optional=True)
-            proposal.offers += self._documents.offers(draft)
-            if draft.kind == NODES and not draft.key and not draft.key_is_given:
-                self._complete_key(draft)
-            self._extract(draft)
-            for column, one in draft.references.items():
-                draft.references[column] = replace(one, type=self._spelled(one.type, one.label))
-            self._adopt_referred_types(draft)
-            draft.kept.update(draft.profile.columns if "*" in kept else draft.flagged(kept))
-            self._declared.keep_columns(draft)
-            self._declared.set_types(draft, draft.flagged(self._options.column))
-            self._declared.find_rounded(draft, draft.flagged(self._options.column))
-            table = draft.profile.table
-            proposal.notes += [f"{table.origin}: {note}" for note in draft.profile.notes]
+            self._finish(draft)
         self._share_keys()
         for draft in drafts:
             self._judge_key(draft)
@@ -281,6 +265,27 @@ class _Proposer:
                 )
                 break
         return proposal
+
+    def _finish(self, draft: MappingDraft) -> None:
+        """Settle the types and the remaining columns of a table whose references are known."""
+        proposal = self._proposal
+        kept = self._options.keep_column
+        self._set_type_column(draft)
+        for text, choices in self._documents.doubts(draft, lambda: self._targets):
+            self._ask(draft, text, choices, is_optional=True)
+        proposal.offers += self._documents.offers(draft)
+        if draft.kind == NODES and not draft.key and not draft.key_is_given:
+            self._complete_key(draft)
+        self._extract(draft)
+        for column, one in draft.references.items():
+            draft.references[column] = replace(one, type=self._spelled(one.type, one.label))
+        self._adopt_referred_types(draft)
+        draft.kept.update(draft.profile.columns if "*" in kept else draft.flagged(kept))
+        self._declared.keep_columns(draft)
+        self._declared.set_types(draft, draft.flagged(self._options.column))
+        self._declared.find_rounded(draft, draft.flagged(self._options.column))
+        table = draft.profile.table
+        proposal.notes += [f"{table.origin}: {note}" for note in draft.profile.notes]
 
     def _extract(self, draft: MappingDraft) -> None:
         chosen = draft.flagged(self._options.extract)

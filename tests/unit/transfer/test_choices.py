@@ -20,7 +20,7 @@ import pytest
 import rayft
 from rayft.cli.terminal import Terminal
 from rayft.handle.bulk import file_import
-from rayft.transfer import upload
+from rayft.transfer.web import upload
 from tests.unit.transfer.graph_stand_in import Graph
 from tests.unit.transfer.import_run import Command, command
 

@@ -1,10 +1,10 @@
 """Handles the web UI's file imports (``POST /db/{name}/import``) and exports (``POST /export``).
 
 The gateway neither parses nor writes the files. It passes a request's body to a child process
-(``transfer/upload.py`` or ``download.py``), and streams that process's output back. The importer
-logs on at this port with the request's credentials, so it has the user's rights and no others. The
-exporter gets the rows from the page, and reads no database. Each process ends with its request, and
-nothing is kept between requests.
+(``transfer/web/upload.py`` or ``download.py``), and streams that process's output back. The
+importer logs on at this port with the request's credentials, so it has the user's rights and no
+others. The exporter gets the rows from the page, and reads no database. Each process ends with its
+request, and nothing is kept between requests.
 """
 
 import asyncio
@@ -92,7 +92,7 @@ async def _relay(reader: asyncio.StreamReader, exchange: HttpExchange) -> None:
 
 @asynccontextmanager
 async def _process(name: str) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
-    """Start a module of ``transfer`` in a temporary folder, and yield the streams to it.
+    """Start a module of ``transfer.web`` in a temporary folder, and yield the streams to it.
 
     The process is killed and the folder deleted when the block ends.
     """
@@ -100,7 +100,7 @@ async def _process(name: str) -> AsyncIterator[tuple[asyncio.StreamReader, async
     with ours, theirs, tempfile.TemporaryDirectory(prefix=f"rayft-{name}-") as folder:
         variables = {**os.environ, "TMPDIR": folder, "OPENBLAS_NUM_THREADS": "1"}
         file = theirs.fileno()
-        program = (sys.executable, "-P", "-m", f"rayft.transfer.{name}")
+        program = (sys.executable, "-P", "-m", f"rayft.transfer.web.{name}")
         process = subprocess.Popen(program, stdin=file, stdout=file, cwd=folder, env=variables)  # noqa: S603
         try:
             theirs.close()

@@ -17,7 +17,7 @@ import msgspec
 from rayft.actors.database.gateway.http.typed_json import ValueRefused, result_value_of
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.row_files import write_rows
-from rayft.transfer.worker_limits import limit_this_process
+from rayft.transfer.web.worker_limits import limit_this_process
 
 
 class _DownloadRequest(msgspec.Struct):

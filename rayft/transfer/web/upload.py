@@ -39,8 +39,8 @@ from rayft.transfer.plan import ImportPlan
 from rayft.transfer.questions import OpenQuestions
 from rayft.transfer.tables.part_names import is_nameless
 from rayft.transfer.target_graph import has_any
-from rayft.transfer.upload_preview import changes_as_json, plan_as_json, question_as_json
-from rayft.transfer.worker_limits import limit_this_process
+from rayft.transfer.web.upload_preview import changes_as_json, plan_as_json, question_as_json
+from rayft.transfer.web.worker_limits import limit_this_process
 
 _FILES_MAX: Final = 200
 # The options that an answer may set. None of them names a file, because this is a server's host.
