@@ -1,25 +1,20 @@
-"""The first copy of an embedded replica, and the signed positions from which it follows the log.
+"""The copy with which an embedded replica begins.
 
 A copy is a backup's image without all that a reader of the graph may not see: captured changes,
 projections, the records of sources, and triggers with their pending runs. An image has no
 deleted values.
-
-The log still has values that were deleted before a replica began. So a server answers only for a
-position that a server has signed, and a client cannot make up an earlier one.
 """
 
-import hmac
 from collections.abc import Callable, Iterator
 from typing import Final, Protocol
 
-from msgspec import msgpack, structs
+from msgspec import msgpack
 
 from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import open_graph
 from rayft.actors.database.execution.rights import PrivilegeGuard
 from rayft.actors.database.rpc.replica_messages import CopyHead, LogPosition
-from rayft.actors.database.rpc.requests import Request
 from rayft.bolt import status as codes
 from rayft.graph.branches.root_sharing import unfilled_index
 from rayft.graph.errors import GraphError
@@ -49,6 +44,13 @@ class AppliedLog(Protocol):
     def whole_index(self) -> int: ...
 
 
+def applied_position(log: AppliedLog, database: DatabaseRecord) -> LogPosition:
+    """Return the position up to which a server has applied its log, without a signature."""
+    return LogPosition(
+        log.cluster_id, database.number, log.command_index, log.applied_term, log.whole_index
+    )
+
+
 def check_has_graph(record: DatabaseRecord) -> None:
     """Raise ``GraphError`` for the database ``system``."""
     if record is SYSTEM:
@@ -75,9 +77,7 @@ def copy_for_replica(
     request = context.request
     record = context.database.record
     committed = context.database.committed()
-    position = LogPosition(
-        log.cluster_id, record.number, log.command_index, log.applied_term, log.whole_index
-    )
+    position = applied_position(log, record)
 
     def make_copy() -> tuple[bytes, Iterator[bytes]]:
         check_has_graph(record)
@@ -87,32 +87,7 @@ def copy_for_replica(
         whole = open_graph(record, own, unfilled_index)
         root = Root.empty()
         root.go_back_to(whole)  # takes the graph, but neither its change log nor its catalogs
-        signed = PositionSigner(guard, request).signed(position)
-        head = CopyHead(signed, request.group, whole.database)
+        head = CopyHead(position, request.group, whole.database)
         return msgpack.encode(head), write_snapshot(root)
 
     return make_copy
-
-
-class PositionSigner:
-    """Signs and verifies the log positions of one request's user.
-
-    The key is a salted password hash, which all servers have and no reader knows. It is the user's
-    own or, for a user with a token, that of the first stored user.
-    """
-
-    def __init__(self, guard: PrivilegeGuard, request: Request) -> None:
-        user = guard.user(request)
-        secret = "" if user is None else user.password
-        if user is not None and not secret:
-            secret = min(((one.name, one.password) for one in guard.users), default=("", ""))[1]
-        self._key = f"{guard.identity(request)} {secret}".encode()
-
-    def signed(self, position: LogPosition) -> LogPosition:
-        """Return the position with its signature."""
-        message = msgpack.encode(structs.replace(position, signature=b""))
-        return structs.replace(position, signature=hmac.digest(self._key, message, "sha256"))
-
-    def has_signed(self, position: LogPosition) -> bool:
-        """Whether a server has given this position to this user."""
-        return hmac.compare_digest(self.signed(position).signature, position.signature)

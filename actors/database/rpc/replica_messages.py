@@ -25,13 +25,13 @@ class LogPosition(Struct, frozen=True):
     # The index after which the log is searched for later commits. It is less than ``index`` while
     # the parts of a large write are in the log ahead of their commit.
     search_after: int
-    signature: bytes = b""  # proves that a server has given this position to this user
+    signature: bytes = b""  # proves that a leader has given this position to this user
 
 
 class CopyHead(Struct, frozen=True):
     """The first row of a copy. The other rows are the image of the graph."""
 
-    position: LogPosition
+    position: LogPosition  # has no signature; the replica follows from ``CommitsFound.start``
     group: int
     uuid: str  # the graph's UUID, which element ids show
 
@@ -81,6 +81,7 @@ class CommitsFound(Struct, frozen=True):
     position: LogPosition | None = None
     commits: list[Commit] = []
     copy_bytes: int = 0  # an estimate of a new copy's memory, if one is needed
+    start: LogPosition | None = None  # the position from which a new copy follows the log
 
     @property
     def is_complete(self) -> bool:

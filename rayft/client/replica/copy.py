@@ -28,17 +28,23 @@ class Copy(Struct, frozen=True, eq=False):
     """An immutable graph, which has every commit that was acknowledged before ``proven_at``."""
 
     root: Root
-    position: LogPosition
+    position: LogPosition  # the next request asks for the commits after this position
     database: str
     group: int
     settings: EngineSettings
+    image_index: int = 0  # the log index at which the copy was made; ``position`` may be before it
     proven_at: float = -inf
     time_of_day_ns: int = 0  # the leader's time of day at about ``proven_at``
 
     @property
+    def index(self) -> int:
+        """The log index up to which the graph has all commits."""
+        return max(self.position.index, self.image_index)
+
+    @property
     def bookmark(self) -> int:
         """The bookmark of this state, as an integer."""
-        return self.group * INDEXES_PER_GROUP + self.position.index
+        return self.group * INDEXES_PER_GROUP + self.index
 
     def cluster_time_ns(self, now: float) -> int:
         """The leader's time of day at ``now``, in whole microseconds as on a server."""
@@ -57,17 +63,17 @@ class Copy(Struct, frozen=True, eq=False):
         if not answer.is_complete:
             return copy
         counts = copy.root.node_count, copy.root.relationship_count
-        if copy.position.index == answer.index and counts != (answer.nodes, answer.relationships):
+        if copy.index == answer.index and counts != (answer.nodes, answer.relationships):
             raise CopyOutdated("the copy differs from the leader's graph")
         proven_at = sent_at + _WAITED_SHARE * answer.waited_seconds
-        if answer.index >= self.position.index:
+        if answer.index >= self.index:
             copy = structs.replace(copy, database=answer.database, settings=answer.settings)
         if proven_at <= self.proven_at:
             return copy
         return structs.replace(copy, proven_at=proven_at, time_of_day_ns=answer.time_of_day_ns)
 
     def _applied(self, answer: CommitsFound) -> Root:
-        new = (commit for commit in answer.commits if commit.index > self.position.index)
+        new = (commit for commit in answer.commits if commit.index > self.index)
         write_sets = [write_set for commit in new for write_set in commit.write_sets]
         if not write_sets:
             return self.root

@@ -27,7 +27,7 @@ from rayft.client.connection_pool import ConnectionPool
 from rayft.client.errors import QueryError
 from rayft.client.query_runner import QueryOptions, QueryRunner
 from rayft.client.replica.borrowed_pool import BorrowedPool
-from rayft.client.replica.copy import Copy
+from rayft.client.replica.copy import Copy, CopyOutdated
 from rayft.client.seen_states import SeenStates
 from rayft.graph.storage.snapshot import read_snapshot
 
@@ -98,12 +98,16 @@ class Source:
         """Load a copy that is at least as new as ``state``. It has no proof of freshness yet.
 
         ``on_progress`` is called for each piece, and may raise an exception to end the transfer.
+        Raises ``CopyOutdated`` if the database was replaced or moved since ``state``.
         """
         runner = self._new_runner(self._new_pool())
         runner.pool.seen.add(state.group * INDEXES_PER_GROUP + state.index)
         options = QueryOptions(read=True, first_rows=1)
         rows = iter(runner.run("BACKUP DATABASE", {"replica": True}, options))
         head = msgpack.decode(next(rows)[0], type=CopyHead)
+        start = state.start
+        if start is None or not _is_same_database(start, head.position):
+            raise CopyOutdated("the database was replaced while its copy began")
 
         def pieces() -> Iterator[bytes]:
             for (piece,) in rows:
@@ -113,4 +117,8 @@ class Source:
         root = read_snapshot(pieces(), fills_indexes=False)
         root.database = head.uuid
         drop_search_indexes(root)
-        return Copy(root, head.position, state.database, head.group, state.settings)
+        return Copy(root, start, state.database, head.group, state.settings, head.position.index)
+
+
+def _is_same_database(first: LogPosition, second: LogPosition) -> bool:
+    return (first.cluster_id, first.database) == (second.cluster_id, second.database)

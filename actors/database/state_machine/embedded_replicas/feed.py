@@ -4,6 +4,7 @@ The request has waited for a commit, and has become a linearizable read (``chang
 leader keeps no entry for a replica: if the log has been compacted, the replica makes a new copy.
 """
 
+import secrets
 from collections.abc import Callable
 from functools import partial
 from typing import Final, Protocol
@@ -20,7 +21,7 @@ from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.databases import Databases
 from rayft.actors.database.execution.replica_copies import (
     AppliedLog,
-    PositionSigner,
+    applied_position,
     check_has_graph,
     copy_bytes,
 )
@@ -39,6 +40,7 @@ from rayft.actors.database.rpc.requests import AwaitChanges
 from rayft.actors.database.state_machine.committed_entries import EntriesAsked, EntriesFound
 from rayft.actors.database.state_machine.embedded_replicas.log_search import commits_after
 from rayft.actors.database.state_machine.embedded_replicas.reports import ReplicaReports
+from rayft.actors.database.state_machine.embedded_replicas.signatures import PositionSigner
 from rayft.bolt import status as codes
 from rayft.bolt.packer import pack
 from rayft.graph.cypher.functions.registry import arities
@@ -88,6 +90,7 @@ class ReplicaFeed:
         self._scheduler = scheduler
         self._runtime = runtime
         self._post = post
+        self._secret = secrets.token_hex(32)
         self.reports = ReplicaReports(binder.guard, runtime.clock)
 
     def has_seen_all(self, context: RequestContext) -> bool:
@@ -130,7 +133,7 @@ class ReplicaFeed:
         record = context.database.record
         self._check_can_be_followed(record)
         wanted = _wanted(context)
-        signer = PositionSigner(self._guard, context.request)
+        signer = PositionSigner(self._guard, context.request, self._secret)
         position = wanted.position
         if position and not (
             signer.has_signed(position) and self._is_in_this_log(position, record)
@@ -150,15 +153,15 @@ class ReplicaFeed:
             waited,
             self._settings(record),
         )
+        applied = applied_position(log, record)
 
         def without_position() -> CommitsFound:
-            return structs.replace(state, copy_bytes=copy_bytes(root))
+            return structs.replace(state, copy_bytes=copy_bytes(root), start=signer.signed(applied))
 
         if position is None:
             self._responder.reply(context, _reply(context, without_position()))
         elif is_newest:
-            newest = structs.replace(position, index=state.index, search_after=log.whole_index)
-            found = structs.replace(state, position=signer.signed(newest))
+            found = structs.replace(state, position=signer.signed(applied))
             self._responder.reply(context, _reply(context, found))
         else:
             reads_past = self._guard.reads_past(context.request, record)

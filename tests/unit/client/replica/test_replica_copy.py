@@ -59,6 +59,14 @@ def test_overlapping_answers_may_arrive_in_any_order() -> None:
         assert before.root.node_count == count  # a running read keeps its state
 
 
+def test_commits_that_the_image_has_are_skipped() -> None:
+    image = empty_copy().advanced(answer(2, 2), 0.0).root
+    copy = Copy(image, position(0), "neo4j", 0, SETTINGS, image_index=2)
+    copy = copy.advanced(answer(1, 3), 10.0)
+    assert (copy.root.node_count, copy.position.index, copy.bookmark) == (2, 1, 2)
+    assert copy.advanced(answer(3, 3), 10.0).root.node_count == 3
+
+
 @pytest.mark.parametrize("fields", [{"position": None}, {"nodes": 5}])
 def test_an_answer_that_does_not_fit_outdates_the_copy(fields: dict) -> None:
     with pytest.raises(CopyOutdated):

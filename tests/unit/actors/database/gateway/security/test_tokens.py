@@ -1,6 +1,7 @@
 """Logins with OIDC tokens, from an issuer that the tests start."""
 
 import asyncio
+import hmac
 import time
 import uuid
 from collections.abc import Iterator
@@ -12,7 +13,7 @@ import jwt
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster
-from msgspec import structs
+from msgspec import msgpack, structs
 from neo4j.auth_management import AuthManagers, ExpiringAuth
 from neo4j.exceptions import AuthError, Forbidden, TokenExpired
 from structlog.testing import CapturingLogger
@@ -29,6 +30,7 @@ from rayft.actors.database.gateway.security.tokens import TokenVerifier
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.launch.authentication_options import read_authentication_options
 from rayft.bolt import status as codes
+from rayft.client.replica.source import Source
 
 ADMIN = ("ada", "first")
 
@@ -266,6 +268,45 @@ def test_clients_fetch_a_new_token_when_theirs_expires(
         assert values(managed, "RETURN 1") == [[1]]
         assert handle.query("RETURN 1 AS x").single()["x"] == 1
         assert len(issued) == 5
+
+
+def test_an_embedded_replica_lasts_as_long_as_its_token_is_renewed(
+    cluster: BoltCluster, issuer: Issuer
+) -> None:
+    address = f"bolt://{cluster.address()}"
+    fixed = neo4j.bearer_auth(issuer.token(groups=["reader"]))
+    with (
+        rayft.connect(address, auth=lambda: issuer.token(groups=["reader"])) as renewing,
+        rayft.connect(address, auth=fixed) as expiring,
+        renewing.embedded_replica() as lasting,
+        expiring.embedded_replica() as ending,
+    ):
+        expire_logins(cluster)
+        lasting.catch_up(30)
+        assert lasting.replica_status().copies == 1
+        with pytest.raises(rayft.QueryError, match="expired"):
+            ending.catch_up(30)
+        with pytest.raises(rayft.QueryError, match="expired"):
+            ending.query("RETURN 1", read="local")
+
+
+def test_a_token_cannot_rewind_a_replicas_commits_without_stored_users(issuer: Issuer) -> None:
+    oidc = asdict(OidcSettings(issuer.url, [AUDIENCE]))
+    with BoltCluster(1, AuthenticationSettings(True, None, oidc)) as servers:
+        servers.leader()
+        token = issuer.token(groups=["publisher"])
+        with rayft.connect(f"bolt://{servers.address()}", auth=lambda: token) as db:
+            db.query("CREATE (:N {value: 'deleted'})")
+            before = db.bookmark - 1
+            db.query("MATCH (n) DELETE n")
+            source = Source(db._pool, None, "")
+            own = source.copy(source.commits(None, 0, 0), lambda: None).position
+            earlier = structs.replace(own, index=before, search_after=before, signature=b"")
+            by_name_alone = hmac.digest(b"kay ", msgpack.encode(earlier), "sha256")
+            answer = source.commits(structs.replace(earlier, signature=by_name_alone), 0, 0)
+            assert answer.position is None and not answer.commits
+            db.query("CREATE (:N)")
+            assert len(source.commits(own, 0, 0).commits) == 1
 
 
 def test_a_token_may_have_as_many_groups_as_entra_sends(
