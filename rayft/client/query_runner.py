@@ -403,6 +403,9 @@ class QueryRunner:
         if (group := self.pool.seen.add_bookmark(summary.get("bookmark"))) is not None:
             self._group = group
 
+    def record_write(self) -> None:
+        """Called after an attempt to write, which may have had an effect without a bookmark."""
+
     def request_fields(self, options: QueryOptions) -> dict[str, Any]:
         """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
         metadata = dict(self.metadata)

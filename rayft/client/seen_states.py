@@ -7,7 +7,16 @@ whichever server answers.
 
 from __future__ import annotations
 
+import os
+import threading
+
 from rayft.actors.base.bookmarks import bookmark_of, index_of, place_of
+
+# Keeps a thread from overwriting a newer bookmark that another thread has just recorded. It is
+# reentrant, because the finalizer of a result may record a bookmark at any moment.
+_ADVANCING = threading.RLock()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_ADVANCING._at_fork_reinit)  # type: ignore[attr-defined]
 
 
 class SeenStates:
@@ -24,7 +33,8 @@ class SeenStates:
             return None
         group, _ = place_of(number)
         if number > self._numbers.get(group, 0):
-            self._numbers[group] = number
+            with _ADVANCING:
+                self._numbers[group] = max(number, self._numbers.get(group, 0))
         self._last_group = group
         return group
 

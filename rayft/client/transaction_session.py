@@ -293,7 +293,12 @@ class TransactionSession:
             if self.has_ended:
                 raise RayftError(ENDED)
             self.has_ended = True
-            self._end(commit)
+            may_write = commit and self.failed is None and self._may_have_written()
+            try:
+                self._end(commit)
+            finally:
+                if may_write:
+                    self._runner.record_write()
 
     def _end(self, commit: bool) -> None:
         try:

@@ -14,7 +14,9 @@ from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
 from rayft.client.blocks import running_blocks
 from rayft.client.cancellation import WORK, check_not_cancelled
 from rayft.client.display.summaries import with_notifications
+from rayft.client.errors import NotReachable
 from rayft.client.handle_result import HeldRows, Result
+from rayft.client.parameters import ParameterError
 from rayft.client.query_runner import QueryOptions, QueryRunner
 from rayft.client.replica import local_reads
 from rayft.client.replica.copy import Copy
@@ -27,6 +29,8 @@ from rayft.graph.engine import Prepared
 # A read waits at most this long for a proof, and at most half of its timeout. It then goes to the
 # cluster, which answers it or gives the reason.
 PROOF_SECONDS_MAX: Final = 2.0
+
+_NOT_SENT: Final = (NotReachable, ParameterError)
 
 
 class _Read(NamedTuple):
@@ -79,10 +83,14 @@ class ReplicaRunner(QueryRunner):
             options = self._for_cluster(shared, options)
         try:
             result = super()._run(text, parameters, options, command)
-        except BaseException:
-            self._note_write(options, None)
+        except BaseException as error:
+            if not (options.only_reads or isinstance(error, _NOT_SENT) or cannot_write(text)):
+                self.record_write()
             raise
-        self._note_write(options, result)
+        # A command has no bookmark, and a result that is still arriving has no summary.
+        has_only_read = result.summary.get("type") == "r" and "bookmark" in result.summary
+        if not (options.only_reads or has_only_read):
+            self.record_write()
         if shared is not None and command is None and result.summary.get("type", "r") == "r":
             shared.forwarded_reads += 1
         return result
@@ -103,12 +111,9 @@ class ReplicaRunner(QueryRunner):
         is_plain = options.transaction_id is None and options.part is None
         return shared if is_same and is_plain else None
 
-    def _note_write(self, options: QueryOptions, result: Result | None) -> None:
-        """Make later reads see what a statement has done, even if it has returned no bookmark."""
-        has_only_read = result is not None and result.summary.get("type") == "r"
-        is_command = result is not None and "bookmark" not in result.summary
-        if not options.only_reads and (is_command or not has_only_read):
-            self.pool.written_at = server_clock()
+    def record_write(self) -> None:
+        """Make later reads see what a write has done, even if it has returned no bookmark."""
+        self.pool.written_at = server_clock()
 
     # ----------------------------------------------------------------- freshness
 

@@ -21,6 +21,7 @@ from rayft.bolt import status as codes
 from rayft.client.replica import follower, local_reads, runner
 from rayft.client.replica import source as sources
 from rayft.client.replica.source import Source
+from rayft.client.transaction_session import TransactionSession
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.writes.packed_changes import decode_logged
 
@@ -163,6 +164,31 @@ def test_a_pause_during_a_read_yields_no_older_data(admin, monkeypatch) -> None:
     with admin.embedded_replica() as replica:
         monkeypatch.setattr(local_reads.LocalReads, "run", run_and_pause)
         assert replica.query(VALUE, max_staleness=60).single()[0] == "new"
+
+
+def test_a_failed_read_leaves_the_stale_reads_their_proof(admin) -> None:
+    with admin.embedded_replica() as replica:
+        with pytest.raises(rayft.QueryError):
+            replica.query("RETURN 1 / 0")
+        with pytest.raises(rayft.ParameterError):
+            replica.query("CREATE (:N {value: $value})", value=object())
+        assert replica._pool.written_at == -math.inf
+
+
+def test_a_transaction_with_an_unknown_outcome_is_seen_by_the_next_read(admin, monkeypatch) -> None:
+    def commit_without_answer(session: TransactionSession) -> None:
+        session._connection.commit()
+        session._connection.succeeded()
+        raise rayft.QueryError(codes.COMMIT_OUTCOME_UNKNOWN, "The answer was lost.")
+
+    monkeypatch.setattr(TransactionSession, "_commit", commit_without_answer)
+    with admin.embedded_replica() as replica:
+        own = replica._pool.shared.follower
+        monkeypatch.setattr(own, "_step", lambda: own._stopped.wait(30))  # nothing is pushed
+        for count in (1, 2, 3):
+            with pytest.raises(rayft.QueryError), replica.transaction() as tx:
+                tx.query("CREATE (:N)")
+            assert replica.query(COUNT, max_staleness=3600).single()[0] == count
 
 
 def test_an_interrupted_read_discards_the_copy(admin, monkeypatch) -> None:
