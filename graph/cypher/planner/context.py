@@ -4,6 +4,9 @@ A ``Scope`` lists the variables that are bound before a clause, with the types o
 Patterns inside expressions (``(a)-->(b)`` as a predicate, ``COUNT {}``, comprehensions) are
 *lifted*: a ``RollUp`` below the clause computes each as a hidden column, and the expression refers
 to that column. So the expression compiler never meets a pattern.
+
+For example, ``WHERE COUNT { (a)-->() } > 2`` becomes a ``RollUp`` that stores the count in a column
+such as ``@v1``, and a filter ``@v1 > 2``. ``PlannerContext.lift`` does this.
 """
 
 from __future__ import annotations
@@ -87,6 +90,7 @@ class IndexUse(Struct, frozen=True):
         For a prefix of the keys, all keys are assumed to be equally selective.
         """
         if length is None or length == len(self.keys):
+            # A unique index finds at most one entry, and so ranks before any other index.
             return 0.95 if self.unique else max(self.size / self.distinct, 1.0)
         return float(self.size / self.distinct ** (length / len(self.keys)))
 
@@ -135,6 +139,7 @@ def united(parts: list[PlannedQuery], *, distinct: bool, in_order: bool = False)
     """Plan a UNION. With ``in_order``, its rows keep the order of the subquery's outer rows."""
     if len(parts) == 1:
         return parts[0]
+    # All parts have the same result columns, so the first part supplies their names.
     (_, names, kinds), rows = parts[0], sum(part.plan.rows for part in parts)
     plan: p.Plan = p.Union(tuple(part.plan for part in parts), names, rows=rows)
     plan = p.RowOrder(plan, rows=rows) if in_order else plan
@@ -205,6 +210,7 @@ class PlannerContext:
             )
 
     def fresh(self, prefix: str) -> str:
+        """Return a new name for a hidden column, such as ``@row3`` for the prefix ``row``."""
         self._counter += 1
         return f"{p.HIDDEN}{prefix}{self._counter}"
 
@@ -251,18 +257,25 @@ class PlannerContext:
         return plan
 
     def lift[Tree](self, plan: p.Plan, tree: Tree, scope: Scope) -> tuple[p.Plan, Tree]:
-        """Replace the subqueries in a tree by columns, and extend the plan to compute them."""
+        """Replace the subqueries in a tree by columns, and extend the plan to compute them.
+
+        Returns the extended plan and the rewritten tree. Each nested function below adds its steps
+        to ``plan`` as a side effect.
+        """
         if not has_pattern(tree):
             return plan, tree
 
         def as_column(value: s.Expression) -> s.Expression:
+            """Compute ``value`` as a new column for all rows."""
             nonlocal plan
             plan, value = self.lift(plan, value, scope)
             plan = extended(plan, {(name := self.fresh("v")): value})
             return s.Variable(name)
 
         def as_column_where(test: s.Expression, value: s.Expression) -> s.Expression:
+            """Compute ``value`` only for the rows that pass ``test``. It is null for the others."""
             nonlocal plan
+            # An inner plan collects a list of one value, or an empty list, whose element 0 is null.
             passing = p.Filter(p.Argument(rows=plan.rows), test, rows=plan.rows)
             plan, values = self._collected(plan, (passing, scope), value)
             return s.Index(values, s.Literal(0))
@@ -270,7 +283,9 @@ class PlannerContext:
         guards = Guards(self.types_of(scope), as_column, as_column_where)
 
         def visit(node: object) -> s.Expression | None:
+            """Return the replacement for a node of the tree, or None to visit its children."""
             nonlocal plan
+            # A pattern that can fail must run only for the rows that reach it (``guards.py``).
             if (divided := guards.divided(node)) is not None:
                 return rewrite(divided, visit)
             if isinstance(node, PATTERNS):
@@ -283,6 +298,7 @@ class PlannerContext:
                 plan, column = self._unwound(plan, node, scope)
                 return column
             if isinstance(node, s.Quantifier) and has_pattern(node.predicate):
+                # ``any(x IN l WHERE test)`` becomes ``any(y IN [x IN l | test] WHERE y)``.
                 values = s.ListComprehension(node.variable, node.source, None, node.predicate)
                 name = self.fresh("x")
                 return s.Quantifier(node.quantifier, name, rewrite(values, visit), s.Variable(name))
@@ -295,7 +311,10 @@ class PlannerContext:
         return plan, lifted
 
     def _caught(self, plan: p.Plan, node: s.Fallback, scope: Scope) -> tuple[p.Plan, s.Expression]:
-        """Compute a ``Fallback`` predicate as a column, catching errors in its subqueries, too."""
+        """Compute a ``Fallback`` predicate as a column, catching errors in its subqueries, too.
+
+        A ``Fallback`` has the value ``node.otherwise`` for a row whose evaluation raises an error.
+        """
         with self.for_each_row(plan):
             inner, test = self.lift(p.Argument(), node.value, scope)
         # A CAUGHT semi-join drops the rows that raise an error. If those rows should pass, negate
@@ -314,6 +333,7 @@ class PlannerContext:
             plan, node, values = self.with_values(plan, node, scope)
             with self.for_each_row(plan):
                 return self._roll_up(plan, node, scope | values)
+        # An ``Apply`` without imports runs its inner plan once, and joins the result with each row.
         inner, column = self._roll_up(p.Argument(), node, {})
         names = ((column.name, int(Kind.OBJECT)),)
         return p.Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
@@ -331,20 +351,22 @@ class PlannerContext:
         return extended(plan, items), tree, dict.fromkeys(items)
 
     def _roll_up(self, plan: p.Plan, node: _Subquery, scope: Scope) -> tuple[p.Plan, s.Variable]:
+        """Add a ``RollUp`` that runs a subquery for each row. Return the plan and its column."""
         if isinstance(node, s.PatternComprehension):
-            found = self.plan_pattern(self, p.Argument(), (node.pattern,), node.predicate, scope)
-            return self._collected(plan, found, node.projection)
+            matches = self.plan_pattern(self, p.Argument(), (node.pattern,), node.predicate, scope)
+            return self._collected(plan, matches, node.projection)
         if isinstance(node, s.PatternCount) and any(map(is_recursive, node.patterns)):
+            # Planned as a pipeline, a variable-length pattern can be counted for each length.
             clause = s.Match(node.patterns, node.where, False)
             inner = self.plan_clauses((clause,), scope, {}, is_counted=True).plan
         elif isinstance(node, (s.PatternCount, s.PatternPredicate)):
             inner, _ = self.plan_pattern(self, p.Argument(), node.patterns, node.where, scope)
         else:
-            read = mentioned(node.query)
-            seen = {name: kind for name, kind in scope.items() if name in read}
+            mentioned_names = mentioned(node.query)
+            imports = {name: kind for name, kind in scope.items() if name in mentioned_names}
             is_counted = isinstance(node, s.CountSubquery) and all(node.query.union_all)
             parts = [
-                self.plan_clauses(part.clauses, seen, seen, is_counted=is_counted)
+                self.plan_clauses(part.clauses, imports, imports, is_counted=is_counted)
                 for part in node.query.parts
             ]
             inner, columns, _ = united(parts, distinct=not all(node.query.union_all))
@@ -354,6 +376,7 @@ class PlannerContext:
         return self._column(plan, inner, "exists" if is_test else "count")
 
     def _column(self, plan: p.Plan, inner: p.Plan, *how: str) -> tuple[p.Plan, s.Variable]:
+        """Add a ``RollUp`` of ``inner``. ``how`` is its mode and, for ``collect``, the column."""
         row = self.fresh("row")
         name = self.fresh("v")
         return p.RollUp(plan, inner, row, name, *how, rows=plan.rows), s.Variable(name)
@@ -361,6 +384,7 @@ class PlannerContext:
     def _collected(
         self, plan: p.Plan, rows: Planned, value: s.Expression
     ) -> tuple[p.Plan, s.Variable]:
+        """Add a column that lists ``value`` for each of ``rows``, an inner plan with its scope."""
         (inner, value), name = self.lift(rows[0], value, rows[1]), self.fresh("c")
         return self._column(plan, extended(inner, {name: value}), "collect", name)
 
@@ -370,16 +394,17 @@ class PlannerContext:
         """Plan a list comprehension that contains a pattern: unwind, filter, and collect again."""
         plan, source = self.lift(plan, node.source, scope)
         item = node.variable
-        held = s.Variable(self.fresh("l"))
+        list_column = s.Variable(self.fresh("l"))
         test = node.predicate
         value = node.projection
-        inner: p.Plan = p.Unwind(p.Argument(), held, item, rows=10.0)
-        plan = extended(plan, {held.name: source})
+        inner: p.Plan = p.Unwind(p.Argument(), list_column, item, rows=10.0)
+        plan = extended(plan, {list_column.name: source})
         scope = {**scope, item: None}
         with self.for_each_row(plan):
             inner = p.Filter(*self.lift(inner, test, scope), rows=5.0) if test else inner
-            plan, listed = self._collected(plan, (inner, scope), value or s.Variable(item))
-        return plan, s.Case(None, ((s.IsNull(held, False), s.Literal(None)),), listed)
+            plan, collected = self._collected(plan, (inner, scope), value or s.Variable(item))
+        # A comprehension over null is null, and not the empty list that was collected.
+        return plan, s.Case(None, ((s.IsNull(list_column, False), s.Literal(None)),), collected)
 
 
 def _without_patterns(node: s.Reduce, pair: s.Variable, types: Types) -> s.Reduce:
@@ -387,23 +412,32 @@ def _without_patterns(node: s.Reduce, pair: s.Variable, types: Types) -> s.Reduc
 
     A pattern takes along the conditions that guard it, except those that read the accumulator.
 
+    For example, ``reduce(t = 0, x IN l | t + COUNT { (x)-->() })`` becomes ``reduce(t = 0, pair IN
+    [x IN l | [x, COUNT { (x)-->() }]] | t + pair[1])``.
+
     Args:
         pair: a fresh variable for an element together with the values of its patterns.
 
     Raises:
         CypherSyntaxError: a pattern depends on what has been reduced so far.
     """
-    found: list[s.Expression] = [s.Variable(node.variable)]
+    # The expressions that make up ``pair``: first the element itself, and then each moved pattern.
+    pair_items: list[s.Expression] = [s.Variable(node.variable)]
     unknown = {node.accumulator}  # the variables that the list cannot read
 
     def move(part: object, tests: list[s.Expression]) -> object:
-        if part == found[0]:
+        """Rewrite a part of the body to read ``pair``. ``tests`` hold wherever it is evaluated."""
+        if part == pair_items[0]:
             return s.Index(pair, s.Literal(0))
-        own = {*bound_variables(part)} if isinstance(part, s.Expression) else set()
-        if not isinstance(part, PATTERNS) and not (own and own & named_in_patterns(part)):
-            unknown.update(own)
+        loop_variables = {*bound_variables(part)} if isinstance(part, s.Expression) else set()
+        # Descend, unless this is a pattern, or an inner loop whose variable a pattern reads. Those
+        # move into the list as a whole.
+        if not isinstance(part, PATTERNS) and not (
+            loop_variables and loop_variables & named_in_patterns(part)
+        ):
+            unknown.update(loop_variables)
             # An inner loop may have no element, so it guards its body like an unknown test.
-            tests = [*tests, *map(s.Variable, own)]
+            tests = [*tests, *map(s.Variable, loop_variables)]
             guarded = {id(operand): more for operand, more in conditions_of(part)}
             return with_children(
                 part, lambda child: move(child, tests + guarded.get(id(child), []))
@@ -416,12 +450,12 @@ def _without_patterns(node: s.Reduce, pair: s.Variable, types: Types) -> s.Reduc
                 "subquery in an earlier clause, for each element of the list."
             )
         guard = guard_without(unknown, tests) if needs_guard(part, types) else None
-        found.append(part if guard is None else s.Case(None, ((guard, part),), None))
-        return s.Index(pair, s.Literal(len(found) - 1))
+        pair_items.append(part if guard is None else s.Case(None, ((guard, part),), None))
+        return s.Index(pair, s.Literal(len(pair_items) - 1))
 
     body = cast(s.Expression, move(node.body, []))
-    listed = s.ListComprehension(node.variable, node.source, None, s.ListLiteral(tuple(found)))
-    return s.Reduce(node.accumulator, node.initial, pair.name, listed, body)
+    pairs = s.ListComprehension(node.variable, node.source, None, s.ListLiteral(tuple(pair_items)))
+    return s.Reduce(node.accumulator, node.initial, pair.name, pairs, body)
 
 
 def named_in_patterns(tree: object) -> Names:

@@ -22,13 +22,15 @@ def label_conjuncts(predicate: s.Expression) -> list[s.Expression]:
     """Split a label expression into its conjuncts. Any other predicate is returned unchanged."""
     if not isinstance(predicate, s.MatchesLabels) or not isinstance(predicate.subject, s.Variable):
         return [predicate]
-    found: list[s.Expression] = []
+    predicates: list[s.Expression] = []
     for term in conjuncts_of(predicate.test):
         if isinstance(term, s.LabelName):
-            found.append(s.HasLabels(predicate.subject, (term.name,), position=predicate.position))
+            predicates.append(
+                s.HasLabels(predicate.subject, (term.name,), position=predicate.position)
+            )
         else:
-            found.append(replace(predicate, test=term))
-    return found
+            predicates.append(replace(predicate, test=term))
+    return predicates
 
 
 def label_test(predicate: s.Expression) -> tuple[str, s.LabelTerm] | None:
@@ -39,15 +41,22 @@ def label_test(predicate: s.Expression) -> tuple[str, s.LabelTerm] | None:
         case s.MatchesLabels(s.Variable(name), test):
             return name, test
         case s.Binary("OR", left, right):
-            if (one := label_test(left)) and (other := label_test(right)) and one[0] == other[0]:
-                return one[0], joined("|", (one[1], other[1]))
+            # Each test is a pair (variable, label expression). Both must be about one variable.
+            if (
+                (left_test := label_test(left))
+                and (right_test := label_test(right))
+                and left_test[0] == right_test[0]
+            ):
+                return left_test[0], joined("|", (left_test[1], right_test[1]))
     return None
 
 
 def labels_in(tests: Iterable[s.Expression], variable: str) -> list[str]:
     """The labels that predicates of the form ``variable:Label`` require."""
-    own = [t for t in tests if isinstance(t, s.HasLabels) and t.subject == s.Variable(variable)]
-    return [label for test in own for label in test.labels]
+    label_tests = [
+        t for t in tests if isinstance(t, s.HasLabels) and t.subject == s.Variable(variable)
+    ]
+    return [label for test in label_tests for label in test.labels]
 
 
 def named_by(predicate: s.Expression, subject: s.Variable) -> s.DynamicLabels | None:
@@ -71,9 +80,9 @@ def named_by(predicate: s.Expression, subject: s.Variable) -> s.DynamicLabels | 
         values += [predicate.right] if predicate.left == call("type", subject) else []
         values += [predicate.left] if predicate.right == call("labels", subject) else []
     for value in values:
-        given = value.items if isinstance(value, s.ListLiteral) else (value,)
-        if all(map(_is_looked_up, given)):
-            return s.DynamicLabels(call("@names", s.ListLiteral(given)), False)
+        names = value.items if isinstance(value, s.ListLiteral) else (value,)
+        if all(map(_is_looked_up, names)):
+            return s.DynamicLabels(call("@names", s.ListLiteral(names)), False)
     return None
 
 

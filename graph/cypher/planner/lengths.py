@@ -18,6 +18,11 @@ def has_many_paths(listing: p.Plan, runs: float) -> bool:
         return False
     # Joins after a variable-length expansion can be counted without unrolling it. Their rows
     # matter here only if relationship uniqueness makes them depend on each path.
-    lists = frozenset[str]().union(*map(bound_by, repeated))
-    tied = any(isinstance(step, p.Expand) and lists & {*step.distinct_from} for step in steps)
-    return runs * max(step.rows for step in (steps if tied else repeated)) >= _ROWS_MIN
+    path_columns = frozenset[str]().union(*map(bound_by, repeated))
+    joins_depend_on_paths = any(
+        isinstance(step, p.Expand) and path_columns & {*step.distinct_from} for step in steps
+    )
+    return (
+        runs * max(step.rows for step in (steps if joins_depend_on_paths else repeated))
+        >= _ROWS_MIN
+    )

@@ -24,23 +24,25 @@ def with_nested_updates(items: Iterable[UpdateItem], scope: Scope) -> tuple[Upda
 
     Consecutive items with the same subject are combined into one update.
     """
-    found: list[UpdateItem] = []
+    rewritten: list[UpdateItem] = []
+    # A new ``object()`` equals no other key, so each ``+=`` item forms a group of its own.
     for _, members in groupby(items, lambda i: object() if i.action == "merge" else i.subject):
         group = list(members)
         first = group[0]
         # The rewrite evaluates the subject twice, so the subject must be deterministic.
         if not isinstance(first.subject, (s.Property, s.Index)) or is_random(first.subject):
-            found += group
+            rewritten += group
         elif first.action == "merge":
             assert first.value is not None
-            found.append(_update(first.subject, first.value, scope, must_exist=True))
+            rewritten.append(_update(first.subject, first.value, scope, must_exist=True))
         else:
             changes = s.FunctionCall("@map", (s.ListLiteral(tuple(map(_entry, group))),))
-            found.append(_update(first.subject, changes, scope, must_exist=False))
-    return tuple(found)
+            rewritten.append(_update(first.subject, changes, scope, must_exist=False))
+    return tuple(rewritten)
 
 
 def _entry(item: UpdateItem) -> s.Expression:
+    """Build the pair ``[key, value]`` of an item. ``item.names`` holds a computed key, if any."""
     assert item.value is not None
     return s.ListLiteral((item.names[0] if item.names else s.Literal(item.key), item.value))
 
@@ -48,6 +50,8 @@ def _entry(item: UpdateItem) -> s.Expression:
 def _update(
     base: s.Expression, changes: s.Expression, scope: Scope, *, must_exist: bool
 ) -> UpdateItem:
+    """Build the update that applies the map ``changes`` to ``base``, such as ``n.address``."""
+    # Split ``n.a.b`` into the innermost subject ``n`` and the keys ``['a', 'b']``.
     keys: list[s.Expression] = []
     while isinstance(base, (s.Property, s.Index)):
         keys.insert(0, s.Literal(base.key) if isinstance(base, s.Property) else base.index)

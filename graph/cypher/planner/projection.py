@@ -18,15 +18,15 @@ def plan_projection(
 ) -> Planned:
     """Plan a projection that computes ``items`` and passes on the ``live`` variables."""
     plan, items = context.lift(plan, items, scope)
-    listed = dict(items)
-    items += logical.passing(tuple([name for name in live if name not in listed]))
+    projected = dict(items)
+    items += logical.passing(tuple([name for name in live if name not in projected]))
     return p.Project(plan, items, rows=plan.rows), _scope_of(items, scope)
 
 
 def plan_extension(
     context: PlannerContext, plan: p.Plan, items: logical.Items, scope: Scope
 ) -> Planned:
-    """Plan a projection that computes ``items``, and passes on all variables unnamed."""
+    """Plan a projection that computes ``items``, and keeps all other columns of its input."""
     plan, items = context.lift(plan, tuple(logical.computed(items).items()), scope)
     return extended(plan, dict(items)), scope | _scope_of(items, scope)
 
@@ -34,7 +34,7 @@ def plan_extension(
 def plan_rows(
     context: PlannerContext, plan: p.Plan, operator: logical.LogicalOperator, scope: Scope
 ) -> Planned:
-    """Plan an operator that merges, sorts or drops rows."""
+    """Plan an operator that merges, sorts or drops rows. Its row estimate is a fixed guess."""
     match operator:
         case logical.Grouping(keys, aggregates):
             items = tuple(aggregate_item(name, value) for name, value in aggregates)
@@ -56,6 +56,7 @@ def plan_rows(
 
 
 def _scope_of(items: logical.Items, scope: Scope) -> Scope:
+    """Return the scope after a projection. Only a plain variable keeps its known column kind."""
     return {name: scope.get(e.name) if type(e) is s.Variable else None for name, e in items}
 
 
@@ -72,6 +73,7 @@ def _merged(context: PlannerContext, scope: Scope) -> Scope:
 def _sorted(
     context: PlannerContext, plan: p.Plan, order: tuple[s.SortItem, ...], scope: Scope
 ) -> p.Plan:
+    """Plan an ORDER BY. A sort key that is not a variable is first computed as a hidden column."""
     columns = []
     added = {}
     for key in order:

@@ -3,6 +3,11 @@
 A count of each type is not enough to tell how many rows an expansion gives: a country has thousands
 of inhabitants, and an inhabitant lives in one country. The sample is spread over all ids, and a
 label with few nodes is read completely.
+
+A ``Way`` describes an expansion as (label of the source nodes, relationship types, direction), for
+example ``("User", ("KNOWS",), "out")``. Its *ends* are the nodes that it reaches, each once for
+every relationship that leads there. ``Sample`` computes the estimates, and ``_Known`` caches them
+across statements.
 """
 
 from weakref import WeakKeyDictionary
@@ -18,13 +23,16 @@ from rayft.graph.cypher.runtime.grouping import value_counts
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray
 
+# The maximum numbers of sampled nodes of a label, and of relationships followed from them.
 _NODES_MAX = 1_024  # randomized: 4..16
 _RELATIONSHIPS_MAX = 16_384  # randomized: 4..16
-# Planning has no memory budget, so it reads no longer list. This one takes up to 20 MiB.
+# Planning has no memory budget, so it does not expand a node with more relationships than this.
+# Expanding a node with this many takes up to 20 MiB.
 _LISTED_DEGREE_MAX = 300_000
 # The minimum number of sampled end nodes from which labels and degrees are estimated.
 _ENDS_MIN = 64  # randomized: 1..16
 _ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
+# The maximum number of ends whose degrees ``degree_behind`` reads.
 _ARRIVALS_MAX = 256
 # The sample size for a property, and for a property that may have large values.
 _VALUES_MAX = 255
@@ -37,6 +45,7 @@ _RESTRICTED_MAX = 64
 _JITTER_IDS = 60
 # The assumed number of distinct values of a property that does not occur in the sample.
 _UNSEEN_VALUES = 10.0
+# A fixed pseudo-random permutation of the numbers below ``_NODES_MAX``.
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 # Relationships are sampled in at most ``_RUNS`` runs of ``_RUN_IDS`` consecutive ids. The runs are
 # spaced so that about ``_RUNS_WANTED`` of them have the wanted types.
@@ -64,15 +73,18 @@ class _Known(Struct):
     ``labels`` and ``types`` include hidden entities. They decide only when to sample again.
     """
 
+    # The graph's counts and next ids. It is empty if this cache serves only one ``Sample``.
     counts: tuple[int, ...]
     labels: dict[str, int] = field(default_factory=dict)
     types: dict[str, int] = field(default_factory=dict)
+    # The results of ``degree``, ``degree_behind``, ``_ends_of`` and ``share``, by their arguments.
     degrees: dict[Way, float] = field(default_factory=dict)
     behind: dict[tuple[Way, Way], float] = field(default_factory=dict)
     reached: dict[Way, IntArray] = field(default_factory=dict)
     shares: dict[tuple[str | None, tuple[str, ...], str, str], float] = field(default_factory=dict)
 
     def holds_for(self, root: GraphReads, counts: tuple[int, ...]) -> bool:
+        """Whether the cache is within its size limits, and no count has drifted too far."""
         arrays = len(self.labels) + len(self.types) + len(self.reached)
         numbers = len(self.degrees) + len(self.behind) + len(self.shares)
         pairs = [*zip(counts, self.counts, strict=True)]
@@ -102,6 +114,7 @@ def _known_of(root: GraphReads) -> _Known:
     if known is None or not known.holds_for(stored_root(root), counts):
         known = _Known(counts)
         caches[restrictions] = known
+        # Keep only the newest caches of restricted users. The key None is for unrestricted ones.
         for oldest in [key for key in list(caches) if key is not None][:-_KEPT_VIEWS_MAX]:
             caches.pop(oldest, None)
     return known
@@ -126,31 +139,31 @@ class Sample:
         expands from those. Empty ``types`` means all. ``direction`` is ``out``, ``in`` or ``both``.
         """
         key = label, types, direction
-        found = self._known.degrees.get(key)
-        if found is None:
+        average = self._known.degrees.get(key)
+        if average is None:
             degrees = self._degrees_along(key)
             if label is None:
-                found = max(_average(float(degrees.sum()), int(np.count_nonzero(degrees))), 1.0)
-                found = max(found, self._degree_of_ends(types, direction))
+                average = max(_average(float(degrees.sum()), int(np.count_nonzero(degrees))), 1.0)
+                average = max(average, self._degree_of_ends(types, direction))
             else:
-                found = _average(float(degrees.sum()), len(degrees))
-            self._known.degrees[key] = found
-        return found
+                average = _average(float(degrees.sum()), len(degrees))
+            self._known.degrees[key] = average
+        return average
 
     def share(self, label: str | None, types: tuple[str, ...], direction: str, end: str) -> float:
         """Estimate the share of the nodes reached by an expansion that have the label ``end``."""
         key = label, types, direction, end
-        found = self._known.shares.get(key)
-        if found is None:
+        fraction = self._known.shares.get(key)
+        if fraction is None:
             if not len(self._of(label)):
                 return 1.0
             ends = self._ends_of((label, types, direction))
             labelled = int(np.count_nonzero(self._root.has_label(ends, self._noted(end))))
-            found = _average(labelled, len(ends))
+            fraction = _average(labelled, len(ends))
             if label is None and len(ends) < _ENDS_MIN:
-                found = self._share_of_type(types, direction, end)
-            self._known.shares[key] = found
-        return found
+                fraction = self._share_of_type(types, direction, end)
+            self._known.shares[key] = fraction
+        return fraction
 
     def degree_behind(self, arrival: Way, onward: Way) -> float:
         """Estimate the average ``onward`` degree of the nodes that ``arrival`` expands to.
@@ -158,29 +171,34 @@ class Sample:
         A node is reached once for each relationship that leads to it. So if degrees are skewed, the
         reached nodes have far more relationships than an average node.
         """
-        found = self._known.behind.get((arrival, onward))
-        if found is None:
+        average = self._known.behind.get((arrival, onward))
+        if average is None:
             ends = self._ends_of(arrival)
             ends = ends[:: len(ends) // _ARRIVALS_MAX + 1]
+            # Keep only the ends that have the source label of the onward expansion.
             if onward[0] is not None:
                 ends = ends[self._root.has_label(ends, self._noted(onward[0]))]
             if len(ends) < _ENDS_MIN:
-                found = self.degree(*onward)
+                average = self.degree(*onward)
             else:
-                found = _average(float(self._degrees_of(ends, *onward[1:]).sum()), len(ends))
-            self._known.behind[arrival, onward] = found
-        return found
+                average = _average(float(self._degrees_of(ends, *onward[1:]).sum()), len(ends))
+            self._known.behind[arrival, onward] = average
+        return average
 
     def _ends_of(self, way: Way) -> IntArray:
-        kept = self._known.reached.get(way)
-        if kept is None or not self._root.nodes_alive(kept[:1]).all():
+        """Return a cached sample of the nodes that an expansion reaches, with repetitions."""
+        cached = self._known.reached.get(way)
+        if cached is None or not self._root.nodes_alive(cached[:1]).all():
             ends = self._ends(way)
             if way[0] is None and len(ends) < _ENDS_MIN and len(ids := self._relationships(way[1])):
                 # Too few sampled nodes have relationships of these types, so take the end nodes
                 # from a sample of the relationships instead.
                 sources, targets = self._root.relationship_ends(ids)
-                found = np.concatenate([targets if s == "out" else sources for s in _SIDES[way[2]]])
-                ends = found if len(found) > len(ends) else ends
+                relationship_ends = np.concatenate(
+                    [targets if s == "out" else sources for s in _SIDES[way[2]]]
+                )
+                ends = relationship_ends if len(relationship_ends) > len(ends) else ends
+            # Thin the ends out to about ``_ENDS_MAX``. ``| 1`` makes the stride odd, and never 0.
             self._known.reached[way] = ends[:: len(ends) // _ENDS_MAX | 1].copy()
         return self._known.reached[way]
 
@@ -196,8 +214,7 @@ class Sample:
         return ids[np.isin(root.relationship_types(ids), wanted)]
 
     def _share_of_type(self, types: tuple[str, ...], direction: str, end: str) -> float:
-        """Estimate ``share`` from the degree of the label ``end``, for types that few nodes
-        have."""
+        """Estimate ``share`` from the degree of the label ``end``, for rare relationship types."""
         counts = counts_of(self._root)
         total = sum(map(counts.type_count, types)) if types else counts.relationship_count
         ending = self.degree(end, types, _OPPOSITE[direction]) * max(counts.label_count(end), 1)
@@ -215,6 +232,7 @@ class Sample:
         return len(ends) / float((counts / degrees).sum()) if len(ends) else 1.0
 
     def _degrees_along(self, way: Way) -> IntArray:
+        """Return the degree of each sampled node with the source label of ``way``."""
         if way not in self._degrees:
             self._degrees[way] = self._degrees_of(self._of(way[0]), *way[1:])
         return self._degrees[way]
@@ -226,11 +244,14 @@ class Sample:
         totals = degrees[degrees > 0].cumsum()
         if not len(nodes):
             return nodes
-        few = nodes[: int(np.searchsorted(totals, _RELATIONSHIPS_MAX)) + 1]
-        if degrees[degrees > 0][len(few) - 1] <= _LISTED_DEGREE_MAX:
-            return self._root.expand(few, way[2], way[1] or None)[2][:_RELATIONSHIPS_MAX]
-        ends = self._root.expand(few[:-1], way[2], way[1] or None)[2]
-        of_hub = self._some_neighbours(int(few[-1]), way)
+        # Take nodes until their degrees add up to the limit. So only the last one can be a large
+        # hub.
+        expanded = nodes[: int(np.searchsorted(totals, _RELATIONSHIPS_MAX)) + 1]
+        if degrees[degrees > 0][len(expanded) - 1] <= _LISTED_DEGREE_MAX:
+            return self._root.expand(expanded, way[2], way[1] or None)[2][:_RELATIONSHIPS_MAX]
+        # The hub is too large to expand. Fill its part of the sample by repeating some neighbours.
+        ends = self._root.expand(expanded[:-1], way[2], way[1] or None)[2]
+        of_hub = self._some_neighbours(int(expanded[-1]), way)
         wanted = _RELATIONSHIPS_MAX - len(ends) if len(of_hub) else 0
         return np.concatenate((ends, np.resize(of_hub, wanted)))
 
@@ -238,8 +259,8 @@ class Sample:
         """Find neighbours of a hub in a sample of the relationships, without reading its list."""
         ids = self._relationships(way[1] or tuple(self._root.type_names.ids))
         sources, targets = self._root.relationship_ends(ids)
-        found = {"out": targets[sources == hub], "in": sources[targets == hub]}
-        return np.concatenate([found[side] for side in _SIDES[way[2]]])
+        neighbours_by_side = {"out": targets[sources == hub], "in": sources[targets == hub]}
+        return np.concatenate([neighbours_by_side[side] for side in _SIDES[way[2]]])
 
     def few_values(self, entity: str, label: str | None, key: str) -> bool:
         """Whether the property ``key`` has few distinct values in a sample of a label or type."""
@@ -253,9 +274,9 @@ class Sample:
         """Estimate the fraction of entities with a property, and its number of distinct values."""
         if (entity, label, key) not in self._values:
             ids, total = self._holders(entity, label, key)
-            found = self._value_counts(ids, key, entity == "node")
-            distinct = _distinct(found, len(ids) / max(total, len(ids), 1))
-            self._values[entity, label, key] = _average(sum(found), len(ids)), distinct
+            frequencies = self._value_counts(ids, key, entity == "node")
+            distinct = _distinct(frequencies, len(ids) / max(total, len(ids), 1))
+            self._values[entity, label, key] = _average(sum(frequencies), len(ids)), distinct
         return self._values[entity, label, key]
 
     def some_holders(self, entity: str, label: str | None, key: str) -> tuple[IntArray, int]:
@@ -302,6 +323,7 @@ class Sample:
         return value_counts(read(ids, key))
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
+        """Return the degrees of ``nodes``, and record that the cache depends on these types."""
         if self._known.counts:
             for name in types:
                 self._known.types.setdefault(name, stored_root(self._root).type_count(name))
@@ -317,6 +339,7 @@ class Sample:
         return label
 
     def _of(self, label: str | None) -> IntArray:
+        """Return the sampled ids of the nodes with a label, or of all nodes for None."""
         if label not in self._nodes:
             self._nodes[label] = self._root.some_nodes(label and self._noted(label), _NODES_MAX)
         return self._nodes[label]
@@ -326,10 +349,16 @@ def _distinct(counts: list[int], sampled: float) -> float:
     """Estimate the distinct values of a population from their frequencies in a sample.
 
     The values that occur once indicate how many were missed (Haas and Stokes 1998, Duj1).
+
+    ``sampled`` is the fraction of the population that the sample covers.
     """
-    held = sum(counts)
-    once = counts.count(1)
-    return held * len(counts) / (held - once + once * sampled) if held else _UNSEEN_VALUES
+    values_sampled = sum(counts)
+    singletons = counts.count(1)
+    return (
+        values_sampled * len(counts) / (values_sampled - singletons + singletons * sampled)
+        if values_sampled
+        else _UNSEEN_VALUES
+    )
 
 
 def _average(total: float, count: int) -> float:

@@ -23,6 +23,7 @@ Counted = tuple[bool, str]  # True for a label or False for a relationship type,
 # A statement is planned again when the number of nodes or relationships has changed by a factor of
 # about 2 ** _BITS. Until then, an outdated plan may be slower but is still correct.
 _BITS = 3
+# Graphs with at most this many nodes and relationships share plans (``graph_magnitude``).
 _SHARED_PLANS_ENTITIES_MAX = 10_000  # randomized: 0..16
 
 
@@ -104,6 +105,7 @@ def graph_magnitude(root: GraphReads, counted: tuple[Counted, ...]) -> Hashable:
         owner = root.database
         for is_label, name in counted:
             count = root.label_count(name) if is_label else root.type_count(name)
+            # Pack the order of magnitude of each count into five bits of one integer.
             sizes = sizes << 5 | 1 + (count >> _BITS).bit_length() // _BITS
     return (
         nodes.bit_length() // _BITS,

@@ -3,6 +3,9 @@
 ``SET n.c = COUNT { (n)--(:Seen) }, n:Seen`` counts for all rows before it sets a label, as in
 Neo4j. Two items are in different stages if a pattern or subquery of one names a key or a label that
 the other writes. This is part of what the clause means, and no optimization.
+
+A ``Mark`` stands for something that is read or written: ``("label", "Seen")`` for a label, or
+``("node", "c")`` for the property ``c`` of nodes. The name None stands for any label or key.
 """
 
 from collections.abc import Iterator
@@ -39,6 +42,7 @@ def stages_of(groups: list[Items], types: Types) -> list[list[Items]]:
 
 
 def _meet(reads: set[Mark], writes: set[Mark]) -> bool:
+    """Whether one of ``writes`` may change something that one of ``reads`` stands for."""
     return any(
         kind == other_kind and (name == other_name or None in (name, other_name))
         for (kind, name), (other_kind, other_name) in product(reads, writes)
@@ -51,10 +55,13 @@ def _keys(owner: str, *keys: str | None) -> list[Mark]:
 
 
 def _keys_in(properties: s.Expression) -> list[str | None]:
+    """Return the keys of a map literal, or the wildcard None for any other map."""
     return [*dict(properties.items)] if isinstance(properties, s.MapLiteral) else [None]
 
 
 def _written_by(item: p.UpdateItem, types: Types) -> list[Mark]:
+    """Return the labels or property keys that an item may change."""
+    # Only an item that adds or removes labels has no value. ``names`` are computed labels.
     if item.value is None:
         return [("label", label) for label in ((None,) if item.names else item.labels)]
     owner = kind_of(item.subject, types)

@@ -32,9 +32,11 @@ class _Created:
         self.scope: Scope = dict(scope)
         self.nodes: list[p.CreateNode] = []
         self.relationships: list[p.CreateRelationship] = []
+        # Each named path, as its variable and the variables of its nodes and relationships.
         self.paths: list[tuple[str, tuple[str, ...], tuple[str, ...]]] = []
 
     def add(self, pattern: s.PathPattern) -> None:
+        """Record the new elements of a pattern, and add their variables to ``self.scope``."""
         names: list[str] = []
         for node in pattern.nodes:
             name = node.variable or self.context.fresh("n")
@@ -50,10 +52,12 @@ class _Created:
                 source, target = target, source
             name = relationship.variable or self.context.fresh("r")
             test = relationship.test
-            kind = "".join(relationship.types)
-            given = test.names if isinstance(test, s.DynamicLabels) else None
+            static_type = "".join(relationship.types)
+            dynamic_type = test.names if isinstance(test, s.DynamicLabels) else None
             self.relationships.append(
-                p.CreateRelationship(name, kind, source, target, relationship.properties, given)
+                p.CreateRelationship(
+                    name, static_type, source, target, relationship.properties, dynamic_type
+                )
             )
             self.scope[name] = Kind.RELATIONSHIP
             edges.append(name)
@@ -75,9 +79,10 @@ class _Created:
 def _new_node(name: str, node: s.NodePattern) -> p.CreateNode:
     if node.test is None:
         return p.CreateNode(name, node.labels, node.properties)
-    given = assigned(node.test)
-    assert given is not None, "analysis refuses what does not say which labels a node gets"
-    return p.CreateNode(name, given[0], node.properties, given[1])
+    labels = assigned(node.test)
+    assert labels is not None, "analysis refuses what does not say which labels a node gets"
+    # ``labels`` is a pair: the written labels, and the expressions of the dynamic ones.
+    return p.CreateNode(name, labels[0], node.properties, labels[1])
 
 
 def _read_by(pattern: s.PathPattern) -> Names:
@@ -97,13 +102,14 @@ def plan_create(context: PlannerContext, plan: p.Plan, clause: s.Create, scope: 
     whole = _Created(context, scope)
     for pattern in clause.patterns:
         whole.add(pattern)
-    new = whole.scope.keys() - scope.keys()
+    new_variables = whole.scope.keys() - scope.keys()
 
     def visit(part: object) -> object:
+        """Lift the subqueries of each property value that reads no new variable."""
         nonlocal plan
         if not isinstance(part, s.Expression) or isinstance(part, s.MapLiteral):
             return None
-        if new.isdisjoint(free_variables(part)):
+        if new_variables.isdisjoint(free_variables(part)):
             plan, part = context.lift(plan, part, scope)
         return part
 
@@ -112,7 +118,11 @@ def plan_create(context: PlannerContext, plan: p.Plan, clause: s.Create, scope: 
 
 
 def _create_steps(context: PlannerContext, clause: s.Create, scope: Scope, plan: p.Plan) -> Planned:
-    """A path that reads an earlier path's entities gets a separate step."""
+    """Plan the patterns of a CREATE as few ``Create`` steps as possible.
+
+    A pattern whose values read an earlier pattern's entities begins a new step, as the second one
+    in ``CREATE (a {k: 1}), (b {k: a.k})``.
+    """
     created = _Created(context, scope)
     for pattern in clause.patterns:
         if _read_by(pattern) & (created.scope.keys() - scope.keys()):
@@ -124,6 +134,7 @@ def _create_steps(context: PlannerContext, clause: s.Create, scope: Scope, plan:
 
 
 def _create(context: PlannerContext, plan: p.Plan, created: _Created, scope: Scope) -> p.Plan:
+    """Add one ``Create`` step for the collected elements, and the steps that build their paths."""
     plan = created.with_ends(plan, scope := dict(scope))
     plan, new = context.lift(plan, (tuple(created.nodes), tuple(created.relationships)), scope)
     return created.with_paths(p.Create(plan, *new, rows=plan.rows) if any(new) else plan)
@@ -133,6 +144,7 @@ def _create(context: PlannerContext, plan: p.Plan, created: _Created, scope: Sco
 
 
 def _update_item(item: s.SetItem | s.RemoveItem) -> p.UpdateItem:
+    """Convert an item of SET or REMOVE from its syntax tree to its form in a plan."""
     value: s.Expression = s.Literal(None)  # to remove a property is to set it to null
     if isinstance(item, s.AddToMap | s.SetDynamicProperty | s.SetProperties | s.SetProperty):
         value = item.value
@@ -152,11 +164,15 @@ def _update_item(item: s.SetItem | s.RemoveItem) -> p.UpdateItem:
 def plan_update(
     context: PlannerContext, plan: p.Plan, clause: s.Set | s.Remove, scope: Scope
 ) -> Planned:
-    """Plan a SET or REMOVE. A row computes its values and labels when its turn comes."""
+    """Plan a SET or REMOVE. Each row computes its values after the earlier rows are updated.
+
+    If the items contain subqueries, they may be divided into stages (``update_stages.py``).
+    """
     items = with_nested_updates(map(_update_item, clause.items), scope)
     columns = scope
     if isinstance(clause, s.Remove):
         plan, items = _with_fixed_owners(context, plan, items, scope)
+        # The items now also read the hidden columns that hold their subjects.
         columns = {**dict.fromkeys(sorted(free_variables(items) & columns_of(plan))), **scope}
     if not has_pattern(items):
         return p.Update(plan, items, rows=plan.rows), scope
@@ -170,7 +186,10 @@ def plan_update(
 def _with_fixed_owners(
     context: PlannerContext, plan: p.Plan, items: Items, scope: Scope
 ) -> tuple[p.Plan, Items]:
-    """Compute for all rows first from which entities a REMOVE takes properties, as Neo4j does."""
+    """Evaluate the subjects of a REMOVE for all rows before anything is removed, as Neo4j does.
+
+    A subject that is not a variable, such as ``l[0]`` in ``REMOVE l[0].k``, becomes a column.
+    """
     owners: dict[s.Expression, str] = {}
     fixed = []
     for written in items:
@@ -186,7 +205,9 @@ def _with_fixed_owners(
 def _update_steps(
     context: PlannerContext, stage: list[Items], is_last: bool, scope: Scope, plan: p.Plan
 ) -> Planned:
-    # The conditions and lists around a subquery may read what the items before it have written.
+    """Plan one stage of a SET or REMOVE. ``is_last`` says that it is the clause's last stage."""
+    # Each group with a subquery begins a new ``Update`` step, because the conditions and lists
+    # around the subquery may read what earlier items have written. Other groups join the last step.
     parts: list[Items] = []
     for group in stage:
         parts += [group] if has_pattern(group) or not parts else [parts.pop() + group]
@@ -206,15 +227,17 @@ def plan_delete(context: PlannerContext, plan: p.Plan, clause: s.Delete, scope: 
 
 
 def plan_merge(context: PlannerContext, plan: p.Plan, clause: s.Merge, scope: Scope) -> Planned:
-    """Plan a MERGE. A row computes its patterns and subqueries when its turn comes."""
+    """Plan a MERGE. Each row evaluates its subqueries after the earlier rows are merged."""
     plan_on = partial(_merge_steps, context, clause, scope)
     return as_one_clause(context, (plan, scope), clause, plan_on)
 
 
 def _merge_steps(context: PlannerContext, clause: s.Merge, scope: Scope, plan: p.Plan) -> Planned:
+    """Plan a ``Merge`` step, with a plan that matches the pattern and the elements to create."""
     # Name all anonymous elements, so that matching and creating bind the same columns.
     plan, pattern = context.lift(plan, context.named(clause.pattern), scope)
     plan, pattern = _with_fixed_values(context, plan, pattern)
+    # The two calls above may have added hidden columns, which the pattern now reads.
     scope_in = scope | dict.fromkeys(_read_by(pattern) - scope.keys())
     created = _Created(context, scope)
     created.add(pattern)
@@ -223,21 +246,27 @@ def _merge_steps(context: PlannerContext, clause: s.Merge, scope: Scope, plan: p
     on_create = with_nested_updates(map(_update_item, clause.on_create), created.scope)
     on_match = with_nested_updates(map(_update_item, clause.on_match), created.scope)
     bound = tuple(sorted(scope.keys() & {node.variable for node in pattern.nodes}))
-    new = (tuple(created.nodes), tuple(created.relationships))
+    new_elements = (tuple(created.nodes), tuple(created.relationships))
     row = context.fresh("row")
     undirected = any(r.direction is s.Direction.BOTH for r in pattern.singles)
-    merge = p.Merge(plan, match, row, *new, None, on_create, on_match, bound, undirected=undirected)
-    way = _FAST_WAYS.get((len(merge.nodes), len(merge.relationships)), "")
-    if not context.query.is_optimized or (way == "neighbour" and merge.named):
-        way = ""
+    merge = p.Merge(
+        plan, match, row, *new_elements, None, on_create, on_match, bound, undirected=undirected
+    )
+    # The empty string means that no lookup for a whole batch applies.
+    fast_way = _FAST_WAYS.get((len(merge.nodes), len(merge.relationships)), "")
+    if not context.query.is_optimized or (fast_way == "neighbour" and merge.named):
+        fast_way = ""
     path = next(iter(created.paths), None)
-    return replace(merge, fast=way, path=path, rows=plan.rows), created.scope
+    return replace(merge, fast=fast_way, path=path, rows=plan.rows), created.scope
 
 
 def _with_fixed_values(
     context: PlannerContext, plan: p.Plan, pattern: s.PathPattern
 ) -> tuple[p.Plan, s.PathPattern]:
-    """Compute a pattern's random values in a step before it, so that it creates what it sought."""
+    """Compute a pattern's random values once, as columns.
+
+    Otherwise ``MERGE (n {k: rand()})`` would search for one value, and create another.
+    """
     items: dict[str, s.Expression] = {}
 
     def fixed(value: s.Expression) -> s.Expression:

@@ -1,9 +1,20 @@
 """Decides whether a parallel run of a plan gives the same rows and order as a serial run.
 
-The row order of many steps depends on chunk boundaries: OPTIONAL MATCH, for example, puts the
-unmatched rows last in each chunk. Parallel and serial runs have different chunks. So a read is
-divided automatically only if all steps keep the order of their input, or if a later step makes that
-order irrelevant: an aggregation to one row, or an ORDER BY without ties between different rows.
+Operators work on chunks of rows, and the row order of many steps depends on where the chunks begin:
+OPTIONAL MATCH, for example, puts the unmatched rows last in each chunk. Parallel and serial runs
+have different chunks. So a read runs in parallel automatically only if the chunks cannot affect its
+result. Such a plan is called *repeatable*.
+
+``_order`` goes through the plan from its leaf upwards, and tracks two facts about the rows:
+
+* Whether they are *ordered*, which means that their order is the same for any chunks.
+* A *key*: a set of columns such that two rows which agree in them agree in all columns. The
+  grouping keys of an aggregation are an example. Sorting by all columns of a key leaves no ties
+  between different rows, so it makes unordered rows ordered.
+
+For example, ``RETURN u.city AS c, count(*) ORDER BY c`` is repeatable even for unordered input,
+since ``c`` is a key. But if unordered rows reach a LIMIT or a ``collect``, the values may differ as
+well as the order, and no later sort can repair that.
 
 Sums of floats depend on the order, too. Types are unknown here, so that case is refused at run
 time.
@@ -30,28 +41,34 @@ class _OrderShows(Exception):
 
 
 def is_repeatable(plan: p.Plan) -> bool:
+    """Whether the plan's rows and their order are independent of how its chunks are cut."""
     try:
+        # The first item says whether the result's rows are ordered.
         return _order(plan)[0]
     except _OrderShows:
         return False
 
 
 def _order(step: p.Plan) -> tuple[bool, Key]:
-    """Return whether a plan's row order is deterministic, and a key of its rows (or None).
+    """Return whether the output rows of ``step`` are ordered, and a key of them (None if unknown).
 
-    Sorting by all columns of that key makes the order deterministic.
+    Raises:
+        _OrderShows: the values or the choice of rows may depend on the chunks.
     """
     below = step.input if isinstance(step, p.Step) else None
-    inner = [_order(child)[0] for child in p.children(step) if child is not below]
+    inner_plans_ordered = [_order(child)[0] for child in p.children(step) if child is not below]
+    # ``COLLECT { }`` or a pattern comprehension stores the order of its inner plan in a list.
     collects = isinstance(step, p.RollUp) and step.mode == "collect"
-    if isinstance(step, _CHOOSING) or (collects and not all(inner)):
+    if isinstance(step, _CHOOSING) or (collects and not all(inner_plans_ordered)):
         raise _OrderShows
+    # Of the leaves, only ``Argument``, the plan's input, counts as ordered. A UNION does not.
     if below is None:
         return isinstance(step, p.Argument), None
     is_ordered, key = _order(below)
     if isinstance(step, p.Aggregation):
         if not all(_is_exact(item, is_ordered) for item in step.aggregates):
             raise _OrderShows
+        # Without grouping keys there is one row. Otherwise the groups follow the input's order.
         is_ordered = not step.keys or (is_ordered and not _may_be_stored(below, len(step.keys)))
         return is_ordered, frozenset(name for name, _ in step.keys)
     if isinstance(step, p.Distinct):
@@ -59,6 +76,7 @@ def _order(step: p.Plan) -> tuple[bool, Key]:
     if isinstance(step, (p.Limit, p.Sort, p.Top)):
         sorted_by = set() if isinstance(step, p.Limit) else {name for name, _ in step.items}
         is_ordered |= key is not None and key <= sorted_by
+        # A LIMIT or SKIP would choose different rows. After a plain sort, all rows are still there.
         if not is_ordered and not isinstance(step, p.Sort):
             raise _OrderShows
         return is_ordered, key
@@ -66,30 +84,47 @@ def _order(step: p.Plan) -> tuple[bool, Key]:
 
 
 def _is_exact(item: p.AggregateItem, is_ordered: bool) -> bool:
+    """Whether an aggregate has the same value in every run. ``is_ordered`` describes its input."""
     definition = definition_of(item.function)
+    # ``sum(DISTINCT x)`` and ``avg(DISTINCT x)`` may add their values in another order, which
+    # changes the rounding of floats.
     if item.distinct and "sum" in definition.partials:
         return False
+    # Of the aggregates that depend on the order, such as ``stDev``, only ``collect`` is accepted.
     return definition.ignores_order or (is_ordered and item.function == "collect")
 
 
 def _may_be_stored(below: p.Plan, keys: int) -> bool:
-    """Whether the store may supply a scan's distinct values directly, in a different order."""
+    """Whether the store may supply a scan's distinct values directly, in a different order.
+
+    That can happen for a grouping or DISTINCT with one key (``keys`` is their number) right above a
+    node scan, as in ``MATCH (u:User) RETURN DISTINCT u.city``.
+    """
     scan = below.input if isinstance(below, p.Project) else below
     return keys == 1 and isinstance(scan, (p.AllNodesScan, p.NodeLabelScan))
 
 
 def _keeps_order(step: p.Plan) -> bool:
+    """Whether a step's output is ordered if its input is. Unknown steps are assumed to reorder."""
     if isinstance(step, p.Memoize):
         return _order(step.inner)[0]
     if isinstance(step, p.Expand):
+        # An expansion between two bound nodes, or with types that are computed at run time, chooses
+        # its method for each chunk.
         return not step.into and step.names is None
     if isinstance(step, (p.AllNodesScan, p.NodeLabelScan, p.RelationshipScan)):
+        # A scan of several types reads one type after another, so each range of ids would begin
+        # with the first type again. An undirected scan gives each batch of relationships forwards,
+        # and then backwards.
         if isinstance(step, p.RelationshipScan) and (
             step.types[1:] or step.direction is Direction.BOTH
         ):
             return False
         below, _ = below_run(step.input, p.Extend, p.Filter, p.Project, p.Prune)
-        return isinstance(below, p.Argument)  # the scan keeps the order only for one input row
+        # A scan pairs each batch of entities with a whole chunk of input rows. So the order is
+        # fixed only for a single input row, which these steps on the ``Argument`` cannot multiply.
+        return isinstance(below, p.Argument)
+    # Any other step must keep the order, and give at most one row for each input row.
     return isinstance(step, p.Unwind) or (keeps_order(step) and repeats_no_rows(step))
 
 
@@ -99,5 +134,7 @@ def _key_behind(step: p.Plan, key: Key) -> Key:
     Unlike a unique key, it allows duplicates, provided that the whole rows are identical.
     """
     if isinstance(step, p.Project):
+        # If the projection drops a column of the key, all of its columns together are still a key.
         return key_behind(key, step) or bound_by(step)
+    # The key survives a step that neither multiplies rows nor overwrites one of its columns.
     return key if repeats_no_rows(step) and not (key and key & bound_by(step)) else None
