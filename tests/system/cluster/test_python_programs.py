@@ -132,6 +132,37 @@ def uses_them(db):
 db = rayft.connect()
 assert ray.get(ray.remote(uses_them).remote(db)) and uses_them(db)
 """,
+    "with_an_embedded_replica": """
+import os, ray, rayft
+ray.init()
+replica = rayft.connect().embedded_replica()
+
+def read(replica):
+    replica.catch_up(100)
+    before = replica.replica_status().local_reads
+    count = replica.query("MATCH (n:Copied) RETURN count(n)", max_staleness=60).single()[0]
+    status = replica.replica_status()
+    assert (status.local_reads, status.copies) == (before + 1, 1), status
+    return count, os.getpid(), status.id
+
+@ray.remote(num_cpus=0)
+class Reader:
+    def read(self, replica):
+        return read(replica)
+
+task = ray.remote(read)
+reader = Reader.remote()
+copies = set()
+for written in range(1, 5):
+    replica.query("CREATE (:Copied)")
+    answers = ray.get([task.remote(replica), reader.read.remote(replica)])
+    for count, process, copy in [*answers, read(replica)]:
+        assert count == written
+        copies.add((process, copy))
+assert len(copies) == len(dict(copies)), f"a process has made several copies: {copies}"
+listed = {row["id"] for row in replica.query("CALL rayft.cluster.replicas()")}
+assert listed >= {copy for _, copy in copies}
+""",
     "with_functions_from_its_modules": """
 import os, pathlib, sys, rayft
 pathlib.Path("beside_the_server.py").write_text("FACTOR = 2")
