@@ -229,8 +229,9 @@ class Database(
             replica.query("MATCH (u:User {id: $id}) RETURN u.name", id=7, max_staleness=1)
 
         The copy follows the cluster. Reads are linearizable, unless they allow staleness. Writes,
-        transactions and whatever the copy cannot answer go to the cluster. The user must be allowed
-        to read the whole graph. The replica uses this handle's connections, and is closed with it.
+        transactions other than those of ``execute_read``, and whatever the copy cannot answer go to
+        the cluster. The user must be allowed to read the whole graph. The replica uses this
+        handle's connections, and is closed with it.
 
         Args:
             memory_limit_mib: the most memory that the copy may need. By default, what is available.

@@ -16,9 +16,11 @@ from rayft.client.awaitable_methods import awaitable
 from rayft.client.base_handle import BaseHandle
 from rayft.client.discovery import Place
 from rayft.client.handle import _reconnected
+from rayft.client.query_runner import QueryOptions
+from rayft.client.transaction import Transaction
 
 if TYPE_CHECKING:
-    from rayft.client.replica import admission, runner
+    from rayft.client.replica import admission, read_transaction, runner
     from rayft.client.replica import follower as followers
     from rayft.client.replica import pool as pools
     from rayft.client.replica import source as sources
@@ -26,6 +28,7 @@ else:
     admission = LazyModule("rayft.client.replica.admission")
     followers = LazyModule("rayft.client.replica.follower")
     pools = LazyModule("rayft.client.replica.pool")
+    read_transaction = LazyModule("rayft.client.replica.read_transaction")
     runner = LazyModule("rayft.client.replica.runner")
     sources = LazyModule("rayft.client.replica.source")
 
@@ -94,6 +97,14 @@ class ReplicaMethods(BaseHandle):
             follower.copies,
             str(follower.problem or ""),
         )
+
+    def _managed(self, *, read: bool) -> Transaction:
+        """Return the transaction of a transaction function, which reads the copy if it can."""
+        self.check_open()
+        kind = read_transaction.ReadTransaction if read else Transaction
+        transaction = kind._made(self._runner, QueryOptions(read))
+        transaction._is_managed = True
+        return transaction
 
     def _reduced(self, place: Place) -> tuple[Any, ...]:
         """The arguments for pickling this handle, which reaches its cluster at ``place``."""

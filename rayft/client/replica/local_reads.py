@@ -119,15 +119,24 @@ class LocalReads:
         copy: Copy,
         seconds_max: float,
         is_cancelled: Callable[[], bool] | None,
+        transaction_began: float | None = None,
     ) -> LocalResult | None:
-        """Run a read, or return None if it is declined. Raises ``ParameterError``."""
+        """Run a read, or return None if it is declined. Raises ``ParameterError``.
+
+        ``transaction_began`` is when the read's explicit transaction began, if it has one.
+        """
         values = packed(parameters, DIALECT)
         history = self._history_of(prepared.shape)
         began = time.thread_time()
         deadline = began + min(seconds_max, self.settings.seconds_max)
         context = self._context.limited(deadline_s=deadline, cancelled=is_cancelled)
         try:
-            work = context.new_transaction(copy.root, began=copy.cluster_time_ns(server_clock()))
+            now = copy.cluster_time_ns(server_clock())
+            if transaction_began is None:
+                work = context.new_transaction(copy.root, began=now)
+            else:
+                began_ns = copy.cluster_time_ns(transaction_began)
+                work = context.new_transaction(copy.root, began=began_ns, clock=lambda: now)
             result = work.run(prepared, decode_parameters(values, DIALECT))
             records = bytearray()
             for count, columns in result.chunks():

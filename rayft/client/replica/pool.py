@@ -9,6 +9,7 @@ import threading
 from collections.abc import Callable
 from functools import partial
 from math import inf
+from typing import Final
 
 from rayft.actors.base.bookmarks import place_of
 from rayft.actors.base.clock import server_clock
@@ -20,6 +21,11 @@ from rayft.client.replica.local_reads import LocalReads
 from rayft.client.replica.source import Source
 from rayft.client.seen_states import SeenStates
 
+# After a read transaction had to be run again, those with the same first statement go straight to
+# the cluster for this long.
+_DECLINED_SECONDS: Final = 600.0
+_DECLINED_TEXTS_MAX: Final = 1_000
+
 
 class SharedCopy:
     """What the handles of one replica share within a process."""
@@ -30,6 +36,7 @@ class SharedCopy:
         self.local_reads = 0
         self.forwarded_reads = 0
         self._reads: LocalReads | None = None
+        self._declined_until: dict[str, float] = {}  # by the first statement of a transaction
 
     def reads(self, copy: Copy) -> LocalReads:
         """The engine for a copy, which is replaced when the cluster's settings change."""
@@ -37,6 +44,16 @@ class SharedCopy:
         if reads is None or reads.settings != copy.settings:
             reads = self._reads = LocalReads(copy.settings)
         return reads
+
+    def decline_transactions(self, first_text: str) -> None:
+        """Leave the read transactions that begin with a statement to the cluster, for a while."""
+        if len(self._declined_until) >= _DECLINED_TEXTS_MAX:
+            self._declined_until = {}  # cachetools would need a lock between threads
+        self._declined_until[first_text] = server_clock() + _DECLINED_SECONDS
+
+    def declines_transaction(self, first_text: str) -> bool:
+        """Whether a read transaction that begins with a statement must run on the cluster."""
+        return server_clock() < self._declined_until.get(first_text, -inf)
 
     def discard(self) -> None:
         """Give up the copy and the engine, whose caches an interrupt may have left half changed."""

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.clock import server_clock
 from rayft.actors.database.execution.query_settings import READ_LEVELS
+from rayft.actors.database.statements.classification import classify
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
 from rayft.client.blocks import running_blocks
 from rayft.client.cancellation import WORK, check_not_cancelled
@@ -20,7 +21,7 @@ from rayft.client.parameters import ParameterError
 from rayft.client.query_runner import QueryOptions, QueryRunner
 from rayft.client.replica import local_reads
 from rayft.client.replica.copy import Copy
-from rayft.client.replica.local_reads import DIALECT, LocalResult
+from rayft.client.replica.local_reads import DIALECT, LocalReads, LocalResult
 from rayft.client.replica.pool import ReplicaPool, SharedCopy
 from rayft.client.statement_kinds import cannot_write
 from rayft.graph.cypher.syntax.commands import Command
@@ -40,6 +41,15 @@ class _Read(NamedTuple):
     parameters: Mapping[str, Any]
     options: QueryOptions
     began: float
+    transaction_began: float | None = None
+
+
+class Snapshot(NamedTuple):
+    """The state of the copy that a read transaction uses. It was proven after ``wanted_at``."""
+
+    copy: Copy
+    wanted_at: float
+    taken_at: float
 
 
 def allowed_staleness(options: QueryOptions, default_seconds: float) -> float | None:
@@ -147,6 +157,51 @@ class ReplicaRunner(QueryRunner):
         self.pool.seen.add_own(copy.bookmark)
         return options._replace(read="bookmark") if options.read == "local" else options
 
+    def _await_fresh_copy(
+        self, shared: SharedCopy, options: QueryOptions, began: float
+    ) -> Copy | None:
+        """Like ``_fresh_copy``, but ask the leader for a new proof if that is needed."""
+        copy = self._fresh_copy(shared, options, began)
+        if copy is None:
+            shared.follower.next_round().wait(_proof_seconds(options))
+            copy = self._fresh_copy(shared, options, began)
+        return copy
+
+    # ----------------------------------------------------------------- read transactions
+
+    def new_snapshot(self, first_text: str, options: QueryOptions) -> Snapshot | None:
+        """Return a state with all acknowledged writes, or None if the cluster must be used."""
+        began = server_clock()
+        shared = self._shared_for(options)
+        if shared is None or shared.declines_transaction(first_text):
+            return None
+        copy = shared.follower.copy
+        if copy is None:
+            shared.follower.need_copy()
+        if copy is None or _prepared(shared, shared.reads(copy), first_text, copy) is None:
+            return None
+        copy = self._await_fresh_copy(shared, options, began)
+        return None if copy is None else Snapshot(copy, began, server_clock())
+
+    def read_snapshot(
+        self, snapshot: Snapshot, text: str, parameters: Mapping[str, Any], options: QueryOptions
+    ) -> Result | None:
+        """Run a statement on a snapshot, or return None if it must run on the cluster."""
+        shared = self._shared_for(options)
+        # Without a copy, the user may have lost a right.
+        if shared is None or shared.follower.copy is None or classify(text) is not None:
+            return None
+        prepared = _prepared(shared, shared.reads(snapshot.copy), text, snapshot.copy)
+        if prepared is None:
+            return None
+        read = _Read(prepared, parameters, options, snapshot.wanted_at, snapshot.taken_at)
+        return self._execute(shared, read, snapshot.copy, local_reads.SECONDS_MAX)
+
+    def is_current(self, snapshot: Snapshot, options: QueryOptions) -> bool:
+        """Whether the leader confirms that the graph has not changed since a snapshot."""
+        copy = self._await_fresh_copy(self.pool.shared, options, server_clock())
+        return copy is not None and copy.root is snapshot.copy.root
+
     # ----------------------------------------------------------------- local reads
 
     def _read(
@@ -163,17 +218,10 @@ class ReplicaRunner(QueryRunner):
                 shared.follower.need_copy()
             return None
         reads = shared.reads(copy)
-        try:
-            prepared = reads.prepare(text, copy)
-        except KeyboardInterrupt:
-            shared.discard()
-            raise
+        prepared = _prepared(shared, reads, text, copy)
         if prepared is None:
             return None
-        copy = self._fresh_copy(shared, options, began)
-        if copy is None:
-            shared.follower.next_round().wait(_proof_seconds(options))
-            copy = self._fresh_copy(shared, options, began)
+        copy = self._await_fresh_copy(shared, options, began)
         if copy is None or copy.settings != reads.settings:
             return None
         read = _Read(prepared, parameters, options, began)
@@ -206,7 +254,12 @@ class ReplicaRunner(QueryRunner):
         is_cancelled = _cancellation(read.options)
         try:
             found = shared.reads(copy).run(
-                read.prepared, read.parameters, copy, seconds_max, is_cancelled
+                read.prepared,
+                read.parameters,
+                copy,
+                seconds_max,
+                is_cancelled,
+                read.transaction_began,
             )
         except KeyboardInterrupt:
             shared.discard()
@@ -218,6 +271,14 @@ class ReplicaRunner(QueryRunner):
         rows = HeldRows(DIALECT, found.records, _summary(found, copy))
         fields = list(found.fields)
         return Result._made(fields, rows, self.asynchronous, lambda e: e, threading.RLock())
+
+
+def _prepared(shared: SharedCopy, reads: LocalReads, text: str, copy: Copy) -> Prepared | None:
+    try:
+        return reads.prepare(text, copy)
+    except KeyboardInterrupt:
+        shared.discard()
+        raise
 
 
 def _is_still_fresh(shared: SharedCopy, copy: Copy, read: _Read) -> bool:

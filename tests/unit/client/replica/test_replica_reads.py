@@ -189,6 +189,57 @@ def test_every_kind_of_write_is_seen_by_the_next_stale_read(db: rayft.Database) 
         assert replica.replica_status().copies == 1
 
 
+def test_a_read_function_sees_one_state_of_the_copy(db: rayft.Database) -> None:
+    db.query("CREATE DATABASE snapshots")
+    writer = db.use("snapshots")
+    text = "MATCH (n:N) RETURN count(n), datetime.transaction()"
+
+    def read_around_a_write(tx: rayft.Transaction) -> list[rayft.Record]:
+        first = tx.query(text).single()
+        writer.query("CREATE (:N)")
+        replica.catch_up()
+        return [first, tx.query(text).single()]
+
+    with writer.embedded_replica() as replica:
+        writer.query("CREATE (:N)")
+        first, second = replica.execute_read(read_around_a_write)
+        assert first == second and first[0] == 1
+        first, second = asyncio.run(replica.aexecute_read(read_around_a_write))
+        assert first == second and first[0] == 2
+        assert replica.replica_status().local_reads == 4
+
+
+@pytest.mark.parametrize(("is_written", "calls"), [(False, 1), (True, 2)])
+def test_a_read_function_that_needs_the_cluster_sees_one_state(db, is_written, calls) -> None:
+    counts = []
+
+    def count_twice(tx: rayft.Transaction) -> int:
+        counts.append(tx.query("MATCH (n:Counted) RETURN count(n)").single()[0])
+        if is_written:
+            db.query("CREATE (:Counted)")
+        return tx.query("MATCH (n:Counted) WHERE mine() <> '' RETURN count(n)").single()[0]
+
+    with db.embedded_replica() as replica:
+        assert replica.execute_read(count_twice) == counts[-1]
+        assert (len(counts), replica.replica_status().local_reads) == (calls, 1)
+
+
+@pytest.mark.parametrize("text", ["RETURN 1 / 0", "CREATE (:User)", "COMMIT"])
+def test_a_read_function_fails_as_on_the_cluster(db, replica, text: str) -> None:
+    def swallow_the_error(tx: rayft.Transaction) -> None:
+        tx.query(LOOKUP, id=1)
+        for failing in (text, "RETURN 1"):
+            with pytest.raises(rayft.QueryError):
+                tx.query(failing)
+
+    errors = []
+    for handle in (db, replica):
+        with pytest.raises(rayft.QueryError) as raised:
+            handle.execute_read(swallow_the_error)
+        errors.append((raised.value.code, raised.value.message))
+    assert errors[0] == errors[1]
+
+
 def count_questions(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     """Record each request that a replica sends for a waiting read."""
     asked: list[float] = []
