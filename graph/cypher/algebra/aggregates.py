@@ -26,6 +26,7 @@ def counted_variable(item: AggregateItem) -> str | None:
 
 
 def heeds_duplicates(item: AggregateItem) -> bool:
+    """Whether repeating a row can change the aggregate, as for ``sum`` but not for ``max``."""
     return not item.distinct and not definition_of(item.function).ignores_duplicates
 
 
@@ -37,12 +38,12 @@ def takes_weights(item: AggregateItem) -> bool:
 
 def weighted(item: AggregateItem, weight: Expression) -> AggregateItem:
     """Rewrite an aggregate so that it counts each input row ``weight`` times."""
-    given = item.arguments
+    arguments = item.arguments
     if not heeds_duplicates(item):
         return item
     if item.function != "count":
-        return replace(item, arguments=(*given, weight))
-    counted = unless_null(given[0], weight) if given else weight
+        return replace(item, arguments=(*arguments, weight))
+    counted = unless_null(arguments[0], weight) if arguments else weight
     return replace(item, function="sum", arguments=(counted,))
 
 
@@ -53,16 +54,24 @@ def partial_column(item: AggregateItem, partials: list[AggregateItem]) -> Variab
 
 
 def decomposed(item: AggregateItem, partials: list[AggregateItem]) -> AggregateItem:
-    """Split an aggregate in two: append its partial aggregates, and return the final one."""
+    """Split an aggregate in two: append its partial aggregates, and return the final one.
+
+    For example, ``count(x)`` becomes the ``sum`` of a partial ``count(x)``.
+    """
     definition = definition_of(item.function)
-    given = item.arguments
-    if item.function == definition.merge and len(given) == len(definition.partials):
+    arguments = item.arguments
+    if item.function == definition.merge and len(arguments) == len(definition.partials):
         # The aggregate is itself a final phase, so its arguments are partial results.
         functions = [definition_of(function).merge for function in definition.partials]
-        parts = [AggregateItem("", f, (v,), False) for f, v in zip(functions, given, strict=True)]
+        parts = [
+            AggregateItem("", f, (v,), False) for f, v in zip(functions, arguments, strict=True)
+        ]
     else:
-        parts = [AggregateItem("", function, given[:1], False) for function in definition.partials]
-        parts = [weighted(part, given[1]) for part in parts] if given[1:] else parts
+        parts = [
+            AggregateItem("", function, arguments[:1], False) for function in definition.partials
+        ]
+        # A second argument is the weight of the row.
+        parts = [weighted(part, arguments[1]) for part in parts] if arguments[1:] else parts
     columns = tuple(partial_column(part, partials) for part in parts)
     return AggregateItem(item.name, definition.merge, columns, False)
 

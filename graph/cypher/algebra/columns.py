@@ -37,7 +37,11 @@ _Between = p.BoundRelationship | p.Expand | p.Repeat | p.ShortestPath | p.Variab
 
 
 def _between(step: _Between, known: tuple[bool, bool], *bound: str | None) -> _Use:
-    """Return the columns that an expansion binds and reads. ``known`` flags its bound ends."""
+    """Return the columns that an expansion binds and reads. ``known`` flags its bound ends.
+
+    ``known`` is the pair (source is bound, target is bound). A bound end is read, and an unbound
+    one is bound by the step, as are the further columns ``bound``.
+    """
     new = [*bound]
     read: list[str | None]
     read = [step.variable] if isinstance(step, p.BoundRelationship) else [*step.distinct_from]
@@ -47,16 +51,19 @@ def _between(step: _Between, known: tuple[bool, bool], *bound: str | None) -> _U
 
 
 def _created(step: p.Create | p.Merge) -> _Use:
+    """Return the columns that a CREATE or MERGE binds, and the end nodes that it reads."""
     made = [node.variable for node in step.nodes] + [link.variable for link in step.relationships]
     ends = [end for link in step.relationships for end in (link.source, link.target)]
     path = step.path if isinstance(step, p.Merge) else None
+    # The first item of ``path`` is its variable.
     return [*made, *(path or ())[:1]], ends
 
 
 def _counted(step: p.CountMatches) -> _Use:
+    """Return the columns that a ``CountMatches`` binds, and the input node that it reads."""
     anchor = step.pattern.nodes[: int(step.anchored)]
-    found = [name for name in step.outputs if name not in anchor]
-    return (*found, step.weight, *[measure.name for measure in step.measures]), anchor
+    new_nodes = [name for name in step.outputs if name not in anchor]
+    return (*new_nodes, step.weight, *[measure.name for measure in step.measures]), anchor
 
 
 def _entry[Node: p.Plan](
@@ -123,10 +130,12 @@ _ON_DEMAND: dict[type, tuple[str, ...]] = {
 
 
 def _use(step: p.Plan) -> _Use:
+    """Return the columns that a step binds, and those that it reads outside of expressions."""
     return _COLUMNS[type(step)](step) if type(step) in _COLUMNS else ((), ())
 
 
 def _names(names: Iterable[str | None]) -> Names:
+    """Return the names as a set, without the None that stands for an omitted column."""
     found = frozenset(names)
     return cast(Names, found - {None} if None in found else found)
 
@@ -147,15 +156,15 @@ def assigned_by(step: p.Plan) -> Names:
 
 def columns_of(plan: p.Plan) -> Names:
     """A plan's output columns, except those that it only passes on from its outer rows."""
-    found: Names = frozenset()
+    columns: Names = frozenset()
     for step in chain_of(plan):
         if isinstance(step, p.Prune):
-            found = found.intersection(step.names)
+            columns = columns.intersection(step.names)
         elif isinstance(step, p.Stages):
-            found = found.union(*map(columns_of, step.parts))
+            columns = columns.union(*map(columns_of, step.parts))
         else:
-            found = bound_by(step) if isinstance(step, PROJECTIONS) else found | bound_by(step)
-    return found
+            columns = bound_by(step) if isinstance(step, PROJECTIONS) else columns | bound_by(step)
+    return columns
 
 
 def narrowed[Node: p.Plan](step: Node, needed: Names) -> Node | None:
@@ -166,10 +175,12 @@ def narrowed[Node: p.Plan](step: Node, needed: Names) -> Node | None:
     if is_path and needed.isdisjoint(bound_by(step)):
         return None
     changes: dict[str, object] = {}
+    # The target of an expansion between two bound nodes is an input, so it cannot be omitted.
     is_into = isinstance(step, p.Expand) and step.into
     for name in _ON_DEMAND.get(type(step), ()):
         value = getattr(step, name)
         if isinstance(value, tuple):
+            # An entry is a column name, or a pair of a name and a kind.
             kept = [v for v in value if (v if isinstance(v, str) else v[0]) in needed]
             changes |= {name: tuple(kept)} if len(kept) < len(value) else {}
         elif value is not None and value not in needed and not (name == "target" and is_into):
@@ -200,8 +211,13 @@ def wanted_inside(step: p.Plan, needed: Names) -> Names:
 
 
 def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
-    """The input columns that a step needs to produce the output columns ``asked``."""
+    """The input columns that a step needs to produce the output columns ``asked``.
+
+    With no ``asked`` columns, the result has what the step itself reads. ``p.STEP_COLUMNS`` are
+    never included, because a path search supplies them for each hop.
+    """
     needed = frozenset(asked)
+    # The most common kinds of step come first.
     if isinstance(step, p.Prune):
         return needed.intersection(step.names)
     if isinstance(step, p.Filter):
@@ -209,12 +225,13 @@ def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
     if isinstance(step, p.Project):
         return free_variables(step.items).difference(p.STEP_COLUMNS)
     if isinstance(step, p.Expand) and step.names is None:
-        new, given = _use(step)
-        return needed.difference(new) | _names(given)
+        added, read_directly = _use(step)
+        return needed.difference(added) | _names(read_directly)
     if (narrow := narrowed(step, needed)) is None:
         return needed
     step = narrow
     bound, read = map(_names, _use(step))
+    # The inner plans of these joins read no input column but those that the step names.
     if isinstance(step, (p.Apply, p.Cartesian)):
         return (needed - bound) | read
     if isinstance(step, p.Memoize):
@@ -223,10 +240,12 @@ def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
         return (needed - bound) | free_variables(step.left_keys)
     if isinstance(step, (p.CountMatches, p.KeepOrder)):
         return argument_names(step.inner, wanted_inside(step, needed))
+    # Any other step also needs what its inner plans and its expressions read.
     for inner in inner_plans(step):
         read |= argument_names(inner, wanted_inside(step, needed)).difference(_supplied_by(step))
     if any(parts := own_parts(step)):
         read |= free_variables(parts).difference(p.STEP_COLUMNS)
+    # A column that the step binds and then reads itself does not come from its input.
     if isinstance(step, (p.Create, p.Merge)):
         read = (read - bound).union(step.bound if isinstance(step, p.Merge) else ())
     if isinstance(step, p.PathMethod):
@@ -290,15 +309,18 @@ def member_of(whole: Expression | None, key: str) -> Expression | None:
         return Property(whole, key)
     if not isinstance(whole, (MapLiteral, MapProjection)) or key == "*":
         return None
-    given = [item for name, item in whole.items if name == key or (name, item) == ("*", None)]
+    # The map's items for ``key``. In a map projection, ``.key`` and ``.*`` have the value None.
+    values = [item for name, item in whole.items if name == key or (name, item) == ("*", None)]
     if not isinstance(whole, MapProjection):
-        return given[0] if len(given) == 1 else None
-    if given and not any(given):
+        return values[0] if len(values) == 1 else None
+    if values and not any(values):
         return member_of(whole.subject, key)
     # A map projection of null is null. So the item must be a property of the same subject, which is
     # null in that case, too.
-    own = len(given) == 1 and isinstance(given[0], Property) and given[0].subject == whole.subject
-    return given[0] if own else None
+    is_own_property = (
+        len(values) == 1 and isinstance(values[0], Property) and values[0].subject == whole.subject
+    )
+    return values[0] if is_own_property else None
 
 
 def extended(plan: p.Plan, items: Mapping[str, Expression]) -> p.Plan:

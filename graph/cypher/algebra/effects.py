@@ -47,6 +47,7 @@ ROW_WISE = frozenset[type[p.Plan]]().union(
 _CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
 _Call = s.FunctionCall | s.CallProcedure | p.ProcedureCall
 _CALLS = (s.FunctionCall, s.CallProcedure, p.ProcedureCall)
+# The kinds of expression that read no property themselves, though their operands may.
 _READS_NO_KEY = (
     s.Binary,
     s.Case,
@@ -139,6 +140,7 @@ def _functions(tree: object) -> Iterator[Function]:
 
 
 def _is_users(call: _Call) -> bool:
+    """Whether a call is of a user-defined function."""
     return isinstance(call, s.FunctionCall) and not is_known(call.name)
 
 

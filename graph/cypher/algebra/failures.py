@@ -50,7 +50,10 @@ def match_can_fail(
 
 
 class _Totality(NamedTuple):
-    """Proves that expressions are total: each method returns True if its argument cannot fail."""
+    """Proves that expressions are total: each method returns True if its argument cannot fail.
+
+    ``types`` has the kinds of the variables. The module's docstring explains ``by_row``.
+    """
 
     types: Types
     by_row: bool
@@ -80,18 +83,21 @@ class _Totality(NamedTuple):
         return type(test) is s.Fallback or self._as(test, BOOLEAN, NULL)
 
     def of_match(self, patterns: tuple[s.PathPattern, ...], where: s.Expression | None) -> bool:
+        # A bound variable that is not known to have the kind that the pattern needs may fail.
         if any(self.types.get(n, kind) != kind for n, kind in pattern_types(patterns).items()):
             return False
         inside = _Totality(with_patterns(self.types, patterns), self.by_row)
         return all(map(inside._of_path, patterns)) and inside.of_predicate(where)
 
     def _as(self, value: s.Expression | None, *kinds: str) -> bool:
+        """Whether ``value`` is absent, or is total and has one of the static types ``kinds``."""
         return value is None or (kind_of(value, self.types) in kinds and self.of(value))
 
     def _as_list(self, value: s.Expression) -> bool:
         return is_list(kind_of(value, self.types)) and self.of(value)
 
     def _of_compared(self, values: Iterable[s.Expression]) -> bool:
+        """Whether the operands of a comparison are total. The comparison itself never fails."""
         return all(self.of(value) or (self.by_row and is_constant(value)) for value in values)
 
     def _of_operation(self, operator: str, left: s.Expression, right: s.Expression) -> bool:

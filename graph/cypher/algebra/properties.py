@@ -16,8 +16,11 @@ from rayft.graph.cypher.syntax.variables import Names
 Key = Names | None
 
 
+# The steps that only compute or drop columns.
 _MAPS = (p.AsEntity, p.Extend, p.Project, p.Prune, p.RollUp)
+# The steps that give one row or none for each input row.
 _SELECTIONS = (p.BuildPath, p.Degree, p.Filter, p.SemiApply, p.Shortlist)
+# The steps that give exactly one row for each input row.
 _ONE_FOR_ONE = (*_MAPS, p.CountStore, p.Recall, p.StepNodes)
 # The streaming steps, which preserve the order of their input and keep no state between rows.
 _STREAMS: tuple[type, ...] = (*_MAPS, *_SELECTIONS, p.Argument, p.Cartesian, p.KeepOrder, p.Unwind)
@@ -38,6 +41,8 @@ def repeats_no_rows(step: p.Plan) -> bool:
 def drops_no_rows(step: p.Plan) -> bool:
     """Whether a step gives at least one row for each input row."""
     if isinstance(step, p.Apply) and not step.optional:
+        # Find the highest inner step that may drop rows, or else the leaf. An aggregation without
+        # keys gives a row even for no input, so the steps below it do not matter.
         last = next(each for each in chain_of(step.inner)[::-1] if not drops_no_rows(each))
         return isinstance(last, p.Argument) or (isinstance(last, p.Aggregation) and not last.keys)
     if isinstance(step, p.BuildPath):
@@ -54,20 +59,27 @@ def key_behind(key: Key, step: p.Plan, constants: Names = frozenset()) -> Key:
         return frozenset()
     if isinstance(step, (p.Aggregation, p.Distinct)):
         grouped = frozenset(step.names if isinstance(step, p.Distinct) else dict(step.keys))
-        kept = _renamed(key, step.keys) if isinstance(step, p.Aggregation) else key
-        return kept if kept is not None and kept <= grouped else grouped
+        input_key = _renamed(key, step.keys) if isinstance(step, p.Aggregation) else key
+        # The grouping columns are a key. The input's key is preferred if it is a subset of them.
+        return input_key if input_key is not None and input_key <= grouped else grouped
     if key is None or isinstance(step, (p.AsEntity, p.Limit, p.Sort, p.Top)):
         return key
     if isinstance(step, p.Project):
         return _renamed(key, step.items)
     if isinstance(step, p.Prune):
         return key if key.issubset(step.names) else None
-    more = _own_key(step)
+    # A join's key is that of its input, plus the columns that tell one row's matches apart.
+    added_key = _own_key(step)
     bound = bound_by(step)
-    return key | more if more is not None and more <= bound and key.isdisjoint(bound) else None
+    return (
+        key | added_key
+        if added_key is not None and added_key <= bound and key.isdisjoint(bound)
+        else None
+    )
 
 
 def _renamed(key: Key, items: tuple[tuple[str, Expression], ...]) -> Key:
+    """Return a key under the names that projection ``items`` give it; None if they drop a part."""
     names = {value.name: name for name, value in items if isinstance(value, Variable)}
     return frozenset(map(names.__getitem__, key)) if key is not None and key <= {*names} else None
 
@@ -152,6 +164,7 @@ def work_of(plan: p.Plan) -> float:
     """Estimate a plan's cost as the total number of rows that its steps output per outer row."""
     total = 0.0
     for step in chain_of(plan):
+        # The inner plan of a dependent step runs once for each input row.
         times = max(step.input.rows, 1.0) if isinstance(step, DEPENDENT) else 1.0
         total += step.rows + times * sum(map(work_of, inner_plans(step)))
     return total

@@ -32,6 +32,7 @@ COMPARISONS = frozenset(
     ("=", "<>", "<", "<=", ">", ">=", "IN", "STARTS_WITH", "ENDS_WITH", "CONTAINS")
 )
 JUNCTIONS = frozenset(("AND", "OR", "XOR"))
+# An integer literal below this magnitude has the kind ``size``.
 _SIZE_MAX = 1 << 16
 
 
@@ -94,25 +95,26 @@ def with_element(types: Types, iteration: s.ListComprehension | s.Quantifier) ->
 
 def with_patterns(types: Types, patterns: tuple[s.PathPattern, ...]) -> Types:
     """Return ``types`` extended by the variables that the patterns introduce."""
-    own = pattern_types(patterns)
-    return types if own.keys() <= types.keys() else {**own, **types}
+    introduced = pattern_types(patterns)
+    return types if introduced.keys() <= types.keys() else {**introduced, **types}
 
 
 def pattern_types(patterns: tuple[s.PathPattern, ...]) -> dict[str, str]:
     """Map each variable of the patterns to its kind, such as node, relationship or path."""
-    found: dict[str | None, str] = {}
+    # Anonymous elements are entered under None, which is removed at the end.
+    kinds: dict[str | None, str] = {}
     for path in patterns:
-        found[path.variable] = PATH
+        kinds[path.variable] = PATH
         for node in path.nodes:
-            found[node.variable] = NODE
+            kinds[node.variable] = NODE
         for step in path.relationships:
             if isinstance(step, s.QuantifiedPath):
-                found |= {name: list_of(kind) for name, kind in pattern_types((step.path,)).items()}
+                kinds |= {name: list_of(kind) for name, kind in pattern_types((step.path,)).items()}
             else:
                 kind = RELATIONSHIP if step.hops is None else list_of(RELATIONSHIP)
-                found[step.variable] = ANY if path.shortest else kind
-                found[step.search.total if step.search else None] = ANY
-    return {name: kind for name, kind in found.items() if name is not None}
+                kinds[step.variable] = ANY if path.shortest else kind
+                kinds[step.search.total if step.search else None] = ANY
+    return {name: kind for name, kind in kinds.items() if name is not None}
 
 
 def is_constant(value: s.Expression) -> bool:
@@ -130,4 +132,5 @@ def is_constant(value: s.Expression) -> bool:
 
 
 def call(function: str, *arguments: s.Expression) -> s.Expression:
+    """Build a call of the function with this name."""
     return s.FunctionCall(function, arguments)

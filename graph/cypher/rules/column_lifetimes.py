@@ -46,27 +46,29 @@ def column_lifetimes(plan: p.Plan, names: Iterable[str]) -> p.Plan:
 
 def _pruned(plan: p.Plan, needed: Names) -> tuple[p.Plan, Names]:
     """Drop the columns that ``needed`` does not require. Also return the needed input columns."""
-    first, chain = split_chain(plan)
-    kept: list[p.Step] = []
-    for whole in reversed(chain):
-        if (step := narrowed(whole, needed)) is not None:
-            kept.append(step := _pruned_inside(step, needed))
+    leaf, chain = split_chain(plan)
+    # Go from the top of the plan down. ``needed`` always has the columns that later steps read.
+    new_steps: list[p.Step] = []
+    for original in reversed(chain):
+        if (step := narrowed(original, needed)) is not None:
+            new_steps.append(step := _pruned_inside(step, needed))
             needed = read_for(step, needed)
             if type(step) in _COPYING and not isinstance(step.input, p.Argument):
-                kept.append(_only(step.input, needed))
-    if isinstance(first, p.Stages):
+                new_steps.append(_only(step.input, needed))
+    if isinstance(leaf, p.Stages):
         parts: list[p.Plan] = []
-        for part in reversed(first.parts):
-            pruned, below = _pruned(part, needed)
+        for part in reversed(leaf.parts):
+            pruned, needed_by_part = _pruned(part, needed)
             parts = [_only(pruned, needed), *parts]
-            needed = below
-        first = replace(first, parts=tuple(parts))
+            needed = needed_by_part
+        leaf = replace(leaf, parts=tuple(parts))
     else:
-        first = _pruned_inside(first, needed)
-    return stacked(reversed(kept), first), needed
+        leaf = _pruned_inside(leaf, needed)
+    return stacked(reversed(new_steps), leaf), needed
 
 
 def _pruned_inside[Node: p.Plan](step: Node, needed: Names) -> Node:
+    """Prune the inner plans of a step, which must output the columns ``needed``."""
     # Unwind drops unneeded columns itself, so that it does not copy its list to every row.
     if isinstance(step, p.Unwind):
         return replace(step, needed=tuple(sorted(needed)))
@@ -80,4 +82,5 @@ def _pruned_inside[Node: p.Plan](step: Node, needed: Names) -> Node:
 
 
 def _only(plan: p.Plan, names: Names) -> p.Prune:
+    """Put a ``Prune`` that keeps only the columns ``names`` on top of a plan."""
     return p.Prune(plan, tuple(sorted(names)), rows=plan.rows)

@@ -37,18 +37,24 @@ def consecutive_creates(plan: Plan) -> Plan:
 def _independent_groups(steps: Iterator[Create]) -> Iterator[list[Create]]:
     """Split consecutive steps into groups in which no step can see what an earlier one creates."""
     group: list[Create] = []
-    made: set[str] = set()
-    has_looked = False
+    created_names: set[str] = set()
+    previous_reads_graph = False
     for step in steps:
-        new = (*step.nodes, *step.relationships)
-        looks = reads_structure(new)
-        if group and (looks or has_looked or made & free_variables(new) or has_state(new)):
+        elements = (*step.nodes, *step.relationships)
+        # A step that calls a function which reads the graph gets a group of its own.
+        reads_graph = reads_structure(elements)
+        if group and (
+            reads_graph
+            or previous_reads_graph
+            or created_names & free_variables(elements)
+            or has_state(elements)
+        ):
             yield group
             group = []
-            made = set()
+            created_names = set()
         group.append(step)
-        made |= bound_by(step)
-        has_looked = looks
+        created_names |= bound_by(step)
+        previous_reads_graph = reads_graph
     yield group
 
 

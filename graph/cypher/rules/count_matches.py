@@ -26,6 +26,13 @@ fixed cost, so it is used even if few rows are expected.
     RollUpApply COUNT { ... } AS anon      Degree (u)-[:KNOWS]->()
       Expand(All) (u)-[:KNOWS]->()         NodeByLabelScan u:User
     NodeByLabelScan u:User
+
+To *list* matches is to produce one row for each. A *link* is one relationship of a counted pattern,
+and its *anchor* is the node that the input rows provide, if any.
+
+``_Rewriter.visit`` finds the steps that only count their input. ``_Rewriter._weighted`` rewrites
+the chain of steps below such a step. ``_longest_run`` finds the patterns in that chain, and
+``_run_of`` decides whether counting one is possible and pays.
 """
 
 from collections.abc import Sequence
@@ -69,6 +76,7 @@ _SPARSE_DEGREE = 3
 # The matching steps, which never bind a variable to null.
 _MATCHING: tuple[type, ...] = (p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)
 _MATCHING += (p.BuildPath, p.Expand, p.VariableExpand)
+# The matching steps that have a ``source`` and a ``target`` node.
 _EDGES = (p.Expand, p.RelationshipScan, p.VariableExpand)
 # The steps that can pass a weight column from their input through to their output.
 _PASSING: tuple[type, ...] = (*_MATCHING, p.AsEntity, p.Extend, p.Filter, p.Project, p.Prune)
@@ -77,6 +85,7 @@ _PASSING += (p.Cartesian, p.HashJoin, p.Optional, p.RollUp, p.SemiApply, p.Unwin
 
 def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
     """Use ``CountMatches`` wherever it is valid and is estimated to be faster."""
+    # A statement has one outer row. Pass 0 instead if the whole plan is cheap (see ``_OuterRows``).
     return _Rewriter(statistics).visit(plan, _OuterRows(float(work_of(plan) >= _FIXED_ROWS), False))
 
 
@@ -85,15 +94,19 @@ _Reader = p.Aggregation | None
 
 
 class _OuterRows(NamedTuple):
-    """The estimated number of outer rows for a plan. With ``is_inner``, they must not be merged.
+    """Describes the outer rows for which a plan runs. The parameters named ``place`` hold one.
 
-    ``rows`` is 0 if the plan is too small to justify a rewrite that has a fixed cost.
+    Attributes:
+        rows: their estimated number. It is 0 if the plan is too small to justify a rewrite that has
+            a fixed cost.
+        is_inner: the plan is a subquery, so the results of different outer rows must not be merged.
     """
 
     rows: float
     is_inner: bool
 
     def inside(self, step: p.Step) -> _OuterRows:
+        """Return the outer rows for the inner plan of ``step``."""
         is_inner = self.is_inner or not isinstance(step.input, p.Argument)
         return _OuterRows(self.rows * max(step.input.rows, 1.0), is_inner)
 
@@ -134,6 +147,12 @@ class _PatternSteps(NamedTuple):
 
 
 class _Rewriter:
+    """Applies the rule to one plan.
+
+    In its methods, ``counts`` says whether the number of duplicate rows matters. It does for
+    ``count(*)``, and does not for DISTINCT or EXISTS, whose rows need no weight.
+    """
+
     def __init__(self, statistics: Statistics) -> None:
         self._statistics = statistics
         self._numbers = count(1)
@@ -145,6 +164,7 @@ class _Rewriter:
         return f"{p.HIDDEN}{word}{next(self._numbers)}"
 
     def visit(self, plan: p.Plan, place: _OuterRows) -> p.Plan:
+        """Rewrite the aggregations, DISTINCTs and subqueries anywhere in a plan."""
         if isinstance(plan, p.Argument):
             return plan
         if isinstance(plan, (p.Aggregation, p.Distinct)):
@@ -161,7 +181,8 @@ class _Rewriter:
         )
 
     def _aggregated(self, plan: p.Aggregation | p.Distinct, place: _OuterRows) -> p.Plan:
-        new: p.Plan
+        """Rewrite an aggregation or DISTINCT to take weighted rows, if it can and that pays."""
+        rewritten: p.Plan
         if isinstance(plan, p.Aggregation):
             plan = self._without_optional(_fused(plan))
         items = plan.aggregates if isinstance(plan, p.Aggregation) else ()
@@ -171,32 +192,41 @@ class _Rewriter:
         if may_count and (counts or not _has_few_sources(plan)):
             if isinstance(plan, p.Distinct):
                 rows = self._weighted(plan.input, frozenset(plan.names), False, place)
-                new = replace(plan, input=rows.plan)
+                rewritten = replace(plan, input=rows.plan)
             else:
                 plain = self._with_plain_counts(plan)
                 needed = read_for(plain, ())
                 rows = self._weighted(plain.input, needed, counts, place, plain)
-                new = with_weights(plain, rows.plan, rows.weight)
-            if place.rows or _helps_few_rows(rows, new):
-                return new
+                rewritten = with_weights(plain, rows.plan, rows.weight)
+            if place.rows or _helps_few_rows(rows, rewritten):
+                return rewritten
         return replace(plan, input=self.visit(plan.input, place))
 
     def _without_optional(self, plan: p.Aggregation) -> p.Aggregation:
-        """Replace an OPTIONAL MATCH whose rows are only counted by a sum of per-row counts."""
+        """Replace an OPTIONAL MATCH whose rows are only counted by a sum of per-row counts.
+
+        In ``OPTIONAL MATCH (u)-->(p) RETURN u, count(p)``, a ``RollUp`` counts the matches of each
+        input row, and the aggregation adds those counts.
+        """
         step = plan.input
-        found = self._fresh("found")
+        count_column = self._fresh("found")
         if not isinstance(step, p.Optional) or is_random_step(plan) or is_random_step(step):
             return plan
-        names = {name for name in bound_by(step) if _marked(step.inner, name, "") is step.inner}
-        counting = [item for item in plan.aggregates if counted_variable(item) in names]
+        # The variables that are null only in a row without a match, so that they count matches.
+        never_null = {
+            name for name in bound_by(step) if _marked(step.inner, name, "") is step.inner
+        }
+        counting = [item for item in plan.aggregates if counted_variable(item) in never_null]
         others = tuple(item for item in plan.aggregates if item not in counting)
         if not counting or any(map(heeds_duplicates, others)):
             return plan
         if not read_for(replace(plan, aggregates=others), ()).isdisjoint(bound_by(step)):
             return plan
-        total = p.AggregateItem("", "sum", (s.Variable(found),), False)
+        total = p.AggregateItem("", "sum", (s.Variable(count_column),), False)
         items = [replace(total, name=i.name) if i in counting else i for i in plan.aggregates]
-        rows = p.RollUp(step.input, step.inner, step.row, found, "count", rows=step.input.rows)
+        rows = p.RollUp(
+            step.input, step.inner, step.row, count_column, "count", rows=step.input.rows
+        )
         return replace(plan, input=rows, aggregates=tuple(items))
 
     def _with_plain_counts(self, plan: p.Aggregation) -> p.Aggregation:
@@ -209,6 +239,7 @@ class _Rewriter:
                 mark = self._fresh("found")
                 rows = _marked(plan.input, counted, mark)
                 if rows is not None:
+                    # An unchanged input means that the variable is never null.
                     item = replace(
                         item, arguments=() if rows is plan.input else (s.Variable(mark),)
                     )
@@ -220,6 +251,7 @@ class _Rewriter:
         """Put a subquery step on ``below``, and make its inner plan count matches if possible."""
         inside = place.inside(step)._replace(is_inner=True)
         mode = step.mode if isinstance(step, p.RollUp) else "exists"
+        # A ``RollUp`` with a ``value`` reads a column of the matches, so it cannot just count.
         if isinstance(step, p.SemiApply) or step.value is None:
             counts = mode == "count"
             inner, weight = self._weighted(step.inner, frozenset(), counts, inside)
@@ -238,13 +270,15 @@ class _Rewriter:
         if not isinstance(leaf, p.Union) or not counts or not place.rows:
             return _WeightedPlan(self.visit(leaf, place))
         names = tuple(name for name in leaf.names if name in needed)
-        found = [self._weighted(part, frozenset(names), True, place) for part in leaf.parts]
-        if not any(part.weight for part in found):
+        branches = [self._weighted(part, frozenset(names), True, place) for part in leaf.parts]
+        if not any(part.weight for part in branches):
             return _WeightedPlan(
-                replace(leaf, parts=tuple(part.plan for part in found), names=names)
+                replace(leaf, parts=tuple(part.plan for part in branches), names=names)
             )
         weight = self._fresh("matches")
-        parts = tuple(extended(r, {weight: s.Variable(w) if w else s.Literal(1)}) for r, w in found)
+        parts = tuple(
+            extended(r, {weight: s.Variable(w) if w else s.Literal(1)}) for r, w in branches
+        )
         return _WeightedPlan(p.Union(parts, (*names, weight), rows=parts[-1].rows), weight)
 
     def _weighted(
@@ -258,21 +292,27 @@ class _Rewriter:
         """
         chain: list[p.Step] = []
         needs: list[Names] = []  # the columns that are needed after each step of ``chain``
+        # Go down as long as the steps can pass a weight on. ``top`` ends as the plan below them.
         while isinstance(top, p.Step) and type(top) in _PASSING and not is_random_step(top):
             if (step := _trimmed(top, needed, counts)) is not None:
                 chain.insert(0, step)
                 needs.insert(0, needed)
                 needed = read_for(step, needed)
             top = top.input
-        orders = {type(step) for step in steps(top) if sorts(step)}
+        sorting_kinds = {type(step) for step in steps(top) if sorts(step)}
         is_given = any(isinstance(n, (p.Unwind, p.ProcedureCall)) for n in (*steps(top), *chain))
-        paying = place._replace(rows=0.0) if p.IndexRange in orders else place
+        # An ordered index scan may stop early, so only a count without a fixed cost is allowed.
+        cost_context = place._replace(rows=0.0) if p.IndexRange in sorting_kinds else place
         rows = self._weighted_leaf(top, needed, counts, place)
+        # Rebuild the chain from the bottom. Count each run that forms a pattern, and keep the rest.
         at = 0
         while at < len(chain):
+            # The aggregates can be pushed into a count only while the rows have no weight yet.
             reader = None if rows.weight else reader
-            asked = _ChainRequirements(needs[at:], reader, bool(orders), is_given, self._statistics)
-            run = _longest_run(chain[at:], asked, paying)
+            requirements = _ChainRequirements(
+                needs[at:], reader, bool(sorting_kinds), is_given, self._statistics
+            )
+            run = _longest_run(chain[at:], requirements, cost_context)
             if run is None:
                 rows = self._passed(rows, chain[at], counts, place)
             else:
@@ -291,11 +331,13 @@ class _Rewriter:
                 step, right=self.visit(step.right, _OuterRows(min(place.rows, 1.0), False))
             )
         elif isinstance(step, p.Optional) and not step.nulls:
-            found = s.Variable(self._fresh("found"))
-            counting = p.RollUp(step.input, step.inner, step.row, found.name, "count")
+            # Nothing reads this OPTIONAL MATCH. It only repeats a row for each match, and keeps a
+            # row without a match once.
+            match_count = s.Variable(self._fresh("found"))
+            counting = p.RollUp(step.input, step.inner, step.row, match_count.name, "count")
             plan = self._asked(replace(counting, rows=rows.plan.rows), rows.plan, place)
             at_least_once = s.Case(
-                None, ((s.Binary("=", found, s.Literal(0)), s.Literal(1)),), found
+                None, ((s.Binary("=", match_count, s.Literal(0)), s.Literal(1)),), match_count
             )
             return self._times(rows, plan, at_least_once)
         elif isinstance(step, p.Optional):
@@ -304,6 +346,7 @@ class _Rewriter:
             inner = self._weighted(step.inner, names, counts, inside)
             step = replace(step, inner=inner.plan)
             if inner.weight is not None:
+                # A row without a match has a null weight, and counts once.
                 nulls = (*step.nulls, (inner.weight, int(Kind.INT)))
                 times = s.FunctionCall("coalesce", (s.Variable(inner.weight), s.Literal(1)))
                 return self._times(rows, replace(step, input=rows.plan, nulls=nulls), times)
@@ -321,6 +364,7 @@ class _Rewriter:
     def _counted(
         self, rows: _WeightedPlan, run: _PatternSteps, counts: bool, place: _OuterRows
     ) -> _WeightedPlan:
+        """Put the ``Degree`` or ``CountMatches`` that replaces ``run`` on top of ``rows``."""
         shape = run.shape
         if isinstance(shape, p.Degree):
             below = rows.plan if isinstance(run.steps[0], p.Expand) else shape.input
@@ -331,16 +375,18 @@ class _Rewriter:
                 else _WeightedPlan(degree)
             )
         weight = rows.weight or (self._fresh("matches") if counts else None)
+        # The original steps stay as the fallback plan, in which each match is one row.
         inner = _stacked([step for step in run.steps if type(step) is not p.Project], rows.weight)
         inner = self.visit(inner, _OuterRows(0.0, True))
         if weight != rows.weight:
             inner = p.Extend(inner, ((weight or "", s.Literal(1)),), rows=inner.rows)
+        # The steps that depend on one node become a plan that filters or weights that node.
         tested = []
         parts = []
-        for node, own in run.parts.items():
+        for node, node_steps in run.parts.items():
             row = self._fresh("place")
             inside = _OuterRows(place.rows, True)
-            part = self._weighted(_stacked(own, None), frozenset((row,)), counts, inside)
+            part = self._weighted(_stacked(node_steps, None), frozenset((row,)), counts, inside)
             tested.append(p.NodePlan(node, row, part.weight))
             parts.append(part.plan)
         shape = replace(shape, inner=inner, parts=tuple(parts), tested=tuple(tested), weight=weight)
@@ -357,9 +403,14 @@ def _fused(plan: p.Aggregation) -> p.Aggregation:
     values: dict[s.Expression, s.Expression] = {
         s.Variable(name): value for name, value in below.items
     }
-    read = [*dict(plan.keys).values(), *(a for item in plan.aggregates for a in item.arguments)]
+    read_values = [
+        *dict(plan.keys).values(),
+        *(a for item in plan.aggregates for a in item.arguments),
+    ]
     computed = [name for name, value in values.items() if not isinstance(value, s.Variable)]
-    if not values.keys() >= {*read} or any(read.count(name) != 1 for name in computed):
+    if not values.keys() >= {*read_values} or any(
+        read_values.count(name) != 1 for name in computed
+    ):
         return plan
     keys = tuple((name, values[key]) for name, key in plan.keys)
     items = [replace(i, arguments=tuple(values[a] for a in i.arguments)) for i in plan.aggregates]
@@ -372,14 +423,14 @@ def _longest_run(
     """Return the longest prefix of ``chain`` that forms a pattern worth counting, if any."""
     if not isinstance(chain[0], (p.Expand, p.RelationshipScan, p.IndexSeek)):
         return None
-    gathered = CountedPatternBuilder()
+    builder = CountedPatternBuilder()
     longest = None
     for length, step in enumerate(chain, 1):
-        if not gathered.take(step):
-            return None if _is_join(step, gathered) else longest
-        if not place.rows and len(gathered.links) > 1:
+        if not builder.take(step):
+            return None if _is_join(step, builder) else longest
+        if not place.rows and len(builder.links) > 1:
             break  # A small plan can only use ``Degree``, which counts a single relationship.
-        longest = _run_of(gathered, chain[:length], asked, place) or longest
+        longest = _run_of(builder, chain[:length], asked, place) or longest
     return longest
 
 
@@ -402,31 +453,41 @@ def _run_of(
     asked: _ChainRequirements,
     place: _OuterRows,
 ) -> _PatternSteps | None:
-    """Plan the count for the steps ``run``. Return None if that is impossible or does not pay."""
+    """Plan the count for the steps ``run``. Return None if that is impossible or does not pay.
+
+    ``gathered`` holds the pattern of those steps. Costs are in units of one listed row: ``work`` is
+    the cost of listing for one outer row, and ``fixed_cost`` the least cost of counting. A *term*
+    is one pattern of the inclusion-exclusion sum (``plan/terms.py``). ``axes`` are the nodes by
+    which the counts are grouped. ``measurables`` are the variables that only the aggregates read,
+    and for which ``CountMatches`` can compute those aggregates itself.
+    """
     pattern = gathered.pattern()
     needed = asked.needs[len(run) - 1]
     if pattern is None:
         return None
-    links = [link for link in pattern.links if link.relationship in needed]
-    if needed & gathered.columns - {*pattern.nodes, *(link.relationship for link in links)}:
+    read_links = [link for link in pattern.links if link.relationship in needed]
+    # Later steps may read the pattern's nodes and relationships, but no other column of the run.
+    if needed & gathered.columns - {*pattern.nodes, *(link.relationship for link in read_links)}:
         return None
     # Counting gains nothing for a single hop whose relationships must each be read anyway.
-    if len(pattern.links) == 1 and (links or pattern.links[0].tests):
+    if len(pattern.links) == 1 and (read_links or pattern.links[0].tests):
         return None
     if (degree := _as_degree(gathered, run[0], needed)) is not None:
         return _PatternSteps(run, degree, {})
+    # Compare the costs of listing and of counting.
     listed = [step for step in run if not only_narrows(step) and not isinstance(step, p.Filter)]
     work = sum([one.rows + one.input.rows * sum(map(work_of, inner_plans(one))) for one in listed])
     may_pay = place.rows > 0 and work * place.rows >= _FIXED_ROWS * len(pattern.links)
     terms = terms_of(pattern, loops=False) if may_pay else None
-    fixed = _FIXED_ROWS * (len(pattern.links) + len(terms or ()))
-    if terms is None or work * place.rows < fixed:
+    fixed_cost = _FIXED_ROWS * (len(pattern.links) + len(terms or ()))
+    if terms is None or work * place.rows < fixed_cost:
         return None
     if len(terms) > 1 and _is_sparse(listed, asked.statistics, place.rows):
         return None
-    measured_rows = sum([asked.statistics.relationships_of(link.types) for link in links])
+    measured_rows = sum([asked.statistics.relationships_of(link.types) for link in read_links])
     if work * place.rows < _MEASURED_ROWS * measured_rows:
         return None
+    # Decide what the counting step outputs, and whether it must keep its input rows apart.
     is_tree = len(pattern.links) + 1 == len(pattern.nodes) and len(terms) == 1
     measurables: Names = frozenset()
     if asked.reader is not None and len(run) == len(asked.needs):
@@ -437,23 +498,26 @@ def _run_of(
     is_apart = is_apart or (asked.is_given and gathered.anchor in needed - measurables)
     if not anchored and (is_apart or not isinstance(run[0], p.RelationshipScan)):
         return None
-    first = {*pattern.nodes[: int(is_apart)]}
-    axes = first | (needed & {*pattern.nodes})
-    fewest = first | (axes - measurables)
-    if len(fewest) == 1 or (links and not fewest):
-        axes = fewest
-    if links and (len(fewest) > 1 or any(link.relationship not in measurables for link in links)):
+    anchor_axis = {*pattern.nodes[: int(is_apart)]}
+    axes = anchor_axis | (needed & {*pattern.nodes})
+    required_axes = anchor_axis | (axes - measurables)
+    if len(required_axes) == 1 or (read_links and not required_axes):
+        axes = required_axes
+    if read_links and (
+        len(required_axes) > 1 or any(link.relationship not in measurables for link in read_links)
+    ):
         return None
+    # If the counts were grouped by all nodes, there would be about one row for each match.
     if len(axes) > p.OUTPUTS_MAX or len(axes) == len(pattern.nodes):
         return None
     if _lists_last_link(listed[-1], axes, asked.statistics, work * place.rows):
         return None
     outputs = tuple(name for name in pattern.nodes if name in needed & axes)
-    given = run[0].input
+    below = run[0].input
     rows = run[-1].rows if axes else 1.0
-    rows_min = int(fixed * given.rows / work) if anchored and fixed else 0
+    rows_min = int(fixed_cost * below.rows / work) if anchored and fixed_cost else 0
     shape = p.CountMatches(
-        given, given, pattern, anchored, outputs, kept, is_apart, rows_min, rows=rows
+        below, below, pattern, anchored, outputs, kept, is_apart, rows_min, rows=rows
     )
     parts = {node: tuple(own) for node, own in gathered.parts.items()}
     return _PatternSteps(run, shape, parts)
@@ -489,20 +553,22 @@ def _as_degree(gathered: CountedPatternBuilder, first: p.Step, needed: Names) ->
 
     A relationship scan is replaced by a scan of the other end's nodes, if there are fewer of those.
     """
-    link, *others = gathered.links
-    looked_at = needed | {*gathered.parts, *(node for node, _ in gathered.labels)}
+    link, *other_links = gathered.links
+    used_nodes = needed | {*gathered.parts, *(node for node, _ in gathered.labels)}
     source = link.source
     target = link.target
     direction = link.direction
-    if target in looked_at and gathered.anchor is None:
+    # Without an anchor, either end can be the one whose degree is read.
+    if target in used_nodes and gathered.anchor is None:
         source, target, direction = target, source, flipped(direction)
-    if others or gathered.unequal or link.role != "each" or target in {*looked_at, source}:
+    if other_links or gathered.unequal or link.role != "each" or target in {*used_nodes, source}:
         return None
     nodes: p.Plan = first.input
     labels = [label for _, label in gathered.labels]
     tests = gathered.parts.get(source, [])
     if isinstance(first, p.RelationshipScan):
         may_move = all(type(t) is p.Filter and t.timing is p.Timing.WRITTEN for t in tests)
+        # ``first.nodes`` is the size of the alternative node scan, or 0 if there is none.
         if not 0 < first.nodes <= first.rows or not may_move:
             return None
         nodes = node_scan(first, source, labels)
@@ -518,6 +584,7 @@ def _as_degree(gathered: CountedPatternBuilder, first: p.Step, needed: Names) ->
 
 def _of_degree(step: p.RollUp | p.SemiApply, degree: p.Degree) -> p.Plan:
     """Replace a step whose inner plan is a single ``Degree`` by steps without an inner plan."""
+    # Without ``every``, a ``Degree`` drops the rows with degree 0, as EXISTS does.
     if isinstance(step, p.SemiApply) and not step.negated:
         return degree
     count = s.Variable(degree.name)
@@ -556,12 +623,14 @@ def _has_cycle(step: p.Plan) -> bool:
     ends = [(places[link.source], places[link.target]) for link in step.pattern.links]
     for nodes, *_ in terms_of(step.pattern, loops=False) or ():
         sides = {frozenset((nodes[a], nodes[b])) for a, b in ends if nodes[a] != nodes[b]}
+        # A connected graph with at least as many edges as nodes has a cycle.
         if len(sides) >= len({*nodes}):
             return True
     return False
 
 
 def _has_few_sources(plan: p.Plan) -> bool:
+    """Whether ``ends.py`` would find the ends of a chain from only a few start nodes."""
     chains = [node for node in steps(ends(plan)) if isinstance(node, p.ExpandEnds)]
     return any(chain.input.rows < _FEW_SOURCES for chain in chains)
 
@@ -608,6 +677,7 @@ def _marked(step: p.Plan, name: str, mark: str) -> p.Plan | None:
     assert isinstance(step, p.Step)
     if isinstance(step, p.Project):
         value = dict(step.items).get(name)
+        # Follow an alias. The empty name stands for a computed value, which may be null.
         name = value.name if isinstance(value, s.Variable) else ""
     elif isinstance(step, p.Optional) and name in bound_by(step):
         if _marked(step.inner, name, mark) is not step.inner:
@@ -622,5 +692,6 @@ def _marked(step: p.Plan, name: str, mark: str) -> p.Plan | None:
         return None
     below = _marked(step.input, name, mark) if name else None
     if below is None or below is step.input:
+        # None if nothing is known, and the unchanged step if the variable is never null.
         return below and step
     return _passing(replace(step, input=below), mark)

@@ -35,37 +35,40 @@ def count_store(plan: p.Plan) -> p.Plan:
     if stored.what == "property":
         return plan
     # With a grouping key, an empty input must give no row, rather than a count of 0.
-    some = p.Filter(stored, Binary(">", Variable(stored.name), Literal(0)))
+    non_empty = p.Filter(stored, Binary(">", Variable(stored.name), Literal(0)))
     counts = tuple((item.name, Variable(item.name)) for item in plan.aggregates)
-    return p.Project(some, (*plan.keys, *counts))
+    return p.Project(non_empty, (*plan.keys, *counts))
 
 
 def _stored(plan: p.Aggregation) -> p.CountStore | None:
     """Build ``CountStore`` steps for an aggregation, if the store maintains all of its counts."""
     match chain_of(plan.input):
         case [p.Argument(), p.AllNodesScan() | p.NodeLabelScan() | p.RelationshipScan() as scan]:
-            own = Variable(scan.variable)
+            scanned = Variable(scan.variable)
         case [
             p.Argument(),
             p.AllNodesScan(),
             p.Expand(into=False, names=None, relationship=str(name)),
         ]:
             # Expanding from all nodes is equivalent to a scan of the relationships.
-            own = Variable(name)
+            scanned = Variable(name)
         case _:
             return None
-    counted = None
+    count_steps = None
     for item in plan.aggregates:
-        if item.function != "count" or not (found := _counter(plan.input, own, item)):
+        if item.function != "count" or not (counter_fields := _counter(plan.input, scanned, item)):
             return None
-        counted = p.CountStore(counted or p.Argument(), item.name, *found)
-    return counted
+        count_steps = p.CountStore(count_steps or p.Argument(), item.name, *counter_fields)
+    return count_steps
 
 
 def _counter(
     scan: p.Plan, own: Variable, item: p.AggregateItem
 ) -> tuple[str, str | None, tuple[str, ...]] | None:
-    """Return the ``CountStore`` fields for a count over a scan that binds ``own``, or None."""
+    """Return the ``CountStore`` fields for a count over a scan that binds ``own``, or None.
+
+    The fields are ``what``, ``label`` and ``types``. For ``count(n.key)``, ``label`` is the key.
+    """
     (value,) = item.arguments or (own,)
     label = scan.label if isinstance(scan, p.NodeLabelScan) else None
     if isinstance(scan, (p.AllNodesScan, p.NodeLabelScan)):

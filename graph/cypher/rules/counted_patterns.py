@@ -3,6 +3,9 @@
 Each expansion becomes a ``Link``. A filter is attached to the link or node that it tests. Any other
 step that depends on a single node, such as an OPTIONAL MATCH or a path from that node, goes into a
 separate plan for the node. The pattern ends at the first step that fits none of these cases.
+
+A link's ``role`` is "each" for an ordinary relationship, each of which gives a match. The roles
+"some" and "none" stand for EXISTS and NOT EXISTS between two nodes of the pattern.
 """
 
 from dataclasses import replace
@@ -20,6 +23,7 @@ from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.storage.base.nested_values import is_path
 
 _LINKS_MAX = 16
+# The kinds of step that can go into the separate plan for a node.
 _OF_ONE_NODE = (p.Expand, p.Extend, p.Filter, p.Optional, p.RollUp, p.SemiApply, p.VariableExpand)
 
 
@@ -35,6 +39,9 @@ class CountedPatternBuilder:
 
     ``anchor`` is the node that the input rows provide, if any. ``owners`` maps each column to the
     node on which it depends. ``parts`` maps each node to the steps that depend on that node alone.
+
+    ``labels`` has pairs of a node and a required label, and ``unequal`` pairs of nodes that must
+    differ. Each private method that takes a step or predicate returns whether it has added it.
     """
 
     def __init__(self) -> None:
@@ -54,14 +61,14 @@ class CountedPatternBuilder:
         if not self.links:
             return None
         reached = {self.anchor or self.links[0].source}
-        left = [*self.links]
+        remaining = [*self.links]
         links = []
-        while ready := [link for link in left if _can_follow(link, reached)]:
-            left.remove(link := ready[0])
+        while ready := [link for link in remaining if _can_follow(link, reached)]:
+            remaining.remove(link := ready[0])
             link = link if link.source in reached else turned(link)
             reached.add(link.target)
             links.append(link)
-        if left or reached != {*self.owners.values()}:
+        if remaining or reached != {*self.owners.values()}:
             return None
         return p.CountedPattern(tuple(links), tuple(self.labels), tuple(self.unequal))
 
@@ -82,9 +89,11 @@ class CountedPatternBuilder:
         return self._of_one_node(step) or self._of_two_nodes(step)
 
     def _is_node(self, name: str | None) -> bool:
+        """Whether a column is a node of the pattern. Those are the columns that own themselves."""
         return name is not None and self.owners.get(name) == name
 
     def _scan(self, step: p.RelationshipScan) -> bool:
+        """Begin the pattern with a relationship scan, which must be the first step of its plan."""
         is_first = all(isinstance(each, (p.Argument, p.Prune)) for each in chain_of(step.input))
         if self.owners or not is_first or step.source == step.target:
             return False
@@ -103,22 +112,24 @@ class CountedPatternBuilder:
         return True
 
     def _expand(self, step: p.Expand) -> bool:
-        given = {step.source, *([step.target] if step.into and step.target else [])}
-        outside = [name for name in given if not self._is_node(name)]
-        if step.names is not None or not self.columns.isdisjoint(outside):
+        """Add an expansion as a link. Only the first link may start at a node of the input rows."""
+        bound_ends = {step.source, *([step.target] if step.into and step.target else [])}
+        input_nodes = [name for name in bound_ends if not self._is_node(name)]
+        if step.names is not None or not self.columns.isdisjoint(input_nodes):
             return False
         if not {link.relationship for link in self.links}.issuperset(step.distinct_from):
             return False
-        if outside:
-            if len(outside) > 1 or self.links:
+        if input_nodes:
+            if len(input_nodes) > 1 or self.links:
                 return False
-            self.anchor = self.owners[outside[0]] = outside[0]
+            self.anchor = self.owners[input_nodes[0]] = input_nodes[0]
         link = self._link(step)
         self.owners[link.target] = link.target
         self.links.append(link)
         return True
 
     def _link(self, step: p.Expand) -> p.Link:
+        """Convert an expansion to a link, with hidden names for the columns that it omits."""
         unnamed = f"{p.HIDDEN}link{len(self.links)}"
         relationship = step.relationship or unnamed
         target = step.target or f"{unnamed}end"
@@ -127,6 +138,7 @@ class CountedPatternBuilder:
         return p.Link(step.source, relationship, target, types, step.direction, others)
 
     def _filter(self, test: Expression) -> bool:
+        """Add a predicate as labels, as an inequality of two nodes, or as a test of one link."""
         names = free_variables(test)
         if (labels := _labels(test)) and all(map(self._is_node, names)):
             self.labels += labels
@@ -135,19 +147,22 @@ class CountedPatternBuilder:
             self.unequal.append((ends[0], ends[-1]))
             return True
         for number, link in enumerate(self.links):
-            own = {link.source, link.relationship, link.target}
-            is_its_own = names <= own and (len(names) > 1 or link.relationship in names)
-            if link.role == "each" and is_its_own:
+            link_variables = {link.source, link.relationship, link.target}
+            # A predicate on a single node is left to ``_of_one_node``.
+            tests_link = names <= link_variables and (len(names) > 1 or link.relationship in names)
+            if link.role == "each" and tests_link:
                 if test not in link.tests:  # skip a recheck, which repeats an earlier predicate
                     self.links[number] = replace(link, tests=(*link.tests, test))
                 return True
         return False
 
     def _of_one_node(self, step: p.Plan) -> bool:
+        """Add a step to the separate plan of a node, if all that it reads depends on that node."""
         if not isinstance(step, _OF_ONE_NODE) or not self.owners:
             return False
         owners = {self.owners.get(name) for name in read_for(step, bound_by(step))}
         owner = owners.pop() if owners else next(iter(self.owners))
+        # Refuse a step that depends on a second node, or on a column from outside the pattern.
         if owners or owner is None:
             return False
         self.parts.setdefault(owner, []).append(step)
@@ -169,14 +184,15 @@ class CountedPatternBuilder:
         tests = tuple(test for each in (*before, *after) for test in ensured_by(each))
         tests = tuple(test for test in tests if not set() < {*_labels(test)} <= {*self.labels})
         link = replace(self._link(inner), tests=tests)
-        own = {link.source, link.relationship, link.target}
-        if link.relationship in self.columns or not free_variables(link.tests) <= own:
+        link_variables = {link.source, link.relationship, link.target}
+        if link.relationship in self.columns or not free_variables(link.tests) <= link_variables:
             return False
         self.links.append(replace(link, role="none" if step.negated else "some"))
         return True
 
 
 def _can_follow(link: p.Link, reached: set[str]) -> bool:
+    """Whether a link can come next. An EXISTS link needs both of its ends, and any other one."""
     ends = link.source in reached, link.target in reached
     return any(ends) if link.role == "each" else all(ends)
 

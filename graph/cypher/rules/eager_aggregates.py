@@ -49,44 +49,55 @@ def eager_aggregates(plan: p.Plan) -> p.Plan:
         if not isinstance(step, (p.Expand, p.Filter, p.Optional, p.Prune)):
             break
         rows = step.input.rows
-        is_wide = rows >= _ROWS_MIN and plan.input.rows >= _FAN_OUT_MIN * rows
-        if is_wide and isinstance(step, (p.Expand, p.Optional)):
+        has_high_fan_out = rows >= _ROWS_MIN and plan.input.rows >= _FAN_OUT_MIN * rows
+        if has_high_fan_out and isinstance(step, (p.Expand, p.Optional)):
             return _in_two_steps(plan, step.input, chain[at:]) or plan
     return plan
 
 
 def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Step]) -> p.Plan | None:
+    """Compute the aggregates of ``plan`` in a subquery that runs ``branch`` for each row.
+
+    ``below`` gives the rows, and ``branch`` has the steps between it and ``plan``. Returns None if
+    the rewrite is impossible or gains nothing.
+    """
     bound = frozenset[str]().union(*map(bound_by, branch))
+    # The grouping keys must come from before the branch, and the aggregated values from the branch.
     if bound & free_variables(plan.keys) or not free_variables(plan.aggregates) <= bound:
         return None
     # Postpone rechecks of the input rows until after the subquery, so that only a row with a match
     # can raise a deferred error.
-    later = [step for step in branch if is_recheck(step) and not read_for(step, ()) & bound]
-    each = [
-        replace(step, rows=step.rows / max(below.rows, 1.0)) for step in branch if step not in later
+    postponed = [step for step in branch if is_recheck(step) and not read_for(step, ()) & bound]
+    inner_steps = [
+        replace(step, rows=step.rows / max(below.rows, 1.0))
+        for step in branch
+        if step not in postponed
     ]
-    inner = p.Aggregation(stacked(each, p.Argument()), (), plan.aggregates)
-    seen = argument_names(inner, ())
+    inner = p.Aggregation(stacked(inner_steps, p.Argument()), (), plan.aggregates)
+    imports = argument_names(inner, ())
     key = key_of(below)
-    if len(seen) != 1 or (key is not None and key <= seen) or is_random(plan) or writes(plan):
+    # The subquery must depend on one column, whose values repeat. Otherwise no cache can help.
+    if len(imports) != 1 or (key is not None and key <= imports) or is_random(plan) or writes(plan):
         return None
-    # The key must be a node, since other values can be equal but not identical, like 1 and 1.0. The
-    # source of an expansion is always a node.
+    # All rows of a group get the same result if the imported column is a grouping key. It must be a
+    # node, since other values can be equal but not identical, like 1 and 1.0. The source of an
+    # expansion is always a node.
     sources = {step.source for step in walk(inner) if isinstance(step, p.Expand)}
-    is_same = seen <= sources and Variable(*seen) in dict(plan.keys).values()
-    own: list[p.AggregateItem] = []
-    merged = [new for item in plan.aggregates if (new := _merged(item, own, is_same))]
+    is_same = imports <= sources and Variable(*imports) in dict(plan.keys).values()
+    inner_aggregates: list[p.AggregateItem] = []
+    merged = [new for item in plan.aggregates if (new := _merged(item, inner_aggregates, is_same))]
     if len(merged) < len(plan.aggregates):
         return None
-    found = partial_column(p.AggregateItem("", "count", (), False), own)
-    inner = replace(inner, aggregates=tuple(own))
-    names = tuple((item.name, int(Kind.OBJECT)) for item in own)
+    match_count = partial_column(p.AggregateItem("", "count", (), False), inner_aggregates)
+    inner = replace(inner, aggregates=tuple(inner_aggregates))
+    names = tuple((item.name, int(Kind.OBJECT)) for item in inner_aggregates)
     # The size of the inner plan makes this column name unique: any subquery that this rule has
     # created inside that plan is smaller.
     row = f"{p.HIDDEN}row eager {len(walk(inner))}"
-    joined = p.Apply(below, inner, row, tuple(seen), names, rows=below.rows)
-    matched = p.Filter(joined, Binary(">", found, Literal(0)), rows=below.rows)
-    return replace(plan, input=stacked(later, matched), aggregates=tuple(merged))
+    joined = p.Apply(below, inner, row, tuple(imports), names, rows=below.rows)
+    # An aggregation gives a row even without a match. The original plan dropped such input rows.
+    matched = p.Filter(joined, Binary(">", match_count, Literal(0)), rows=below.rows)
+    return replace(plan, input=stacked(postponed, matched), aggregates=tuple(merged))
 
 
 def _merged(
@@ -101,6 +112,7 @@ def _merged(
     if not definition.partials or (item.function == "sum" and not is_same):
         return None
     if is_same and (item.distinct or item.function == "avg"):
+        # All rows of the group have the same value, and ``max`` just picks it.
         return p.AggregateItem(item.name, "max", (partial_column(item, own),), False)
     if item.distinct and not definition.ignores_duplicates:
         return None

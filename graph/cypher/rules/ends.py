@@ -52,6 +52,7 @@ def ends(plan: p.Plan, limited: bool = False) -> p.Plan:
 
 
 def _below(plan: p.Plan, needed: Names) -> p.Plan:
+    """Rewrite the expansions below a step that ignores duplicates and reads only ``needed``."""
     if isinstance(plan, _ROW_WISE) and is_row_wise(plan):
         kept = plan.names if isinstance(plan, p.Prune) else ()
         return replace(plan, input=_below(plan.input, needed | read_for(plan, kept)))
@@ -63,8 +64,8 @@ def _sources_once(step: p.Expand) -> p.Plan:
     rows = step.input
     if not isinstance(rows, p.Prune) or rows.names != (step.source,):
         return step
-    found, _ = below_run(rows.input, p.Filter)
-    if not isinstance(found, (p.Expand, p.RelationshipScan)) or step.rows < _WALKS_MIN:
+    producer, _ = below_run(rows.input, p.Filter)
+    if not isinstance(producer, (p.Expand, p.RelationshipScan)) or step.rows < _WALKS_MIN:
         return step
     return replace(step, input=p.Distinct(rows, rows.names, rows=rows.rows))
 
@@ -74,15 +75,22 @@ def _chain(top: p.Expand, needed: Names) -> p.Plan | None:
     chain: list[p.Expand] = []
     step: p.Plan = top
     while isinstance(step, p.Expand) and step.target and not (step.into or step.names):
-        leads_on = not chain or (step.target == chain[0].source and step.target not in needed)
-        if not leads_on or step.relationship in needed:
+        continues_chain = not chain or (
+            step.target == chain[0].source and step.target not in needed
+        )
+        if not continues_chain or step.relationship in needed:
             break
         chain.insert(0, step)
         step, _ = below_run(step.input, p.Prune)
-    names = [step.relationship for step in chain]
-    if len(chain) < _HOPS_MIN or any({*step.distinct_from} - {*names} for step in chain):
+    relationships = [step.relationship for step in chain]
+    # ``ExpandEnds`` can keep the chain's relationships apart from each other, but not from others.
+    if len(chain) < _HOPS_MIN or any({*step.distinct_from} - {*relationships} for step in chain):
         return None
-    hops = [p.Hop(e.types, e.direction, tuple(map(names.index, e.distinct_from))) for e in chain]
+    hops = [
+        p.Hop(e.types, e.direction, tuple(map(relationships.index, e.distinct_from))) for e in chain
+    ]
     assert top.target is not None
-    whole = p.ExpandEnds(chain[0].input, chain[0].source, top.target, tuple(hops), rows=top.rows)
-    return whole if top.rows >= _WALKS_MIN * whole.input.rows else None
+    expand_ends = p.ExpandEnds(
+        chain[0].input, chain[0].source, top.target, tuple(hops), rows=top.rows
+    )
+    return expand_ends if top.rows >= _WALKS_MIN * expand_ends.input.rows else None

@@ -89,6 +89,8 @@ class _Trace:
 
 @dataclass(frozen=True)
 class _IndexOrderRule:
+    """Applies the rule. ``numbers`` supplies the suffixes of new hidden columns."""
+
     statistics: Statistics
     one_row: bool
     numbers: Iterator[int]
@@ -96,16 +98,20 @@ class _IndexOrderRule:
     def visit(self, plan: p.Plan) -> p.Plan:
         # Visit inner plans and the right sides of joins with ``one_row=True``: they either run for
         # one outer row at a time, or do not depend on the outer rows.
-        outer = plan.parts if isinstance(plan, (p.Union, p.Stages)) else p.children(plan)[:1]
-        inner = self if self.one_row else replace(self, one_row=True)
+        main_inputs = plan.parts if isinstance(plan, (p.Union, p.Stages)) else p.children(plan)[:1]
+        inner_rule = self if self.one_row else replace(self, one_row=True)
         plan = with_children(
-            plan, lambda child: (self if any(child is o for o in outer) else inner).visit(child)
+            plan,
+            lambda child: (self if any(child is o for o in main_inputs) else inner_rule).visit(
+                child
+            ),
         )
         if isinstance(plan, (p.Sort, p.Top)):
             return self._sort(plan)
         return self._extremes(plan) if isinstance(plan, p.Aggregation) else plan
 
     def _sort(self, plan: p.Sort | p.Top) -> p.Plan:
+        """Remove a sort if an index provides its whole order, or else mark a presorted prefix."""
         order: Order = [(Variable(name), descending) for name, descending in plan.items]
         source, provided = self._ordered(plan.input, order, limited=isinstance(plan, p.Top))
         if provided < len(order):
@@ -118,7 +124,11 @@ class _IndexOrderRule:
         return p.Limit(source, plan.limit, plan.skip, rows=plan.rows)
 
     def _extremes(self, plan: p.Aggregation) -> p.Plan:
-        """Answer ``min`` and ``max`` aggregates by ordered index scans that stop at one row."""
+        """Answer ``min`` and ``max`` aggregates by ordered index scans that stop at one row.
+
+        Each aggregate gets its own scan, which yields the row with its extreme value. The original
+        aggregation then runs over the union of those few rows.
+        """
         if plan.keys or not plan.aggregates or is_random(plan.input):
             return plan
         if any(item.function not in ("min", "max") for item in plan.aggregates):
@@ -142,12 +152,17 @@ class _IndexOrderRule:
     def _ordered(
         self, plan: p.Plan, order: Order, *, limited: bool, extreme: bool = False
     ) -> tuple[p.Plan, int]:
-        """Try to make ``plan`` use an index's order. Also return how many sort keys that covers."""
+        """Try to make ``plan`` use an index's order. Also return how many sort keys that covers.
+
+        ``limited`` says that only the first rows are needed, and ``extreme`` that they are needed
+        for ``min`` or ``max``, which ignore nulls. If no index fits, the result is ``plan`` and 0.
+        """
         trace = _traced(plan, order, self.statistics if limited else None)
         if trace is None or (not trace.plain and (extreme or not limited)) or has_state(plan):
             return plan, 0
         leaf = trace.leaf
         upward = trace.steps[::-1]
+        # A scan that runs for several input rows gives a separate sorted run for each of them.
         if not self.one_row or not is_single(leaf.input) or writes(leaf.input):
             return plan, 0
         keys = [(property_of(leaf.variable, v) if v else None, down) for v, down in trace.order]
@@ -159,18 +174,27 @@ class _IndexOrderRule:
         wanted = LeafRequirements(
             keys, _filters(trace.steps), known, limited, not extreme, distinct
         )
-        found = ordered_access(trace.leaf, wanted, self.statistics)
-        return (plan, 0) if found is None else (self._rebuilt(trace, found[0]), found[1])
+        replacement = ordered_access(trace.leaf, wanted, self.statistics)
+        # ``replacement`` is the ordered scan, and the number of sort keys that it provides.
+        return (
+            (plan, 0)
+            if replacement is None
+            else (self._rebuilt(trace, replacement[0]), replacement[1])
+        )
 
     def _rebuilt(self, trace: _Trace, leaf: p.Plan) -> p.Plan:
+        """Put the traced steps on a new leaf, with a ``KeepOrder`` around those that reorder."""
         upward = trace.steps[::-1]
         if not trace.loose:
             return stacked(upward, leaf)
-        filters = next(place for place, step in enumerate(upward) if type(step) is not p.Filter)
-        inner = stacked(upward[filters : trace.loose], p.Argument())
+        # The filters right above the leaf stay below the ``KeepOrder``.
+        filter_count = next(
+            place for place, step in enumerate(upward) if type(step) is not p.Filter
+        )
+        inner = stacked(upward[filter_count : trace.loose], p.Argument())
         row = f"{p.HIDDEN}row order {next(self.numbers)}"
-        kept = p.KeepOrder(stacked(upward[:filters], leaf), inner, row, rows=inner.rows)
-        return stacked(upward[trace.loose :], kept)
+        keep_order = p.KeepOrder(stacked(upward[:filter_count], leaf), inner, row, rows=inner.rows)
+        return stacked(upward[trace.loose :], keep_order)
 
 
 def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace | None:
@@ -179,7 +203,9 @@ def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace
     If ``statistics`` is given, a pattern may be reordered so that it starts at that variable.
     """
     steps: list[p.Step] = []
+    # The position in ``steps`` of the highest step that may reorder its rows.
     highest_loose: int | None = None
+    # ``order[0][0]`` is the first sort key, as an expression on the output of ``plan``.
     while order[0][0] is not None and isinstance(plan, p.Step):
         variable = subject_of(order[0][0])
         if isinstance(plan, OrderedLeaf) and plan.variable == variable:
@@ -187,17 +213,22 @@ def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace
             trace = _Trace(steps, loose, plan, order)
             # Below a DISTINCT, leave a complex chain to the later rules, which reorder its steps.
             return trace if trace.plain or p.Distinct not in map(type, steps) else None
-        if isinstance(plan, p.Cartesian) and (after := _scan_after(plan, variable)) is not None:
-            plan = after
+        # Three rewrites may produce a scan of the variable. After each, the loop looks again.
+        if (
+            isinstance(plan, p.Cartesian)
+            and (scan_on_left := _scan_after(plan, variable)) is not None
+        ):
+            plan = scan_on_left
             continue
         if statistics and (scan := _scan_for_semi_join(plan, variable, steps, statistics)):
             plan = scan
             continue
-        turned = statistics and beginning_at(plan, variable or "", _filters(steps), statistics)
-        if turned:
-            plan = turned
+        reordered = statistics and beginning_at(plan, variable or "", _filters(steps), statistics)
+        if reordered:
+            plan = reordered
             statistics = None
             continue
+        # Otherwise go down one step.
         order = [(value_below(plan, value), descending) for value, descending in order]
         if _loses_order(plan, subject_of(order[0][0])):
             highest_loose = len(steps) if highest_loose is None else highest_loose
@@ -224,15 +255,22 @@ def _scan_for_semi_join(
     """Replace a semi-join that is expected to find many nodes by a scan of their label.
 
     The estimate may be far too high, so the scan must be able to get a reducer.
+
+    A reducer lets the scan skip the nodes that cannot match (``semi_join_reducers.py``).
     """
     if not isinstance(plan, p.Apply) or not plan.is_access_path or bound_by(plan) != {variable}:
         return None
     (name,) = bound_by(plan)
     for label in labels_in(_filters(above), name):
         size = statistics.label_count(label)
-        # An ordered scan reads ``size / found`` nodes for each row of the result.
-        is_soon = plan.inner.rows**2 > _PAGE_ROWS * size
-        if is_soon and statistics.indexes("node", label) and reducers_for(name, above[::-1]):
+        # With ``n`` matches, an ordered scan reads ``size / n`` nodes for each row of the result.
+        # That must cost less for a page of rows than finding all ``n`` matches.
+        fills_page_cheaply = plan.inner.rows**2 > _PAGE_ROWS * size
+        if (
+            fills_page_cheaply
+            and statistics.indexes("node", label)
+            and reducers_for(name, above[::-1])
+        ):
             return p.NodeLabelScan(plan.input, name, label, rows=plan.rows)
     return None
 

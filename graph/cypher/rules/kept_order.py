@@ -27,6 +27,7 @@ from rayft.graph.cypher.algebra.effects import ROW_WISE, is_random, is_write
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order, sorts
 from rayft.graph.cypher.plan.walk import chain_of, stacked, walk, with_inner_plans
 
+# The steps whose inner plans are visited, too.
 _NESTING = (p.Apply, p.Memoize, p.RollUp, p.SemiApply, p.Stages, p.Union)
 
 
@@ -42,16 +43,23 @@ def kept_order(plan: p.Plan, names: tuple[str, ...], ordered: bool) -> p.Plan:
 
 
 def _visit(plan: p.Plan, shows: bool, numbers: Iterator[int], ordered: bool = False) -> p.Plan:
+    """Add ``KeepOrder`` steps to one chain of steps, and to the inner plans in it.
+
+    ``shows`` says that the order of the plan's output is observable, and ``ordered`` that its input
+    has an order to keep. ``numbers`` supplies the suffixes of new hidden columns.
+    """
     chain = chain_of(plan)
-    shown = [shows]
+    # From the top down, find for each step whether the order of its output is observable.
+    observable = [shows]
     for step in chain[:0:-1]:
-        shown.append(_shows_below(step, shown[-1]))
+        observable.append(_shows_below(step, observable[-1]))
+    # From the bottom up, wrap each step that would lose an established and observable order.
     is_sorted = ordered
-    for step, shows in zip(chain, reversed(shown), strict=True):
+    for step, shows in zip(chain, reversed(observable), strict=True):
         if isinstance(step, _NESTING):
-            inside = shows or isinstance(step, (p.RollUp, p.Stages))
+            observable_inside = shows or isinstance(step, (p.RollUp, p.Stages))
             is_staged = ordered and isinstance(step, p.Stages)  # its first part gets all the rows
-            visit = partial(_visit, shows=inside, numbers=numbers, ordered=is_staged)
+            visit = partial(_visit, shows=observable_inside, numbers=numbers, ordered=is_staged)
             step = with_inner_plans(step, visit)
         if not isinstance(step, p.Step):
             plan = step
@@ -82,6 +90,7 @@ def _shows_below(step: p.Plan, shows: bool) -> bool:
 
 def _loses_order(step: p.Step) -> bool:
     """Whether a step may reorder its rows, and wrapping it in ``KeepOrder`` is a valid remedy."""
+    # An uncorrelated subquery runs once, and its result is joined with the rows in their order.
     if isinstance(step, p.Apply) and not step.imports and not is_random(step.inner):
         return False
     if isinstance(step, p.VariableExpand) and step.pooled:

@@ -21,10 +21,12 @@ from rayft.graph.cypher.syntax import Variable
 
 
 def known_distinct(plan: p.Plan) -> p.Plan:
+    """Drop DISTINCT from each aggregate whose argument cannot repeat within a group."""
     if not isinstance(plan, p.Aggregation) or not any(item.distinct for item in plan.aggregates):
         return plan
     if (key := key_of(plan.input)) is None:
         return plan
+    # The columns of the input's unique key that can differ between the rows of one group.
     varying = {*map(Variable, key)}.difference(value for _, value in plan.keys)
     items = (
         replace(item, distinct=False) if varying <= {*item.arguments[:1]} else item

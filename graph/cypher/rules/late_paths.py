@@ -57,6 +57,7 @@ def late_paths(plan: p.Plan) -> p.Plan:
         return step
     if bound_by(step) & {path.variable, *path.nodes, *path.relationships}:
         return step
+    # The step no longer reads the path, so swap the two.
     return replace(path, input=replace(step, input=path.input), rows=step.rows)
 
 
@@ -76,70 +77,88 @@ def _lengths_first(step: p.Project, path: p.BuildPath, lists: set[str]) -> p.Pla
 
     So ``top.py`` can sort by the length first.
     """
-    early = {
+    # The items that read only lists of relationships, each with a hidden column and its value.
+    length_items = {
         name: (f"{p.HIDDEN}length of {name}", value)
         for name, value in step.items
         if set() < free_variables(value) <= lists and not isinstance(value, Variable)
     }
-    if not early or path.variable not in read_for(step, ()) or has_state(step.items):
+    if not length_items or path.variable not in read_for(step, ()) or has_state(step.items):
         return step
     items = tuple(
-        (name, Variable(early[name][0]) if name in early else e) for name, e in step.items
+        (name, Variable(length_items[name][0]) if name in length_items else e)
+        for name, e in step.items
     )
-    lengths = p.Extend(path.input, tuple(early.values()), rows=path.rows)
+    lengths = p.Extend(path.input, tuple(length_items.values()), rows=path.rows)
     return replace(step, input=replace(path, input=lengths), items=items)
 
 
 def _lists_among(path: p.BuildPath) -> set[str] | None:
     """Return the path's relationship columns that hold lists, or None if that is not known."""
-    unknown = set(path.relationships)
+    unresolved = set(path.relationships)
     lists = set()
     for step in reversed(chain_of(path.input)):
-        found = unknown & bound_by(step)
+        bound_here = unresolved & bound_by(step)
         if isinstance(step, (p.VariableExpand, p.Repeat)):
-            lists |= found
-        elif found and not isinstance(step, (p.Expand, p.RelationshipScan)):
+            lists |= bound_here
+        elif bound_here and not isinstance(step, (p.Expand, p.RelationshipScan)):
             break
-        unknown -= found
-    return None if unknown or not path.relationships else lists
+        unresolved -= bound_here
+    return None if unresolved or not path.relationships else lists
 
 
 def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
-    """Rewrite reads of a path's length, ends and elements to use the underlying columns."""
-    whole = Variable(path.variable)
-    nodes = call("nodes", whole)
-    steps = call("relationships", whole)
+    """Rewrite reads of a path's length, ends and elements to use the underlying columns.
+
+    ``lists`` are the path's columns that hold a list of relationships, and not a single one.
+    """
+    path_variable = Variable(path.variable)
+    nodes = call("nodes", path_variable)
+    relationships = call("relationships", path_variable)
     sizes = [call("size", Variable(name)) for name in path.relationships if name in lists]
     sizes += [Literal(1)] * (len(path.relationships) - len(sizes))
     length = reduce(partial(Binary, "+"), sizes)
-    lengths = dict.fromkeys((call("length", whole), call("size", steps)), length)
-    lengths[call("size", nodes)] = Binary("+", length, Literal(1))
+    replacements = dict.fromkeys(
+        (call("length", path_variable), call("size", relationships)), length
+    )
+    replacements[call("size", nodes)] = Binary("+", length, Literal(1))
     for end, at in (("head", 0), ("last", -1)):
-        lengths[call(end, nodes)] = lengths[Index(nodes, Literal(at))] = Variable(path.nodes[at])
+        replacements[call(end, nodes)] = replacements[Index(nodes, Literal(at))] = Variable(
+            path.nodes[at]
+        )
     if not lists:
-        lengths[nodes] = ListLiteral(tuple(map(Variable, path.nodes)))
-        lengths[steps] = ListLiteral(tuple(map(Variable, path.relationships)))
+        replacements[nodes] = ListLiteral(tuple(map(Variable, path.nodes)))
+        replacements[relationships] = ListLiteral(tuple(map(Variable, path.relationships)))
 
     elif len(path.relationships) > 1:
-        folds = [e for e in descendants(own_parts(step)) if type(e) is Reduce and e.source == steps]
-        lengths |= {fold: _by_parts(fold, path, lists) for fold in folds}
+        folds = [
+            e
+            for e in descendants(own_parts(step))
+            if type(e) is Reduce and e.source == relationships
+        ]
+        replacements |= {fold: _by_parts(fold, path, lists) for fold in folds}
 
     def visit(node: object) -> Expression | p.Plan | None:
         if isinstance(node, Expression):
-            return substitute(node, lengths)
+            return substitute(node, replacements)
         return node if isinstance(node, p.Plan) and node is not step else None
 
     return rewrite(step, visit)
 
 
 def _by_parts(fold: Reduce, path: p.BuildPath, lists: set[str]) -> Expression:
-    """Split a ``reduce`` over a path's relationships into nested ones, one per part of the path."""
-    total = Variable(fold.accumulator)
+    """Split a ``reduce`` over a path's relationships into nested ones, one per part of the path.
+
+    For ``p = ()-[a*]->()-[b*]->()``, the ``reduce`` over ``a`` becomes the initial value of the one
+    over ``b``. The body must read the accumulator once, or the expression would double in size with
+    each single relationship.
+    """
+    accumulator = Variable(fold.accumulator)
     value = fold.initial
-    is_plain = isinstance(fold.body, Binary) and total in (fold.body.left, fold.body.right)
+    is_plain = isinstance(fold.body, Binary) and accumulator in (fold.body.left, fold.body.right)
     if (
         not is_plain
-        or descendants(fold.body).count(total) > 1
+        or descendants(fold.body).count(accumulator) > 1
         or len(path.relationships) > _PARTS_MAX
     ):
         return fold
@@ -147,5 +166,7 @@ def _by_parts(fold: Reduce, path: p.BuildPath, lists: set[str]) -> Expression:
         if name in lists:
             value = replace(fold, initial=value, source=Variable(name))
         else:
-            value = substitute(fold.body, {total: value, Variable(fold.variable): Variable(name)})
+            value = substitute(
+                fold.body, {accumulator: value, Variable(fold.variable): Variable(name)}
+            )
     return value

@@ -69,9 +69,11 @@ _SEARCH_WORK = 4.0
 _FEW_ROWS = 16.0
 # Nodes up to this mean degree are treated as having a single relationship.
 _ONE_DEGREE_MAX = 1.5  # randomized: 1e6..1
+# The maximum number of steps in a branch.
 _STEPS_MAX = 16
 _JOINS = (p.Apply, p.Optional, p.RollUp, p.SemiApply)
 _SEARCHES = (p.ExpandEnds, p.Repeat, p.ShortestPath, p.VariableExpand)
+# The kinds of step with which a branch can begin.
 _FIRST = (*_JOINS, *_SEARCHES, p.Expand, p.IndexRange, p.IndexSeek)
 
 
@@ -86,10 +88,15 @@ def memoize(plan: p.Plan, names: Sequence[str], statistics: Statistics) -> p.Pla
 class _ChainPrefix:
     """A candidate for caching: the first ``length`` steps of a chain.
 
-    The steps ``inside`` are cached by the columns ``keys``. The predicates ``outside`` run
-    afterwards.
-
-    ``work`` and ``rows`` estimate the processed rows and the output rows per input row.
+    Attributes:
+        keys: the input columns by which the results are cached.
+        inside: the cached steps.
+        outside: the predicates that run after the cache, because they read other input columns.
+        bound: the columns that the cached steps bind.
+        equal: the two sides of an ``outside`` equality, by which the cached rows are hashed. The
+            first reads the input row, and the second the cached row.
+        work: the estimated number of rows that are processed for each input row.
+        rows: the estimated number of output rows for each input row.
     """
 
     keys: Names
@@ -119,6 +126,7 @@ class _ChainPrefix:
         if _is_safe(test) and not self.equal:
             for left, right in equal_sides(test):
                 is_apart = not free_variables(left) & self.bound
+                # One side reads no cached column. The other reads some, and nothing else.
                 if is_apart and set() < free_variables(right) <= self.bound:
                     work = self.work + self.rows
                     rows = self.rows * share
@@ -133,6 +141,7 @@ def _is_safe(test: Expression) -> bool:
 
 
 def _share(step: p.Step) -> float:
+    """Estimate a step's output rows per input row."""
     return float(step.rows / step.input.rows) if step.input.rows else 1.0
 
 
@@ -148,6 +157,8 @@ def _work(step: p.Step) -> float:
 
 @dataclass(frozen=True)
 class _MemoizeRule:
+    """Applies the rule. ``stops_early`` says that the plan runs under an EXISTS or a LIMIT."""
+
     statistics: Statistics
     numbers: Iterator[int]
     stops_early: bool = False
@@ -159,34 +170,39 @@ class _MemoizeRule:
 
         ``constants`` are the columns that have one value in all rows.
         """
-        first, chain = split_chain(plan)
-        if isinstance(first, p.Union):
-            parts = (self.visit(part, bound_by(first), key) for part in first.parts)
-            first = replace(first, parts=tuple(parts))
-        firsts = [at for at, step in enumerate(chain) if isinstance(step, _FIRST)]
+        rebuilt, chain = split_chain(plan)
+        if isinstance(rebuilt, p.Union):
+            parts = (self.visit(part, bound_by(rebuilt), key) for part in rebuilt.parts)
+            rebuilt = replace(rebuilt, parts=tuple(parts))
+        branch_starts = [at for at, step in enumerate(chain) if isinstance(step, _FIRST)]
         is_inner = key != frozenset()
-        key = key if isinstance(first, p.Argument) else None
-        # The columns that hold one relationship.
+        key = key if isinstance(rebuilt, p.Argument) else None
+        # The columns that hold one relationship, as opposed to a list of them.
         singles = frozenset[str]()
         at = 0
-        while firsts and at <= firsts[-1]:
+        # Rebuild the chain from the bottom, by one cached branch or one other step at a time.
+        while branch_starts and at <= branch_starts[-1]:
             branch = self._branch(chain[at : at + _STEPS_MAX], key, constants, singles)
             taken = chain[at : at + (branch.length if branch else 1)]
             at += len(taken)
             if branch is None:
-                first = stacked([self._visit_inside(taken[0], key, constants)], first)
+                rebuilt = stacked([self._visit_inside(taken[0], key, constants)], rebuilt)
             else:
-                first = self._memoized(first, branch, _needed_below(chain[at:], needed), taken[-1])
+                rebuilt = self._memoized(
+                    rebuilt, branch, _needed_below(chain[at:], needed), taken[-1]
+                )
+            # Update what is known about the rows after these steps.
             for step in taken:
                 is_unknown = is_inner and isinstance(step, PROJECTIONS)
                 key = None if is_unknown else key_behind(key, step, constants)
-                new = assigned_by(step)
-                constants = constants | new if key == frozenset() else constants - new
+                assigned = assigned_by(step)
+                constants = constants | assigned if key == frozenset() else constants - assigned
                 is_link = isinstance(step, (p.Expand, p.RelationshipScan))
-                singles = singles | new if is_link else singles - new
-        return stacked(chain[at:], first)
+                singles = singles | assigned if is_link else singles - assigned
+        return stacked(chain[at:], rebuilt)
 
     def _visit_inside(self, step: p.Step, key: Key, constants: Names) -> p.Step:
+        """Apply the rule to the inner plan of a step that is not cached itself."""
         if not isinstance(step, _JOINS):
             return step
         is_test = isinstance(step, p.SemiApply) or (
@@ -204,19 +220,20 @@ class _MemoizeRule:
         if key == frozenset() or not isinstance(first, _FIRST) or _work(first) < _FIRST_WORK_MIN:
             return None
         keys = read_for(first, bound_by(first))
+        # Relationship uniqueness is tested after the cache (``_longer``), so it needs no key.
         keys -= singles.intersection(first.distinct_from if isinstance(first, p.Expand) else ())
         if not keys or (key is not None and key <= keys):
             return None
         branch = _ChainPrefix(keys)
-        found = []
+        candidates = []
         for step in chain:
             if (longer := self._longer(branch, step, constants, singles)) is None:
                 break
             branch = replace(longer, length=branch.length + 1)
-            is_left = self.stops_early and branch.rows > _FEW_ROWS
-            if branch.work >= max(_WORK_MIN, _GAIN_MIN * branch.rows) and not is_left:
-                found.append(branch)
-        return min(found, key=lambda each: each.rows / (each.work or 1.0), default=None)
+            better_stopped_early = self.stops_early and branch.rows > _FEW_ROWS
+            if branch.work >= max(_WORK_MIN, _GAIN_MIN * branch.rows) and not better_stopped_early:
+                candidates.append(branch)
+        return min(candidates, key=lambda each: each.rows / (each.work or 1.0), default=None)
 
     def _longer(
         self, branch: _ChainPrefix, step: p.Step, constants: Names, singles: Names
@@ -233,19 +250,28 @@ class _MemoizeRule:
             or bound_by(step) & branch.keys
         ):
             return None
+        # A predicate that was moved after the cache no longer protects the steps that followed it.
+        # So only a step that cannot fail may be cached after that.
         is_safe = isinstance(step, p.Prune)
         if isinstance(step, p.Filter) and branch.is_guarded:
             is_early = step.timing is p.Timing.EARLY
             is_safe = is_simple(step.predicate) if is_early else _is_safe(step.predicate)
         if branch.is_guarded and not is_safe:
             return None
+        # That a relationship differs from those of the input row is tested after the cache.
         singles -= branch.bound
-        if isinstance(step, p.Expand) and (others := singles.intersection(step.distinct_from)):
-            own = step.relationship or self._fresh("r")
-            tests = [Binary("<>", Variable(own), Variable(other)) for other in sorted(others)]
-            inside = tuple(name for name in step.distinct_from if name not in others)
-            step = replace(step, relationship=own, distinct_from=inside)
+        if isinstance(step, p.Expand) and (
+            earlier_relationships := singles.intersection(step.distinct_from)
+        ):
+            relationship = step.relationship or self._fresh("r")
+            tests = [
+                Binary("<>", Variable(relationship), Variable(other))
+                for other in sorted(earlier_relationships)
+            ]
+            inside = tuple(name for name in step.distinct_from if name not in earlier_relationships)
+            step = replace(step, relationship=relationship, distinct_from=inside)
             branch = replace(branch, outside=(*branch.outside, *tests))
+        # The input columns that the step reads besides the keys. Constant ones can join the keys.
         foreign = read_for(step, bound_by(step)) - branch.bound - branch.keys
         if foreign <= constants:
             return replace(branch, keys=branch.keys | foreign).with_step(step, _share(step))
@@ -270,6 +296,10 @@ class _MemoizeRule:
         return branch.with_step(onward, 1.0).with_test(same, _share(step))
 
     def _memoized(self, below: p.Plan, branch: _ChainPrefix, needed: Names, last: p.Plan) -> p.Plan:
+        """Put a ``Memoize`` for ``branch``, and the filters that follow it, on top of ``below``.
+
+        ``needed`` are the columns that later steps read, and ``last`` is the last replaced step.
+        """
         tested = free_variables(branch.outside) & branch.bound
         names = (needed & branch.bound) | tested
         inside = [
@@ -278,9 +308,12 @@ class _MemoizeRule:
         ]
         # Look for nested caches. Passing the first step's arguments as the unique key keeps that
         # step from being cached again, even if later steps also read constant columns.
-        own = read_for(inside[0], bound_by(inside[0]))
+        first_arguments = read_for(inside[0], bound_by(inside[0]))
         inner = self.visit(
-            stacked(inside, p.Argument(rows=below.rows)), names, own, branch.keys - own
+            stacked(inside, p.Argument(rows=below.rows)),
+            names,
+            first_arguments,
+            branch.keys - first_arguments,
         )
         keys = tuple(sorted(branch.keys))
         added = tuple(sorted(names))
@@ -296,6 +329,7 @@ class _MemoizeRule:
 
 
 def _needed_below(chain: Sequence[p.Plan], needed: Names) -> Names:
+    """Return the input columns that the steps of ``chain`` need in order to output ``needed``."""
     for step in reversed(chain):
         needed = read_for(step, needed | bound_by(step))
     return needed

@@ -7,6 +7,8 @@ branches. That serves the two usual forms of paging by key, ``a > $x OR (a = $x 
 
 A lookup is replaced only by one that enforces at least the same conditions. A scan is replaced
 unless a selective filter is likely to make scanning and sorting cheaper.
+
+The *leaf* is the scan or lookup that ``index_order.py`` wants to replace.
 """
 
 from __future__ import annotations
@@ -66,22 +68,24 @@ def ordered_access(
     else:
         entity = "node" if isinstance(leaf, p.NodeLabelScan) else leaf.entity
         label = leaf.label
-    steady = [test for test in wanted.filters if not is_random(test)]
+    deterministic = [test for test in wanted.filters if not is_random(test)]
     known = wanted.known | free_variables(own_parts(leaf))
-    tests = Conditions(leaf.variable, [*ensured_by(leaf), *steady], known, entity)
-    found = []
+    tests = Conditions(leaf.variable, [*ensured_by(leaf), *deterministic], known, entity)
+    candidates = []
     if not is_random_step(leaf):
         for index in statistics.indexes(entity, label):
             scan, provided = _scan(leaf, label, index, tests, wanted)
             if isinstance(leaf, (p.IndexRange, p.IndexSeek)):
-                found += [(scan, provided)] if provided and _asks_as_much(scan, leaf) else []
+                candidates += [(scan, provided)] if provided and _asks_as_much(scan, leaf) else []
             elif provided and _beats_sorting(scan, index, tests, wanted, statistics):
-                found.append((scan, provided))
-    if not found:
+                candidates.append((scan, provided))
+    if not candidates:
         return None
-    scan, provided = max(found, key=lambda one: (one[1], len(one[0].equal), -len(one[0].keys)))
+    # Prefer more provided sort keys, then more equalities, and then the index with fewer keys.
+    scan, provided = max(candidates, key=lambda one: (one[1], len(one[0].equal), -len(one[0].keys)))
     if not isinstance(leaf, p.RelationshipScan):
         return scan, provided
+    # An index finds only the relationship, so bind its end nodes in a further step.
     ends = p.BoundRelationship(
         scan, leaf.variable, leaf.source, leaf.target, False, False, (), leaf.direction
     )
@@ -92,24 +96,29 @@ def _branches(tests: Conditions, keys: Sequence[str]) -> tuple[p.KeyRange, ...]:
     """Return one index range per branch of the first OR that narrows a scan on ``keys``."""
 
     def branch(*way: s.Expression) -> p.KeyRange:
+        """Return the range for one branch. Its tests of known values become the guard."""
         guard = all_of(filter(tests.knows, way))
         return replace(tests.given([*way, *tests.tests]).range(keys), guard=guard)
 
-    whole = branch()
-    for ways in map(_alternatives, tests.tests):
-        if not 1 < len(ways) <= _BRANCHES_MAX:
+    # The range that all predicates give without looking into an OR.
+    whole_range = branch()
+    for alternatives in map(_alternatives, tests.tests):
+        if not 1 < len(alternatives) <= _BRANCHES_MAX:
             continue
-        found = [branch(*way) for way in ways]
+        ranges = [branch(*way) for way in alternatives]
         # ``a >= x AND (a > x OR b > y)``: the second branch only adds rows with ``a = x``.
-        above = replace(whole, low_inclusive=False)
-        below = replace(whole, high_inclusive=False)
-        for bound, strict in ((whole.low, above), (whole.high, below)):
-            if bound is not None and strict != whole and strict in found:
-                tie = s.Binary("=", property_at(tests.variable, keys[len(whole.equal)]), bound)
-                pairs = zip(ways, found, strict=True)
-                found = [branch(tie, *way) if each == whole else each for way, each in pairs]
-        if whole not in found:
-            return tuple(found)
+        above = replace(whole_range, low_inclusive=False)
+        below = replace(whole_range, high_inclusive=False)
+        for bound, strict in ((whole_range.low, above), (whole_range.high, below)):
+            if bound is not None and strict != whole_range and strict in ranges:
+                tie = s.Binary(
+                    "=", property_at(tests.variable, keys[len(whole_range.equal)]), bound
+                )
+                pairs = zip(alternatives, ranges, strict=True)
+                ranges = [branch(tie, *way) if each == whole_range else each for way, each in pairs]
+        # The OR narrows the scan only if each of its branches does.
+        if whole_range not in ranges:
+            return tuple(ranges)
     return ()
 
 
@@ -128,21 +137,26 @@ def _scan(
 ) -> tuple[p.IndexRange, int]:
     """Return an ordered scan of one index, and the number of sort keys that it provides."""
     equal = tests.equal
-    free = [key for key in index.keys if key not in equal] if index.kind == "range" else []
+    unfixed_keys = [key for key in index.keys if key not in equal] if index.kind == "range" else []
+    # A sort key that an equality fixes is provided for free. Any other must be the next unfixed key
+    # of the index, in the same direction as those before. ``used`` counts the latter.
     provided = used = 0
     descending = False
     for key, down in wanted.order:
         if key not in equal:
-            if free[used : used + 1] != [key] or (used and down != descending):
+            if unfixed_keys[used : used + 1] != [key] or (used and down != descending):
                 break
             used = used + 1
             descending = down
         provided += 1
-    present = s.IsNull(property_at(leaf.variable, index.keys[0]), negated=True) in tests.tests
+    excludes_nulls = (
+        s.IsNull(property_at(leaf.variable, index.keys[0]), negated=True) in tests.tests
+    )
     scan = tests.index_range(leaf.input, label, index.keys)
     if not used:
         return scan, 0
-    missing = used if wanted.nulls and not present and not scan.given else 0
+    # If rows without a value are wanted and nothing excludes them, the scan must add them.
+    missing = used if wanted.nulls and not excludes_nulls and not scan.given else 0
     scan = replace(scan, branches=_branches(tests, index.keys), missing=missing, rows=leaf.rows)
     return replace(scan, ordered=True, descending=descending, timing=_timing(leaf)), provided
 
@@ -183,5 +197,6 @@ def _beats_sorting(
         return not wanted.distinct and (bool(scan.given) or keeps_most)
     if wanted.distinct and index.size > _DISTINCT_ENTRIES_MAX * index.distinct:
         return False
-    others = tests.equal.keys() - scan.keys[: len(scan.equal)]
-    return all(statistics.few_values(scan.entity, scan.label, key) for key in others)
+    # An equality on another property is likely to match few rows, unless it has few values.
+    other_equalities = tests.equal.keys() - scan.keys[: len(scan.equal)]
+    return all(statistics.few_values(scan.entity, scan.label, key) for key in other_equalities)

@@ -70,8 +70,8 @@ def parallel_plan(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     """
     leaf, chain = split_chain(plan)
     if isinstance(leaf, p.Union):
-        is_held = any(isinstance(step, (p.Aggregation, p.Sort, p.Top)) for step in chain)
-        if not is_held or _is_limited(chain):
+        needs_all_rows = any(isinstance(step, (p.Aggregation, p.Sort, p.Top)) for step in chain)
+        if not needs_all_rows or _is_limited(chain):
             return plan
         branches = tuple(parallel_plan(branch, is_unique) for branch in leaf.parts)
         return stacked(chain, replace(leaf, parts=branches))
@@ -85,10 +85,13 @@ def parallel_plan(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     entity, label = _scanned(scan)
     identities: _Identities = {scan.variable: None} if entity == NODE else {}
     unique_keys: list[str] = []
+    # Extend ``chain[:end]``, the steps that each morsel runs completely.
     while end < len(chain):
         step = chain[end]
         identities_after = _identities(step, identities, lambda key: is_unique(label or "", key))
         if isinstance(step, p.Aggregation) and identities_after:
+            # The aggregation groups by the scanned node, so no group spans two morsels. If it does
+            # so only by a unique property, the ``Gather`` must check that every node has it.
             keys = identities_after.values()
             unique_keys += [] if None in keys else [*filter(None, keys)][:1]
         elif not _is_row_wise(step):
@@ -98,6 +101,7 @@ def parallel_plan(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     if _is_limited(chain[end:]):
         return plan
     below = stacked(chain[: first + 1], leaf)
+    # A scan restricts itself to the morsel's ids. A lookup needs a filter for that.
     if isinstance(scan, _LOOKUPS):
         below = p.InPart(below, scan.variable, rows=scan.rows)
     is_linear = first == 0 and _is_linear(scan, chain[first + 1 : end])
@@ -124,6 +128,7 @@ def _first_scan(chain: list[p.Step]) -> int | None:
 
 
 def _scanned(scan: p.Step) -> tuple[str, str | None]:
+    """Return the kind of entity that a scan reads, and its label or type (None for all)."""
     if isinstance(scan, p.RelationshipScan):
         return RELATIONSHIP, scan.types[0] if len(scan.types) == 1 else None
     return NODE, scan.label if isinstance(scan, (*_LOOKUPS, p.NodeLabelScan)) else None
@@ -162,24 +167,27 @@ def _is_linear(scan: p.Plan, chain: list[p.Step]) -> bool:
         return False
     if not isinstance(scan, p.RelationshipScan) and scan.equal is not None:
         return False
-    own = [node for step in chain for node in steps(replace(step, input=p.Argument()))]
-    if all(isinstance(node, (p.Argument, p.Project, p.Prune)) for node in own):
+    nodes = [node for step in chain for node in steps(replace(step, input=p.Argument()))]
+    if all(isinstance(node, (p.Argument, p.Project, p.Prune)) for node in nodes):
         return False
-    if any(isinstance(node, (p.Repeat, p.VariableExpand)) and node.reach for node in own):
+    if any(isinstance(node, (p.Repeat, p.VariableExpand)) and node.reach for node in nodes):
         return False
-    return all(isinstance(node, _LINEAR) for node in own)
+    return all(isinstance(node, _LINEAR) for node in nodes)
 
 
 def _identities(step: p.Plan, known: _Identities, is_unique: Callable[[str], bool]) -> _Identities:
     """Return the columns that identify the scanned node after a step, given those before it."""
-    found: _Identities = {}
+    identities: _Identities = {}
     for name in sorted(bound_by(step).union(known)):
         match value_below(step, Variable(name)):
-            case Variable(given) if given in known:
-                found[name] = known[given]
-            case Property(Variable(given), key) if known.get(given, "") is None and is_unique(key):
-                found[name] = key
-    return found
+            case Variable(source) if source in known:
+                identities[name] = known[source]
+            # A unique property of a column that holds the node itself, and so maps to None.
+            case Property(Variable(source), key) if known.get(source, "") is None and is_unique(
+                key
+            ):
+                identities[name] = key
+    return identities
 
 
 def _merged(step: p.Step, gather: Callable[[p.Plan], p.Plan]) -> p.Plan:

@@ -21,8 +21,9 @@ from rayft.graph.cypher.syntax import Expression, Variable
 
 def in_two_steps(plan: p.Aggregation, gather: Callable[[p.Plan], p.Plan]) -> p.Aggregation:
     """Split an aggregation into a partial and a final phase, with ``gather`` between them."""
+    # The keys and arguments that the morsels compute, by the names of their hidden columns.
     columns: dict[str, Expression] = {}
-    first: list[p.AggregateItem] = []
+    partials: list[p.AggregateItem] = []
 
     def column(value: Expression) -> Variable:
         name = f"{p.HIDDEN}key{len(columns)}"
@@ -32,16 +33,19 @@ def in_two_steps(plan: p.Aggregation, gather: Callable[[p.Plan], p.Plan]) -> p.A
     def merged(item: p.AggregateItem) -> p.AggregateItem:
         if item.distinct or not is_reduced:
             return replace(item, arguments=tuple(map(column, item.arguments)))
-        return decomposed(item, first)
+        return decomposed(item, partials)
 
+    # Whether the morsels can aggregate, too. Otherwise they only compute ``columns``.
     is_reduced = all(map(takes_weights, plan.aggregates))
     keys = tuple((name, column(value)) for name, value in plan.keys)
     aggregates = tuple(map(merged, plan.aggregates))
     items = tuple(columns.items())
     below = plan.input
     if is_reduced:
-        first = [replace(a, function="partial_sum") if a.function == "sum" else a for a in first]
-        below = p.Aggregation(below, items, tuple(first), rows=plan.rows)
+        partials = [
+            replace(a, function="partial_sum") if a.function == "sum" else a for a in partials
+        ]
+        below = p.Aggregation(below, items, tuple(partials), rows=plan.rows)
     else:
         below = p.Project(below, items, rows=below.rows)
     return replace(plan, input=gather(below), keys=keys, aggregates=aggregates)

@@ -38,6 +38,7 @@ def beginning_at(
     """
     if type(plan) not in (p.Expand, p.RelationshipScan, p.VariableExpand) or statistics.dangling:
         return None
+    # Take the pattern apart into its expansions and filters. The old scan becomes one of those.
     scan, run = below_run(plan, p.Expand, p.Filter, p.VariableExpand)
     edges = [step for step in run if isinstance(step, _Expansion)]
     filters = [step for step in run if isinstance(step, p.Filter)]
@@ -48,32 +49,40 @@ def beginning_at(
     elif not isinstance(scan, p.AllNodesScan):
         return None
     tests = [step.predicate for step in filters]
-    own = bound_by(scan).union(*map(bound_by, edges))
+    pattern_variables = bound_by(scan).union(*map(bound_by, edges))
     last = edges[-1]
-    is_tree = all(_may_turn(e) and read_for(e, ()) <= own for e in edges)
-    is_wide = all(isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests)
-    if not is_tree or not is_wide or is_random(tuple(tests)):
+    is_tree = all(_may_turn(e) and read_for(e, ()) <= pattern_variables for e in edges)
+    has_no_other_filters = all(
+        isinstance(t, HasLabels) or free_variables(t) == {variable} for t in tests
+    )
+    if not is_tree or not has_no_other_filters or is_random(tuple(tests)):
         return None
     ends = last.source, last.target or ""
     labels = [n for n in labels_in((*above, *tests), variable) if statistics.indexes("node", n)]
-    first: p.Plan
+    # Begin with a scan of the last relationship, or of an end of it that has an indexed label.
+    new_scan: p.Plan
     if variable == last.relationship and isinstance(last, p.Expand):
         size = statistics.relationships_of(last.types)
-        first = p.RelationshipScan(scan.input, variable, *ends, last.types, last.direction)
+        new_scan = p.RelationshipScan(scan.input, variable, *ends, last.types, last.direction)
     elif variable in ends and labels:
         size = statistics.label_count(labels[0])
-        first = p.NodeLabelScan(scan.input, variable, labels[0])
+        new_scan = p.NodeLabelScan(scan.input, variable, labels[0])
     else:
         return None
     label = scan.label if isinstance(scan, p.NodeLabelScan) else None
     if p.VariableExpand in map(type, edges) and [label] != labels[:1]:
         # Starting from another label, most paths might never reach the original start nodes.
         return None
-    is_soon = plan.rows >= _MATCHES_MIN * size
-    return _followed(replace(first, rows=size), own, edges, filters) if is_soon else None
+    matches_often = plan.rows >= _MATCHES_MIN * size
+    return (
+        _followed(replace(new_scan, rows=size), pattern_variables, edges, filters)
+        if matches_often
+        else None
+    )
 
 
 def _may_turn(e: p.Expand | p.VariableExpand) -> bool:
+    """Whether an expansion is simple enough to be walked in the opposite direction."""
     if isinstance(e, p.Expand):
         return not (e.into or e.names)
     is_short = e.maximum is not None and e.maximum <= _HOPS_MAX
@@ -97,21 +106,28 @@ def turned[Link: _Expansion | p.Link](link: Link) -> Link:
 def _followed(
     plan: p.Plan, names: Names, edges: list[_Expansion], filters: list[p.Filter]
 ) -> p.Plan:
-    """Add a tree-shaped pattern's remaining ``edges`` and its ``filters`` on top of ``plan``."""
-    differing = [{edge.relationship, other} for edge in edges for other in edge.distinct_from]
+    """Add a tree-shaped pattern's remaining ``edges`` and its ``filters`` on top of ``plan``.
+
+    ``names`` are all variables of the pattern. In the loop, they are those that are still unbound.
+    """
+    distinct_pairs = [{edge.relationship, other} for edge in edges for other in edge.distinct_from]
     while True:
         names -= bound_by(plan)
+        # Add each filter as soon as its variables are bound. A recheck waits for the whole pattern.
         for step in [*filters]:
             if not names or not (is_recheck(step) or free_variables(step.predicate) & names):
                 plan = replace(step, input=plan, rows=plan.rows)
                 filters.remove(step)
         if not names:
             return plan
+        # Follow an edge that has exactly one bound end, starting from that end.
         edge = next(e for e in edges if (e.source in names) != (e.target in names))
-        done = [e.relationship for e in edges[::-1] if e.relationship not in names]
-        others = tuple(name for name in done if name and {name, edge.relationship} in differing)
+        followed = [e.relationship for e in edges[::-1] if e.relationship not in names]
+        distinct_from = tuple(
+            name for name in followed if name and {name, edge.relationship} in distinct_pairs
+        )
         edge = turned(edge) if edge.source in names else edge
-        plan = replace(edge, input=plan, distinct_from=others, rows=edges[-1].rows)
+        plan = replace(edge, input=plan, distinct_from=distinct_from, rows=edges[-1].rows)
 
 
 def node_scan(scan: p.RelationshipScan, end: str, labels: list[str]) -> p.Step:

@@ -61,6 +61,7 @@ def _with_any(rule: _Rule, *kinds: type) -> _Rule:
 
 
 def _at_each_node(rule: Callable[[p.Plan], p.Plan], *kinds: type) -> _Rule:
+    """Like ``_with_any``, for a rule that rewrites a single node. It is applied inputs first."""
     return _with_any(lambda plan, _: bottom_up(plan, rule), *kinds)
 
 

@@ -70,10 +70,10 @@ def semi_join_reducers(plan: p.Plan, statistics: Statistics) -> p.Plan:
 
 def reducers_for(variable: str, above: Sequence[p.Step]) -> tuple[p.Reducer, ...]:
     """Return the reducers for a scan of ``variable`` below the steps ``above``, lowest first."""
-    found: dict[tuple[p.ReducerChain, ...], p.Reducer] = {}
+    by_chains: dict[tuple[p.ReducerChain, ...], p.Reducer] = {}
     for reducer in _reducers(above, _Pattern(variable, frozenset((variable,)))):
-        found.setdefault(reducer.chains, reducer)
-    return tuple(islice(found.values(), _REDUCERS_MAX))
+        by_chains.setdefault(reducer.chains, reducer)
+    return tuple(islice(by_chains.values(), _REDUCERS_MAX))
 
 
 def _is_ordered_scan(step: p.Plan) -> bool:
@@ -116,6 +116,9 @@ class _Pattern:
 
     ``bound`` has the columns that the scan and the later steps assign, and ``read`` those that they
     read. A column that is read and not bound is *known*: it has its value before the scan.
+
+    ``links``, ``tests`` and ``lookups`` are the relationships, predicates and index lookups that
+    the steps so far require.
     """
 
     scanned: str
@@ -128,16 +131,18 @@ class _Pattern:
     def with_step(self, step: p.Step) -> _Pattern:
         """Add what a step requires of a row, without looking into its inner plans."""
         read = self.read | read_for(step, bound_by(step))
-        more = replace(self, bound=self.bound | assigned_by(step), read=read)
+        extended = replace(self, bound=self.bound | assigned_by(step), read=read)
         if isinstance(step, p.Filter):
-            return replace(more, tests=(*self.tests, *conjuncts(step.predicate)))
+            return replace(extended, tests=(*self.tests, *conjuncts(step.predicate)))
         if isinstance(step, p.IndexSeek) and step.entity == "node":
-            return replace(more, lookups=(*self.lookups, step))
-        return replace(more, links=(*self.links, *_links_of(step)))
+            return replace(extended, lookups=(*self.lookups, step))
+        return replace(extended, links=(*self.links, *_links_of(step)))
 
     def route(self) -> _Route | None:
         """Return the route with the fewest links from a known node to the scanned one, if any."""
         links = [*self.links, *[link.turned() for link in self.links]]
+        # A breadth-first search from the scanned variable. It maps each variable to the links that
+        # lead from there to the scanned one.
         onward: dict[str, tuple[_Link, ...]] = {self.scanned: ()}
         pending = deque(onward)
         while pending:
@@ -151,6 +156,7 @@ class _Pattern:
         return None
 
     def chain(self, route: _Route) -> p.ReducerChain:
+        """Convert a route to its form in a plan, with the predicates that its hops can test."""
         hops = tuple(self._hop(link, route.start) for link in route.links)
         return p.ReducerChain(route.start, hops)
 
@@ -159,28 +165,31 @@ class _Pattern:
         leaf, steps = split_chain(inner)
         if self.links or not isinstance(leaf, p.Argument) or len(steps) > _STEPS_MAX:
             return None
-        whole = self
+        combined = self
         for step in steps:
-            if not _is_exact(step) or whole.is_rebound_by(step):
+            if not _is_exact(step) or combined.is_rebound_by(step):
                 return None
-            whole = whole.with_step(step)
-        route = whole.route()
-        if route is None or not route.links or len(route.links) < len(whole.links):
+            combined = combined.with_step(step)
+        # The route must include every relationship of the inner plan.
+        route = combined.route()
+        if route is None or not route.links or len(route.links) < len(combined.links):
             return None
         first, *later = [link.source for link in route.links]
         # A variable of the outer row has one node, so the chain must not try others for it.
         is_unique = any(seek.variable == first and seek.unique for seek in self.lookups)
         if not self.bound.isdisjoint(later) or (first in self.bound and not is_unique):
             return None
-        looked_up = {seek.variable for seek in whole.lookups[len(self.lookups) :]}
+        # The only index lookup may be the one at which the route starts.
+        looked_up = {seek.variable for seek in combined.lookups[len(self.lookups) :]}
         if is_unique:
             looked_up.add(first)
         if looked_up != ({first} if isinstance(route.start, p.NodeLookup) else set()):
             return None
-        tests = whole.tests[len(self.tests) :]
-        is_whole = all(whole._is_tested_on(test, route) for test in tests)
-        is_whole &= all(whole._is_known(link.hop.test) for link in route.links)
-        return whole.chain(route) if is_whole else None
+        # The chain must also evaluate every predicate of the inner plan.
+        tests = combined.tests[len(self.tests) :]
+        tests_everything = all(combined._is_tested_on(test, route) for test in tests)
+        tests_everything &= all(combined._is_known(link.hop.test) for link in route.links)
+        return combined.chain(route) if tests_everything else None
 
     def is_rebound_by(self, step: p.Step) -> bool:
         """Whether a step gives a column a new meaning."""
@@ -244,6 +253,7 @@ def _is_exact(step: p.Step) -> bool:
 
 
 def _links_of(step: p.Step) -> list[_Link]:
+    """Return the links that a step requires: its relationship, or one for each alias."""
     match step:
         case p.Expand(target=str(target)):
             hop = p.ReducerHop(step.types, step.direction, 1, 1)
@@ -260,7 +270,7 @@ def _links_of(step: p.Step) -> list[_Link]:
 
 def _reducers(steps: Sequence[p.Step], pattern: _Pattern) -> Iterator[p.Reducer]:
     """Yield reducers for the rows that pass ``steps``, which follow the steps of ``pattern``."""
-    of_columns: dict[s.Expression, p.Reducer | None] = {}  # for the columns that hold an EXISTS
+    by_column: dict[s.Expression, p.Reducer | None] = {}  # for the columns that hold an EXISTS
     for step in islice(_inlined(steps), _STEPS_MAX):
         if not is_row_wise(step) or pattern.is_rebound_by(step):
             break
@@ -270,17 +280,20 @@ def _reducers(steps: Sequence[p.Step], pattern: _Pattern) -> Iterator[p.Reducer]
             case p.SemiApply(negated=False) | p.Apply(optional=False, unit=False):
                 yield from _reducers_inside(step.inner, pattern)
             case p.RollUp(mode="exists"):
-                found = next(_reducers_inside(step.inner, pattern), None)
-                of_columns[s.Variable(step.name)] = found
+                reducer = next(_reducers_inside(step.inner, pattern), None)
+                by_column[s.Variable(step.name)] = reducer
+            # ``EXISTS { } OR EXISTS { }`` is a filter on the columns of two earlier ``RollUp``
+            # steps.
             case p.Filter():
                 branches = junction_operands(step.predicate, "OR")
-                yield from _united([*map(of_columns.get, branches)])
+                yield from _united([*map(by_column.get, branches)])
         pattern = pattern.with_step(step)
     if (route := pattern.route()) is not None:
         yield p.Reducer((pattern.chain(route),))
 
 
 def _inlined(steps: Sequence[p.Step]) -> Iterator[p.Step]:
+    """Yield the steps, with those inside a ``KeepOrder`` in place of it."""
     for step in steps:
         yield from steps_of(step.inner) if isinstance(step, p.KeepOrder) else (step,)
 

@@ -50,14 +50,21 @@ def separate_aggregates(plan: p.Plan) -> p.Plan:
     if any(heeds_duplicates(item) and item.function != "count" for item in plan.aggregates):
         return plan
     keys = free_variables(tuple(key for _, key in plan.keys))
+    # Group the aggregates by the variables that they read, apart from the grouping keys.
     groups: dict[frozenset[str], list[p.AggregateItem]] = {}
     for item in plan.aggregates:
         groups.setdefault(free_variables(item.arguments) - keys, []).append(item)
-    asked = frozenset[str]().union(*groups)
-    if len(groups) < 2 or min(_fan_out(plan.input, asked - own) for own in groups) < _GAIN_MIN:
+    aggregated = frozenset[str]().union(*groups)
+    # A part gains the fan-out of the branches that it does not read.
+    if (
+        len(groups) < 2
+        or min(_fan_out(plan.input, aggregated - variables) for variables in groups) < _GAIN_MIN
+    ):
         return plan
     if is_random(plan) or not all(map(_can_run_again, steps(plan.input))):
         return plan
+    # Each part computes its own aggregates, and null for the others. ``max`` then picks, for each
+    # group and aggregate, the one value that is not null.
     parts = []
     for items in groups.values():
         nulls = tuple((item.name, Literal(None)) for item in plan.aggregates if item not in items)

@@ -30,6 +30,7 @@ _SIMILARITIES = ("vector.similarity.cosine", "vector.similarity.euclidean")
 
 def shortlist(plan: p.Plan) -> p.Plan:
     """Put a ``Shortlist`` below a ``Top`` whose first key is a descending similarity."""
+    # ``plan.items[0]`` is the first sort key, as (column, whether it is descending).
     if not isinstance(plan, p.Top) or plan.presorted or not plan.items[0][1]:
         return plan
     if has_state((plan.limit, plan.skip)):
@@ -37,6 +38,8 @@ def shortlist(plan: p.Plan) -> p.Plan:
     score: s.Expression | None = s.Variable(plan.items[0][0])
     above: list[p.Step] = [plan]
     source = plan.input
+    # Trace the sort column down to the expression that computes it. ``above`` collects the steps
+    # that will stand above the ``Shortlist``.
     while isinstance(score, s.Variable) and isinstance(source, p.Step):
         if isinstance(source, p.Distinct):
             source = _scored_afterwards(source, score.name)
@@ -47,12 +50,13 @@ def shortlist(plan: p.Plan) -> p.Plan:
         source = source.input
     if not (isinstance(score, s.FunctionCall) and score.name in _SIMILARITIES):
         return plan
+    # Go on below the projections that only pass the score's variables through.
     while isinstance(source, p.Step) and _passes_on(source, free_variables(score)):
         above.append(source)
         source = source.input
-    of_lengths, source = _without_length_tests(source, score)
+    length_filters, source = _without_length_tests(source, score)
     step = p.Shortlist(source, score, plan.limit, plan.skip, rows=source.rows)
-    return stacked(reversed([*above, *of_lengths]), step)
+    return stacked(reversed([*above, *length_filters]), step)
 
 
 def _scored_afterwards(step: p.Distinct, name: str) -> p.Step:
@@ -74,12 +78,14 @@ def _scored_afterwards(step: p.Distinct, name: str) -> p.Step:
 
 
 def _only_computes(step: p.Plan) -> bool:
+    """Whether a step is a projection that may see fewer rows without any other effect."""
     return isinstance(step, (p.Extend, p.Project)) and not (
         has_state(step.items) or asserts(step.items)
     )
 
 
 def _passes_on(step: p.Plan, names: frozenset[str]) -> bool:
+    """Whether a step ``_only_computes``, and leaves the columns ``names`` unchanged."""
     kept = map(s.Variable, names)
     return _only_computes(step) and all(value_below(step, one) == one for one in kept)
 
@@ -89,6 +95,7 @@ def _is_plain_filter(step: p.Filter) -> bool:
 
 
 def _is_lower_bound(step: p.Plan, score: s.Variable) -> bool:
+    """Whether a step is a filter such as ``score > $least``, whose bound reads no variable."""
     match step:
         case p.Filter(predicate=s.Binary(">" | ">=", left, bound)) if left == score:
             return _is_plain_filter(step) and not free_variables(bound)
@@ -99,20 +106,25 @@ def _without_length_tests(plan: p.Plan, score: s.FunctionCall) -> tuple[list[p.F
     """Take the filters that test only the vectors' lengths from the top of a plan, topmost first.
 
     The other filters then see more rows, so the search ends at one that can fail.
+
+    Returns those filters, and the plan without them.
     """
-    known: dict[s.Expression, s.Expression] = {}
+    # A filter tests only lengths if it has no variable left once these parts are replaced.
+    length_reads: dict[s.Expression, s.Expression] = {}
     for vector in score.arguments:
-        known[s.FunctionCall("size", (vector,))] = known[s.IsNull(vector, True)] = s.Literal(None)
+        length_reads[s.FunctionCall("size", (vector,))] = length_reads[s.IsNull(vector, True)] = (
+            s.Literal(None)
+        )
     # Reading a vector fails if its owner has no properties, so that error is not a new one.
     owners = {name: "map" for name in map(subject_of, score.arguments) if name}
-    of_lengths: list[p.Filter] = []
+    length_filters: list[p.Filter] = []
     others: list[p.Filter] = []
     while isinstance(plan, p.Filter) and _is_plain_filter(plan):
-        if not free_variables(substitute(plan.predicate, known)):
-            of_lengths.append(plan)
+        if not free_variables(substitute(plan.predicate, length_reads)):
+            length_filters.append(plan)
         elif predicate_can_fail(plan.predicate, owners, by_row=True):
             break
         else:
             others.append(plan)
         plan = plan.input
-    return of_lengths, stacked(reversed(others), plan)
+    return length_filters, stacked(reversed(others), plan)

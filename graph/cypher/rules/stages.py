@@ -79,19 +79,19 @@ def _cut(top: p.Plan, steps_max: int) -> p.Plan:
     stages: list[p.Plan] = []
     below = with_children(first, cut_inner)
     length = 0
-    wanted = _STAGE_STEPS
+    target_length = _STAGE_STEPS
     for at, step in enumerate(chain):
-        if length >= steps_max or (length >= wanted and not _awaits_limit(chain, at)):
+        if length >= steps_max or (length >= target_length and not _awaits_limit(chain, at)):
             stages.append(below)
             below = p.PreviousStage(rows=below.rows)
             length = 0
-            wanted = _STAGE_STEPS
+            target_length = _STAGE_STEPS
         below = replace(with_inner_plans(step, cut_inner), input=below)
         length += 1
         if isinstance(step, _REDUCING):
-            wanted = _STAGE_STEPS
+            target_length = _STAGE_STEPS
         elif _lists_paths(step):
-            wanted = max(_STAGE_STEPS, length + _STEPS_AFTER_PATHS)
+            target_length = max(_STAGE_STEPS, length + _STEPS_AFTER_PATHS)
     return p.Stages((*stages, below), rows=top.rows) if stages else below
 
 

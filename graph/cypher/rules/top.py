@@ -62,6 +62,7 @@ def top(plan: p.Plan) -> p.Plan:
     """Fuse a ``Sort`` and the ``Limit`` above it into a ``Top``."""
     if not isinstance(plan, p.Limit) or plan.limit is None:
         return plan
+    # Steps that only add columns may stand between the two. They end up above the ``Top``.
     passed = [] if plan.exhaust else [step for step, _ in _descent(plan, _adds_columns)]
     sort = (passed or [plan])[-1].input
     steps = [replace(step, rows=plan.rows) for step in reversed(passed)]
@@ -75,6 +76,7 @@ def limit_early(plan: p.Plan) -> p.Plan:
     """Push a ``Limit`` or ``Top`` below the steps that only add columns."""
     if not isinstance(plan, (p.Limit, p.Top)) or (isinstance(plan, p.Limit) and plan.exhaust):
         return plan
+    # Pairs of a step and the sort keys on its input, the lowest step first.
     passed = [*_descent(plan, _adds_columns)][::-1]
     if not any(_computes(step, passed[0][1]) for step, _ in passed):
         return plan
@@ -109,6 +111,7 @@ def _limited(plan: p.Limit | p.Top, step: p.Step, values: list[Expression]) -> p
 
 
 def _adds_columns(plan: p.Plan) -> bool:
+    """Whether a step gives exactly one row for each input row, and may skip rows unnoticed."""
     if isinstance(plan, (p.Project, p.Extend)):
         return not has_state(plan.items)
     if isinstance(plan, p.RollUp):
@@ -128,7 +131,8 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
     if not isinstance(plan, (p.Limit, p.Top)) or (count := rows_wanted(plan)) is None:
         return plan
     groupings: list[list[Expression | None]] = []  # the keys of each aggregation that was passed
-    found = None
+    # The steps above the copy, and its sort keys, for the lowest valid place so far.
+    lowest_place = None
     passed = list[p.Step]()
     for step, values in _descent(plan, _keeps_groups):
         passed.insert(0, step)
@@ -136,17 +140,21 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
         groupings = [[value_below(step, key) for key in each] for each in groupings]
         if isinstance(step, (p.Apply, p.Optional)) and step.input.rows >= _ROWS_MIN:
             key = key_of(step.input)
-            is_apart = all(key and {*map(Variable, key)} <= {*each} for each in groupings)
-            found = ([*passed], values) if is_apart and (values or groupings) else found
-    if not found or writes(plan) or asserts(plan) or has_state(plan):
+            # Each aggregation above must group by a unique key of these input rows.
+            has_own_groups = all(key and {*map(Variable, key)} <= {*each} for each in groupings)
+            lowest_place = (
+                ([*passed], values) if has_own_groups and (values or groupings) else lowest_place
+            )
+    if not lowest_place or writes(plan) or asserts(plan) or has_state(plan):
         return plan
-    passed, values = found
-    first = _limited(replace(plan, limit=count, skip=None), passed[0], values)
+    passed, values = lowest_place
+    early_limit = _limited(replace(plan, limit=count, skip=None), passed[0], values)
     share = plan.rows / max(passed[0].input.rows, 1.0)
-    return stacked([*(replace(step, rows=step.rows * share) for step in passed), plan], first)
+    return stacked([*(replace(step, rows=step.rows * share) for step in passed), plan], early_limit)
 
 
 def _keeps_groups(step: p.Plan) -> bool:
+    """Whether each input row of a step contributes to at least one output row."""
     return bool(step.keys) if isinstance(step, p.Aggregation) else drops_no_rows(step)
 
 
@@ -160,6 +168,7 @@ def rows_wanted(plan: p.Limit | p.Top) -> Expression | None:
         return None
     if skip is None:
         return limit
-    most = Literal(2**63 - 1)
-    fits = Binary("<", skip, Binary("-", most, limit))
-    return Case(None, ((fits, Binary("+", skip, limit)),), most)
+    # The sum saturates instead of overflowing.
+    integer_max = Literal(2**63 - 1)
+    fits = Binary("<", skip, Binary("-", integer_max, limit))
+    return Case(None, ((fits, Binary("+", skip, limit)),), integer_max)

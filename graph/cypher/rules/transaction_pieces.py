@@ -71,6 +71,7 @@ def plan_pieces(
     scope = Scope()
     planned: list[tuple[p.Plan, Scope]] = []
     fields: tuple[str, ...] = ()
+    # Plan from first to last, since each piece needs the scope of the one before it.
     for number, piece in enumerate(pieces, 1):
         context = context_of(query, statistics, procedures)
         before = scope
@@ -83,22 +84,23 @@ def plan_pieces(
         planned.append((plan, before))
         if piece.batches is not None and piece.batches.status is not None:
             scope = {**scope, piece.batches.status: None}
-    found: list[PlannedPiece] = []
+    # Rewrite from last to first, since each piece must output the columns that the next one reads.
+    rewritten: list[PlannedPiece] = []
     for piece, (plan, before) in zip(reversed(pieces), reversed(planned), strict=True):
         if piece.batches is not None:
             fields = tuple(name for name in fields if name != piece.batches.status)
         is_first = plan is planned[0][0]
         ordered = not is_first and piece.batches is None  # a writing subquery keeps the order
         plan = rewrite_plan(plan, fields, statistics, query.is_optimized, is_first, ordered)
-        asked = argument_names(plan, fields)
-        columns = {name: _kind(before[name]) for name in before if name in asked}
+        read_columns = argument_names(plan, fields)
+        columns = {name: _kind(before[name]) for name in before if name in read_columns}
         nulls: tuple[tuple[str, Kind], ...] = ()
         if piece.batches is not None:
             assert isinstance(plan, p.Apply), "no rule wraps a plan's first step"
             nulls = tuple((name, Kind(kind)) for name, kind in plan.names)
-        found.append(PlannedPiece(plan, columns, fields, nulls))
+        rewritten.append(PlannedPiece(plan, columns, fields, nulls))
         fields = tuple(columns)
-    return found[::-1]
+    return rewritten[::-1]
 
 
 def _kind(kind: Kind | None) -> Kind | None:

@@ -21,6 +21,7 @@ from rayft.graph.cypher.rules.paths.readers import Exit, ignores_duplicates, unt
 
 def unread_optionals(plan: p.Plan, readers: Sequence[p.Plan] = ()) -> p.Plan:
     """Remove each OPTIONAL MATCH that has no effect. ``readers`` are the steps above ``plan``."""
+    # ``column_lifetimes.py`` has left in ``nulls`` only the columns that a later step reads.
     if isinstance(plan, p.Optional) and not plan.nulls:
         _, consumer = until_consumer([plan, *readers])
         if consumer is not None and ignores_duplicates(consumer):

@@ -37,6 +37,7 @@ def _measured(item: p.AggregateItem) -> p.AggregateItem:
 
 
 def _with_weight(item: p.AggregateItem, weight: Expression) -> p.AggregateItem:
+    """Weight an aggregate. If it already has a path count as its weight, multiply the two."""
     if not has_path_weight(item):
         return weighted(item, weight)
     value, paths = item.arguments
@@ -49,8 +50,8 @@ def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool)
     ``is_tree`` says that the pattern has no cycle and one term (``plan/terms.py``). Otherwise, only
     sums and counts over relationships qualify.
     """
-    found = set[str]()
-    others = free_variables(tuple(key for _, key in plan.keys))
+    measured = set[str]()
+    read_otherwise = free_variables(tuple(key for _, key in plan.keys))
     for item in plan.aggregates:
         names = free_variables(_measured(item).arguments)
         subject = _subject(names, pattern)
@@ -59,10 +60,10 @@ def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool)
         else:
             fits = heeds_duplicates(item) and subject not in pattern.nodes
         if fits and subject is not None:
-            found |= names
+            measured |= names
         else:
-            others |= names
-    return frozenset(found - others)
+            read_otherwise |= names
+    return frozenset(measured - read_otherwise)
 
 
 def _subject(names: frozenset[str], pattern: p.CountedPattern) -> str | None:
@@ -85,20 +86,22 @@ def with_weights(plan: p.Aggregation, rows: p.Plan, weight: str | None) -> p.Agg
     if isinstance(rows, p.CountMatches):
         pattern = rows.pattern
         partials = list[p.AggregateItem]()
-        hidden = {*pattern.nodes, *(link.relationship for link in pattern.links)} - {*rows.outputs}
+        omitted = {*pattern.nodes, *(link.relationship for link in pattern.links)} - {*rows.outputs}
         for at, item in enumerate(plan.aggregates):
-            if hidden & free_variables(item):
+            if omitted & free_variables(item):
                 merged = decomposed(_measured(item), partials)
                 items[at] = weighted(merged, item.arguments[1]) if has_path_weight(item) else merged
         measures = tuple(
             p.Measure(i.name, i.function, str(_subject(free_variables(i), pattern)), *i.arguments)
             for i in partials
         )
+        # The fallback plan, which lists the matches, must output the same columns.
         inner = extended(rows.inner, dict(map(_of_one_match, measures)))
         rows = replace(rows, inner=inner, measures=measures)
     return replace(plan, input=rows, aggregates=tuple(items))
 
 
 def _of_one_match(measure: p.Measure) -> tuple[str, Expression]:
+    """Return a measure's column, and its value for a row that is a single match."""
     is_count = measure.function == "count"
     return measure.name, unless_null(measure.value, Literal(1)) if is_count else measure.value

@@ -70,6 +70,7 @@ class AnchorFinder:
             self._constants[clause.variable] = values
 
     def _project(self, projection: s.Projection) -> None:
+        """Update the known variables and their values for a WITH."""
         named = {item.name: self._values(item.expression) for item in projection.items}
         keeps_all = projection.star and not projection.keys
         kept = {**self._constants, **named} if keeps_all else named
@@ -86,11 +87,12 @@ class AnchorFinder:
             if not isinstance(test, s.Binary):
                 continue
             sides = [(test.left, test.right), (test.right, test.left)]
-            for own, other in {"=": sides, "IN": sides[:1]}.get(test.operator, ()):
-                values = (self._values if test.operator == "=" else self._elements)(other)
-                if isinstance(own, s.Property) and _is_variable(own.subject, node):
-                    yield own.key, values
-                elif _is_id(own, node):
+            # Either side of ``=`` may read the node, but only the left side of IN.
+            for tested, compared in {"=": sides, "IN": sides[:1]}.get(test.operator, ()):
+                values = (self._values if test.operator == "=" else self._elements)(compared)
+                if isinstance(tested, s.Property) and _is_variable(tested.subject, node):
+                    yield tested.key, values
+                elif _is_id(tested, node):
                     yield BY_ID, values and [_id_in(value) for value in values]
 
     def _values(self, expression: s.Expression) -> list[Any] | None:
@@ -122,6 +124,7 @@ def _is_variable(expression: s.Expression, node: s.NodePattern) -> bool:
 
 
 def _is_id(expression: s.Expression, node: s.NodePattern) -> bool:
+    """Whether an expression is ``id(n)`` or ``elementId(n)`` of the node pattern's variable."""
     if not isinstance(expression, s.FunctionCall) or expression.name not in ("id", "elementid"):
         return False
     return _is_variable(expression.arguments[0], node)

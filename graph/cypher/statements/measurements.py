@@ -92,6 +92,8 @@ def measurement_of(probe: Probe) -> Measurement | None:
 
 
 class _IndexCount(Measurement):
+    """Counts the entries of a range index between two bounds."""
+
     def __init__(self, probe: IndexProbe) -> None:
         self._probe = probe
         self._shape = probe.bounds.shape
@@ -132,10 +134,11 @@ class _SampleCount(Measurement):
         if self._skipped > 0:
             self._skipped -= 1
             return None
-        given = [*map(context.parameters.get, self._test.parameters)]
-        key = hash((context.root.database, repr(given)))
+        parameter_values = [*map(context.parameters.get, self._test.parameters)]
+        key = hash((context.root.database, repr(parameter_values)))
         last = self._last
         self._uses += 1
+        # Reuse the last size for the same parameters, until it is time for a new sample.
         if last is None or last[0] != key or self._uses > _SAMPLE_USES:
             self._last = key, None  # the size stays unknown if the predicate raises an error
             self._last = last = key, self._counted(context)
@@ -152,6 +155,7 @@ class _SampleCount(Measurement):
         return max(passed, 0.5) * total / len(values)  # never 0: a sample can miss matches
 
     def _sampled(self, root: GraphReads) -> tuple[Vector, int]:
+        """Read the property of the sampled entities. Also return the size of the population."""
         probe = self._probe
         sample = self._sample
         if sample is None or sample[0] != root.database or self._uses > _SAMPLE_USES:
@@ -165,6 +169,8 @@ class _SampleCount(Measurement):
 
 
 class _ListLength(Measurement):
+    """Measures the length of a list that is a parameter, or a part of one."""
+
     def __init__(self, members: s.Expression) -> None:
         self._members = compile_expression(members, Scope({}))
 

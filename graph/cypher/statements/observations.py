@@ -7,6 +7,9 @@ predicate, and ``plan_variants.py`` chooses or makes a plan for it.
 
 A selectivity may depend on the predicate's place in the plan. So a correction is withdrawn if the
 new plan does more work than the old one did. Only hashes of the parameters are kept.
+
+A *share* is a selectivity: the fraction of the tested rows that pass. The *work* of a run is the
+number of times that it has checked its budget, which does not depend on the machine's speed.
 """
 
 from collections.abc import Iterator, Mapping
@@ -57,6 +60,7 @@ class Observations:
     __slots__ = ("_corrections", "_parameters")
 
     def __init__(self) -> None:
+        # The predicates that may have corrections, with the names of the parameters that they read.
         self._parameters: dict[s.Expression, list[str]] = {}
         self._corrections: dict[_Key, _Correction] = {}  # replaced as a whole, never changed
 
@@ -65,8 +69,8 @@ class Observations:
         if not (corrections := self._corrections):
             return {}
         keys = [self._key(test, database, parameters) for test in self._parameters.copy()]
-        found = {key[0]: corrections[key].share for key in keys if key and key in corrections}
-        return {test: share for test, share in found.items() if share is not None}
+        by_test = {key[0]: corrections[key].share for key in keys if key and key in corrections}
+        return {test: share for test, share in by_test.items() if share is not None}
 
     def watching(self, plan: p.Plan, operator: Operator) -> Operator:
         """Wrap a plan's root operator to report each run to ``learn``, if the plan has joins."""
@@ -78,24 +82,29 @@ class Observations:
         counts = [*filter(_is_far_off, predicate_counts(execution.context))]
         if not counts and not self._corrections:
             return
-        given = execution.context.root.database, execution.context.parameters
+        run_identity = execution.context.root.database, execution.context.parameters
         corrections = self._corrections.copy()
-        for test in self.shares(*given):
-            key = self._key(test, *given)
+        # Withdraw the corrections that this run has used, if it did much more work than before
+        # them.
+        for test in self.shares(*run_identity):
+            key = self._key(test, *run_identity)
             if key and key in corrections and work > _GROWTH_MAX * corrections[key].work:
                 corrections[key] = _Correction(None, work)
+        # Add or update a correction for each bad estimate.
         for count in counts:
             if len(self._parameters) < _PREDICATES_MAX:
                 parts = descendants(count.test)
                 self._parameters[count.test] = [x.name for x in parts if isinstance(x, s.Parameter)]
-            if (key := self._key(count.test, *given)) is None:
+            if (key := self._key(count.test, *run_identity)) is None:
                 continue
             old = corrections.get(key)
             share = max(count.passed, 0.5) / count.candidates
             if old is not None and old.share is not None:
                 corrections[key] = old._replace(share=share)
+            # A withdrawn correction is tried again only after a run with even more work.
             elif old is None or work > old.work:
                 corrections[key] = _Correction(share, work)
+        # Keep only the newest entries.
         self._corrections = dict([*corrections.items()][-_CORRECTIONS_MAX:])
 
     def _key(

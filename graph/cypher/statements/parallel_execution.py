@@ -10,6 +10,9 @@ overflow in a partial sum.
 The answer must not depend on those times. So only a read whose morsels give the same rows in the
 same order is tried (``rules/repeatable.py``). With ``CYPHER runtime=parallel`` any read is divided,
 even if that is slower.
+
+A *morsel* is a range of ids that one worker scans. The *divided* plan is the parallel form of a
+plan (``rules/parallel_plan.py``). It is *linear* if its morsels repeat none of each other's work.
 """
 
 from collections.abc import Callable, Generator, Iterator
@@ -58,8 +61,7 @@ _PAUSE_RUNS_MAX = 1_024
 def one_partition(
     plan: Plan, operator: Operator, execution: Execution, number: int, count: int
 ) -> Iterator[Chunk]:
-    """Yield the rows of partition ``number`` of ``count``. A client such as Ray Data joins the
-    partitions.
+    """Yield the rows of partition ``number`` of ``count``, for a client such as Ray Data.
 
     If the partitions' rows could not simply be concatenated, partition 0 returns the whole result.
     """
@@ -70,6 +72,8 @@ def one_partition(
 
 
 class _Divided(NamedTuple):
+    """The parallel form of a plan. ``is_repeatable``: it gives the serial plan's rows and order."""
+
     plan: Plan
     operator: Operator
     is_linear: bool
@@ -109,13 +113,19 @@ class _SpeedupTrial:
     def __init__(self, seconds: float, workers: int) -> None:
         self._seconds = seconds
         self._workers = workers
+        # Without a known serial time, the other morsels wait until the sample is judged.
         self.is_doubtful = not seconds
 
     def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
+        """Give up if ``count`` morsels as slow as the sample would lose to a serial run."""
         if not plan.is_linear and count * elapsed_seconds > self._workers * self._seconds:
             raise SerialFallback
 
     def judge(self, plan: Gather, count: int, outcome: MorselOutcome | None) -> None:
+        """Give up if the read is too short, or merging its rows too slow, or its morsels too slow.
+
+        ``outcome`` is the finished sample, which stands for each of the ``count`` morsels.
+        """
         if outcome is None or count < 2:
             raise SerialFallback
         seconds = count * outcome.seconds
@@ -137,16 +147,18 @@ class ParallelExecution:
         self._plan = plan
         self._operator = operator
         self._divided: _Divided | None = None
+        # Whether the attempt to build ``_divided`` has been made.
         self._is_made = False
         self._runs = 0  # the number of serial runs
         self._seconds = 0.0  # the processor time of the last serial run
+        # The number of serial runs before the next parallel attempt, and the next such backoff.
         self._pause = 0
         self._next_pause = _PAUSE_RUNS
 
     def explained(self, root: GraphReads) -> Plan:
         """The plan that ``runtime=parallel`` runs."""
-        found = self._made(root)
-        return self._plan if found is None else found.plan
+        divided = self._made(root)
+        return self._plan if divided is None else divided.plan
 
     def rows(self, execution: Execution, limits: QueryLimits, *, is_asked: bool) -> Iterator[Chunk]:
         """Run the read, serially or in parallel, and yield its rows.
@@ -165,6 +177,8 @@ class ParallelExecution:
         self._seconds = timer.seconds
 
     def _made(self, root: GraphReads) -> _Divided | None:
+        """Return the parallel form of the plan, which is built once; None if there is none."""
+
         def is_unique(label: str, key: str) -> bool:
             rules = root.schema.rules_on([(NODE, label)])
             return any(rule.indexed and rule.properties == (key,) for rule in rules)
@@ -179,6 +193,7 @@ class ParallelExecution:
         return self._divided
 
     def _may_pay(self, root: GraphReads) -> bool:
+        """Whether to try a parallel run now. Each call during a backoff counts it down."""
         if self._runs and self._seconds < LONG_SECONDS:
             return False
         if self._pause > 0:
@@ -186,9 +201,10 @@ class ParallelExecution:
             return False
         if not self._runs and all(node.rows < _MANY_ROWS for node in walk(self._plan)):
             return False
-        found = self._made(root)
+        divided = self._made(root)
+        # Morsels that repeat work are tried only if there is a reliable serial time to compare.
         is_warm = self._runs > 1 or self._seconds >= _WARM_SECONDS
-        return found is not None and found.is_repeatable and (found.is_linear or is_warm)
+        return divided is not None and divided.is_repeatable and (divided.is_linear or is_warm)
 
     def _in_morsels(
         self, execution: Execution, limits: QueryLimits, is_asked: bool
@@ -200,8 +216,8 @@ class ParallelExecution:
         context = execution.context
         workers = limits.workers
         budget = execution.budget
-        found = self._made(context.root)
-        if found is None or workers is None:
+        divided = self._made(context.root)
+        if divided is None or workers is None:
             return False
         queue = workers.open(limits.owner, stored_root(context.root), is_asked=is_asked)
         if queue.size < (1 if is_asked else 2):
@@ -212,6 +228,7 @@ class ParallelExecution:
             queue, limits, workers.thread_seconds, trial, self._seconds * (not is_asked)
         )
         context.cache[ParallelRun] = run
+        # A parallel sum of floats may round differently, which only ``runtime=parallel`` accepts.
         context.refuses_float_sums = not is_asked
         timer = _Timer(workers.thread_seconds, budget.seconds)
         used_bytes = budget.used_bytes
@@ -219,8 +236,8 @@ class ParallelExecution:
         has_rows = False
         try:
             if profile is not None:
-                profile.begin(found.plan)
-            for chunk in timer.watch(found.operator.stream(execution)):
+                profile.begin(divided.plan)
+            for chunk in timer.watch(divided.operator.stream(execution)):
                 # After the first row, the read can no longer fall back to a serial run.
                 has_rows = True
                 context.refuses_float_sums = False
@@ -234,6 +251,7 @@ class ParallelExecution:
         finally:
             context.refuses_float_sums = False
             run.close()
+        # The attempt has failed. Undo its charges and its profile before the serial run.
         budget.release(budget.used_bytes - used_bytes)
         budget.check()
         if profile is not None:
@@ -258,4 +276,5 @@ class ParallelExecution:
             self._next_pause = _PAUSE_RUNS
 
     def _begin_pause(self) -> None:
+        """Run serially for a while, and double the length of the next backoff."""
         self._pause, self._next_pause = self._next_pause, min(2 * self._next_pause, _PAUSE_RUNS_MAX)

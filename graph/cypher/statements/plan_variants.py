@@ -39,6 +39,8 @@ type _Planner[Planned] = Callable[[GraphReads, Measure, _Shares], Planned]
 
 
 class _Variant[Planned](NamedTuple):
+    """A plan, with the measured sizes and the observed selectivities that it was made for."""
+
     planned: Planned
     assumed: _Sizes
     observed: _Shares
@@ -87,16 +89,17 @@ class PlanVariants[Planned]:
     def _new(
         self, plan: _Planner[Planned], root: GraphReads, values: RunValues | None
     ) -> _Variant[Planned]:
+        """Plan the statement for a run's parameters, and record each size that the planner uses."""
         assumed: _Sizes = {}
 
         def measure(probe: Probe) -> float | None:
-            if (found := self._measurements.get(probe)) is None:
+            if (measurement := self._measurements.get(probe)) is None:
                 if len(self._measurements) >= _PROBES_MAX or not (new := measurement_of(probe)):
                     return None
-                found = self._measurements.setdefault(probe, new)
-            if found not in assumed:
-                assumed[found] = found.size(root, values)
-            return assumed[found]
+                measurement = self._measurements.setdefault(probe, new)
+            if measurement not in assumed:
+                assumed[measurement] = measurement.size(root, values)
+            return assumed[measurement]
 
         observed = self._observed(root, values)
         return _Variant(plan(root, measure, observed), assumed, observed)
@@ -112,6 +115,7 @@ def _error[Planned](variant: _Variant[Planned], sizes: _Sizes, observed: _Shares
 
 
 def _ratio(one: float | None, other: float | None) -> float:
+    """The factor between two sizes. It is infinite if only one of them is unknown (None)."""
     if one is None or other is None:
         return 1.0 if one is other else inf
     return max(one, other, _ROWS_MIN) / max(min(one, other), _ROWS_MIN)

@@ -80,12 +80,15 @@ class Executable:
 class _Plans:
     """The cached plans of one statement, for all users with the same access restrictions."""
 
+    # The key is the graph's rough size (``graph_magnitude``) and the key of its schema.
     executables: dict[Hashable, PlanVariants[Executable]] = field(default_factory=dict)
+    # The last entry that was used, as (schema, rough size, plans). It saves the lookup above.
     latest: tuple[weakref.ref[Schema], Hashable, PlanVariants[Executable]] | None = None
     observations: Observations = field(default_factory=Observations)
 
 
 def _make_room(cache: dict[Hashable, Any], size_max: int) -> None:
+    """Evict the oldest entries of a cache until one more fits within ``size_max``."""
     while len(cache) >= size_max:  # cachetools would need a lock between threads
         cache.pop(next(iter(cache), None), None)  # another thread may have removed it just now
 
@@ -143,15 +146,16 @@ class Shape:
         latest = plans.latest
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2]
-        found = plans.executables.get((magnitude, root.schema.key))
-        if found is None:
-            found = PlanVariants(self._plan, root, values, plans.observations)
+        plan_variants = plans.executables.get((magnitude, root.schema.key))
+        if plan_variants is None:
+            plan_variants = PlanVariants(self._plan, root, values, plans.observations)
             _make_room(plans.executables, _EXECUTABLES_MAX)
+            # Planning may have added to ``_counted``, which changes the rough size.
             magnitude = graph_magnitude(stored, self._counted)
-            plans.executables[magnitude, root.schema.key] = found
+            plans.executables[magnitude, root.schema.key] = plan_variants
         # A weak reference: an index that was dropped must not live on in a cache of plans.
-        plans.latest = (weakref.ref(root.schema), magnitude, found)
-        return found
+        plans.latest = (weakref.ref(root.schema), magnitude, plan_variants)
+        return plan_variants
 
     def planned(self, root: GraphReads) -> Executable | None:
         """Return the cached plan for an unrestricted graph, or None. This never plans."""
@@ -179,13 +183,14 @@ class Shape:
             return graph_magnitude(root, self._counted)
         epochs = root.alive.epoch, root.labels_members.epoch, root.topology.epoch
         state = (epochs, root.database, not root.dangling, self._counted)
-        known = self._measured
-        if state != known[0]:
-            known = state, graph_magnitude(root, state[3])
+        cached = self._measured
+        if state != cached[0]:
+            # ``state[3]`` is ``_counted`` as it was read above. Another thread may replace it.
+            cached = state, graph_magnitude(root, state[3])
             # Do not cache the result while this root can still change its counts in place.
             if root.epoch not in epochs:
-                self._measured = known
-        return known[1]
+                self._measured = cached
+        return cached[1]
 
     def _plans_for(self, restrictions: Hashable) -> _Plans:
         plans = self._restricted_plans.get(restrictions)
@@ -197,6 +202,7 @@ class Shape:
     def _plan(
         self, root: GraphReads, measure: Measure, observed: Mapping[Expression, float]
     ) -> Executable:
+        """Like ``_planned``, but report an overflow of the stack as an error of the query."""
         try:
             return self._planned(root, measure, observed)
         except RecursionError:
@@ -209,6 +215,7 @@ class Shape:
     def _planned(
         self, root: GraphReads, measure: Measure, observed: Mapping[Expression, float]
     ) -> Executable:
+        """Plan, rewrite and compile the statement. Record in ``_counted`` the counts it used."""
         assert isinstance(self.statement, Query)
         asked: set[Counted] = set()
         statistics = statistics_of(root, measure)
@@ -226,13 +233,15 @@ class Shape:
         if self.analysed.uses_gds or not self.is_optimized:
             return Executable(plan, operator, planned.fields, multiplies(plan))
         # A restricted user's view counts by scanning, which a generated function cannot interrupt.
-        scans = root.restrictions is not None and CountStore in map(type, walk(plan))
+        counts_by_scanning = root.restrictions is not None and CountStore in map(type, walk(plan))
         return Executable(
             plan,
             operator,
             planned.fields,
             multiplies(plan),
-            None if scans else Generated(plan, planned.fields, self.procedures, self.functions),
+            None
+            if counts_by_scanning
+            else Generated(plan, planned.fields, self.procedures, self.functions),
             ParallelExecution(plan, operator),
         )
 

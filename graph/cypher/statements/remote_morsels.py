@@ -36,26 +36,27 @@ def run_task(
         GraphError: the morsel has failed, or has rows that cannot be sent.
         ValueError: the task is malformed, or its plan is of another version.
     """
-    asked = msgpack.decode(task, type=Task)
+    request = msgpack.decode(task, type=Task)
     limits = structs.replace(
         limits,
-        restrictions=asked.restrictions,
-        memory_bytes_max=asked.memory_bytes_max,
+        restrictions=request.restrictions,
+        memory_bytes_max=request.memory_bytes_max,
         disk_bytes_max=0,
     )
-    parameters, now, begun = unpack_value(msgpack.decode(asked.given))
+    parameters, now, begun = unpack_value(msgpack.decode(request.given))
     graph = restricted(root, limits.restrictions, writes=False)
     unused = Random(0)  # noqa: S311  # a pure plan uses no random numbers
     context = Context(graph, parameters, now, unused, begun=begun)
-    context.refuses_float_sums = asked.refuses_float_sums
-    run = MorselRun(context, limits, is_profiled=asked.is_profiled)
-    outcome = run.outcome(_operator(asked.plan), asked.ids, thread_seconds)
+    context.refuses_float_sums = request.refuses_float_sums
+    run = MorselRun(context, limits, is_profiled=request.is_profiled)
+    outcome = run.outcome(_operator(request.plan), request.ids, thread_seconds)
     return outcome.encode()
 
 
 @lru_cache(maxsize=_PLANS_MAX)
 def _operator(packed: bytes) -> Operator:
-    found = unpack_tree(msgpack.decode(packed), classes_in(plan, syntax))
-    if not isinstance(found, plan.Plan) or not is_pure(found):
+    """Decode and compile a plan. All morsels of a read send the same one, so it is cached."""
+    decoded = unpack_tree(msgpack.decode(packed), classes_in(plan, syntax))
+    if not isinstance(decoded, plan.Plan) or not is_pure(decoded):
         raise ValueError("the plan of a morsel of a parallel read must be read-only")
-    return compile_plan(found, {}, {})
+    return compile_plan(decoded, {}, {})
