@@ -1,7 +1,21 @@
 """Bitmaps over ids: which nodes are alive, which nodes have a label.
 
-One byte for each id, not one bit: a gather is then a single NumPy ``take`` and a write needs no
-read. An absent chunk has no member, so a rare label costs nothing where it does not occur.
+A bitmap has one byte for each id, not one bit. Reading many ids is then a single NumPy ``take``,
+and a write needs no read.
+
+* An *id* is the permanent number of a node. Its *slot* is the position of its byte in the bitmap.
+* A *chunk* holds the bytes of 4,096 consecutive slots (``chunked.py``). ``slot >> CHUNK_BITS`` is
+  the number of the chunk, and ``slot & CHUNK_MASK`` is the offset in it. A chunk without members is
+  not stored, so a rare label costs nothing where it does not occur.
+* The *packing* translates between ids and slots (``packing.py``). Usually the slot equals the id.
+  But after mass deletions, compaction moves the survivors of several chunks into one: if only the
+  ids 7, 5,000 and 9,000 are left, they get the slots 0, 1 and 2.
+
+The bitmap of all nodes has a packing. The bitmap of a label has an empty one, because its table
+(``labels.py``) has translated the ids already and passes in slots.
+
+Bulk writes take ``parts``, which are slots grouped by chunk (``split_by_chunk``). ``scan_chunks``
+lists members page by page, and also serves columns and the relationship table.
 """
 
 from bisect import bisect_left
@@ -15,6 +29,7 @@ from rayft.graph.storage.cells.chunked import Chunked, ChunkRows, Epoch
 from rayft.graph.storage.cells.patches import Layout
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
+# Each slot has one field: a Boolean that is False by default.
 _LAYOUT: Layout = ((np.bool_, False),)
 
 
@@ -23,7 +38,7 @@ _SPREAD_CHUNKS = 16  # randomized: 1..4
 
 
 class Bitmap(Chunked):
-    """A set of ids with its size, copied on write."""
+    """A set of ids that knows its size, ``count``. It is copied on write, chunk by chunk."""
 
     __slots__ = ("count",)
 
@@ -32,6 +47,7 @@ class Bitmap(Chunked):
         self.count = 0
 
     def copy(self, epoch: Epoch) -> Bitmap:
+        """Return a copy that ``epoch`` may write to. It shares each chunk until that is written."""
         twin = Bitmap(epoch)
         twin._share(self)
         twin.count = self.count
@@ -57,6 +73,7 @@ class Bitmap(Chunked):
 
     def add(self, parts: list[ChunkRows]) -> int:
         """Add distinct ids, and return how many of them are new."""
+        # ``put_pieces`` returns the previous byte of each slot, which is 0 for a new member.
         added = self.put_pieces(parts, (True,)).count(0)
         self.count += added
         return added
@@ -64,6 +81,7 @@ class Bitmap(Chunked):
     # A table of cells (``cells/tables.py``) treats a bitmap as a column whose only value is True.
 
     def vector(self, ids: IntArray) -> Vector:
+        """Return a column that is True for the members among ``ids``, and null for the others."""
         mask = self.mask(ids)
         return Vector(Kind.BOOL, mask, mask)
 
@@ -95,20 +113,30 @@ class Bitmap(Chunked):
 
         Returns all members, or a sample whose size is more than half of ``limit``.
         """
-        order = self.order()
-        chosen = order[:: -(-len(order) // _SPREAD_CHUNKS)] if order else []
-        found: list[IntArray | range] = []
+        chunk_numbers = self.order()
+        # Choose every n-th chunk. ``-(-a // b)`` is ``a / b`` rounded up.
+        chosen = chunk_numbers[:: -(-len(chunk_numbers) // _SPREAD_CHUNKS)] if chunk_numbers else []
+        members: list[IntArray | range] = []
         for number in chosen:
             chunk = self.chunks[number]
             first = number << CHUNK_BITS
-            every = range(first, first + CHUNK_IDS)
-            found.append(every if chunk.common_cell() else chunk.arrays[0].nonzero()[0] + first)
-        starts = [0, *accumulate(map(len, found))]
+            all_slots = range(first, first + CHUNK_IDS)
+            # ``common_cell`` is true if every slot of the chunk is a member.
+            members.append(
+                all_slots if chunk.common_cell() else chunk.arrays[0].nonzero()[0] + first
+            )
+        # Think of the chosen chunks' members as one list, from which every ``step``-th is taken.
+        # ``starts`` has each chunk's position in that list. Its last item, which is popped, is the
+        # length of the list.
+        starts = [0, *accumulate(map(len, members))]
         step = -(-starts.pop() // limit) or 1
         # Avoid multiples of 2, 3 and 5: data often repeats with such a period.
         while step > 5 and gcd(step, 30) > 1:
             step += 1
-        picked = [slots[-at % step :: step] for slots, at in zip(found, starts, strict=True)]
+        # ``-start % step`` is the distance from a chunk's start to the next multiple of ``step``.
+        picked = [
+            slots[-start % step :: step] for slots, start in zip(members, starts, strict=True)
+        ]
         return self.packing.ids(_joined(picked))
 
 
@@ -121,6 +149,7 @@ def scan_chunks(
     starts, or None at the end.
     """
     packing = table.packing
+    # From ``packing.stop`` on, slots equal ids, so nothing needs to be translated.
     if start >= packing.stop:
         return _scan_slots(table, start, limit, member)
     return packing.scanned(*_scan_slots(table, packing.scan_start(start), limit, member))
@@ -129,40 +158,49 @@ def scan_chunks(
 def _scan_slots(
     table: Chunked, start: int, limit: int, member: int | None
 ) -> tuple[IntArray, int | None]:
-    order = table.order()
-    found: list[IntArray | range] = []
+    """Do the work of ``scan_chunks``, with slots instead of ids in ``start`` and in the result."""
+    chunk_numbers = table.order()
+    # The matching slots so far. Consecutive full chunks are kept as one ``range``.
+    matches: list[IntArray | range] = []
     total = 0
-    for number in order[bisect_left(order, start >> CHUNK_BITS) :]:
+    for number in chunk_numbers[bisect_left(chunk_numbers, start >> CHUNK_BITS) :]:
         chunk = table.chunks[number]
+        # ``common`` is the value that all slots of the chunk share, or 0 if they differ. A chunk
+        # that is full of another value than ``member`` has no match.
         if (common := chunk.common_cell()) and member not in (None, common):
             continue
-        low = start & CHUNK_MASK if number == start >> CHUNK_BITS else 0
-        first = (number << CHUNK_BITS) + low
-        count = CHUNK_IDS - low
+        # Only the chunk that contains ``start`` is read from the middle.
+        first_offset = start & CHUNK_MASK if number == start >> CHUNK_BITS else 0
+        first = (number << CHUNK_BITS) + first_offset
+        count = CHUNK_IDS - first_offset
         if not common:
-            cells = chunk.first_array[low:]
-            bits = cells if member is None else cells == member
-            count = int(np.count_nonzero(bits))
+            cells = chunk.first_array[first_offset:]
+            is_match = cells if member is None else cells == member
+            count = int(np.count_nonzero(is_match))
         if not count:
             continue
         if total + count > limit and 4 * total > 3 * limit >= 3 * CHUNK_IDS:
-            # The page is over three quarters full. End it before this chunk, which would otherwise
-            # be split between two pages and read twice.
-            return _joined(found), first
-        if count < CHUNK_IDS - low:
-            found.append(np.flatnonzero(bits) + first)
-        elif found and type(found[-1]) is range and found[-1].stop == first:
-            found[-1] = range(found[-1].start, first + count)
+            # The chunk does not fit, the page is over three quarters full, and ``limit`` is at
+            # least the size of a chunk. End the page before this chunk, which would otherwise be
+            # split between two pages and read twice.
+            return _joined(matches), first
+        # If only some slots match, list them. If all do, extend the last range or start one.
+        if count < CHUNK_IDS - first_offset:
+            matches.append(np.flatnonzero(is_match) + first)
+        elif matches and type(matches[-1]) is range and matches[-1].stop == first:
+            matches[-1] = range(matches[-1].start, first + count)
         else:
-            found.append(range(first, first + count))
+            matches.append(range(first, first + count))
         total += count
         if total > limit:
-            ids = _joined(found)
-            return ids[:limit], ids.item(limit)
-    return _joined(found), None
+            # The first match that does not fit is where the next scan starts.
+            slots = _joined(matches)
+            return slots[:limit], slots.item(limit)
+    return _joined(matches), None
 
 
 def _joined(found: list[IntArray | range]) -> IntArray:
+    """Concatenate arrays and ranges of slots into one array."""
     parts = [np.arange(p.start, p.stop, p.step) if isinstance(p, range) else p for p in found]
     if not parts:
         return np.empty(0, dtype=np.int64)

@@ -2,6 +2,13 @@
 
 Ids are never reused, so an old graph has few chunks with high numbers. Flat copies and page tables
 use this mapping so that their size depends on the number of chunks, and not on the highest id.
+
+For example, the chunks 900, 901 and 903 get the rows 1, 2 and 4, and the missing chunk 902 gets row
+3. The chunks 5 and 90,000 are too far apart for that, and get the rows 1 and 2.
+
+This module also defines the size of a *chunk*, the unit in which cells are stored. A *slot* is an
+entity's position in storage, which is usually its id (``packing.py``). It lies in the chunk
+``slot >> CHUNK_BITS``, at the offset ``slot & CHUNK_MASK``.
 """
 
 from collections.abc import Sequence
@@ -43,6 +50,7 @@ class ChunkIndex:
 
     @property
     def is_range(self) -> bool:
+        """Whether missing chunks have rows too, so that a lookup is a subtraction."""
         return self._numbering is None
 
     def row(self, number: int) -> int:
@@ -72,5 +80,6 @@ class ChunkIndex:
         positions = self.rows(slots >> CHUNK_BITS)
         positions <<= CHUNK_BITS
         positions += slots & CHUNK_MASK
+        # This equals ``- CHUNK_IDS + 1``: rows start at 1, and one padding cell comes first.
         positions -= CHUNK_MASK
         return positions

@@ -35,6 +35,11 @@ read from a copy of the few chunks that have them.
 build replaces chunks by views with equal contents and then publishes the flat form in one
 assignment; two readers that build at once do the work twice and no harm. Code that writes must
 call ``own`` immediately before it writes and must not gather in between.
+
+*Names in the code.* ``number`` is the number of a chunk, ``offset`` a position in a chunk, and
+``owner`` the id of the entity that a cell belongs to. To *gather* is to read the cells of many ids.
+A *piece* or *part* is the share of such a read or write that falls in one chunk (``ChunkRows``).
+The *debt* is the cost of the gathers since the last flat form was built, counted in pieces.
 """
 
 import mmap
@@ -113,7 +118,12 @@ class Epoch:
 
 
 class ChunkRows(NamedTuple):
-    """The rows of an id array that fall in one chunk: ``ids[rows] & mask == offsets``."""
+    """The rows of an id array that fall in one chunk: ``ids[rows] & mask == offsets``.
+
+    ``chunk`` is the chunk's number, and ``length`` the number of rows. ``rows`` and ``offsets`` are
+    arrays or slices. For the ids ``[5, 4100, 9]``, chunk 0 has the rows ``[0, 2]`` and the offsets
+    ``[5, 9]``, and chunk 1 has the row ``[1]`` and the offset ``[4]``.
+    """
 
     chunk: int
     rows: Any
@@ -207,6 +217,7 @@ def _is_thin(ids: IntArray, rows_max: int) -> bool:
     if count <= rows_max:
         return True
     numbers = ids >> CHUNK_BITS
+    # There are too many ids even if they touch every chunk in their range.
     if count >= _RADIX_ROWS_MIN and count > rows_max * (int(numbers.max() - numbers.min()) + 1):
         return False
     return count <= rows_max * len(set(numbers.tolist()))
@@ -218,6 +229,7 @@ def _is_range(ids: IntArray) -> bool:
 
 
 def _range_pieces(first: int, count: int) -> list[ChunkRows]:
+    """Group the ``count`` consecutive ids from ``first`` on by chunk."""
     result = []
     row = 0
     while row < count:
@@ -362,7 +374,10 @@ class CellChunk:
 
     @property
     def arrays(self) -> Arrays:
-        """The chunk's arrays, one for each field of its cells, with the patch applied."""
+        """The chunk's arrays, one for each field of its cells, with the patch applied.
+
+        As a side effect, a patched chunk usually switches to the patched copy and drops its patch.
+        """
         if not self.is_read:
             self.load()
         if (patch := self.patch) is not None:
@@ -405,6 +420,8 @@ class CellChunk:
         """Return the ``fields`` of the cells at ``offsets``. A slice may give views."""
         patch, arrays = self.layers()
         if patch is not None:
+            # For many offsets, apply the patch to a copy of the arrays. For few, read the unpatched
+            # arrays and correct the result.
             rows_max = _NEAR_MIN if self.extent is None else _HELD_CELLS_MAX
             if isinstance(offsets, slice) or len(offsets) > rows_max:
                 arrays = (self.first_array,) if fields == FIRST_FIELD else self.arrays
@@ -477,6 +494,8 @@ class CellChunk:
 
     def is_empty(self, offset: int) -> bool:
         """Whether the chunk has no id left, given that the one at ``offset`` was just cleared."""
+        # Two quick proofs that an id is left: the neighbour ``offset ^ 1`` is present, or the
+        # arrays have more ids than the patch can have cleared.
         if self.first_cell(offset ^ 1) or np.count_nonzero(self._arrays[0]) > self.patch_cells:
             return False
         return not np.count_nonzero(self.first_cells())
@@ -501,6 +520,7 @@ ZEROS = Block(b"", _Zeros())
 def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
     """Return views of a chunk's arrays within ``data``, the bytes of the block ``base``."""
     size = CHUNK_IDS * row_format(layout).cell_bytes
+    # A block of the relationship table that has half the usual size is a narrow one.
     if len(layout) == len(NARROW_LAYOUT) and 2 * len(data) == size:
         layout = NARROW_LAYOUT
     elif len(data) != size and base is not ZEROS:
@@ -545,6 +565,7 @@ def base_chunk(base: Block, layout: Layout) -> CellChunk:
 
 @cache
 def _empty_chunk(layout: Layout) -> CellChunk:
+    """Return the shared read-only chunk of zeros, which stands in for missing chunks."""
     return CellChunk(None, _arrays_of(ZEROS, _Zeros().read(), layout))
 
 
@@ -599,6 +620,7 @@ class _Flat:
         return twin
 
     def mark(self, number: int) -> None:
+        """Record that the chunk ``number`` has changed, so that its flat copy is not read."""
         self.dirty[self.index.row(number)] = True
         self.dirty_any = True
 
@@ -688,11 +710,13 @@ class Chunked:
             arrays = tuple([np.zeros(CHUNK_IDS, dtype) for dtype, _ in self.layout])
             chunk = self.chunks[number] = CellChunk(self.epoch, arrays)
             self._order = None
+        # The chunk is shared with another root, or is a read-only view of a block.
         elif chunk.epoch is not self.epoch or chunk.extent is not None:
             patch = chunk.layers()[0]
             origin = chunk.origin
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
             chunk.origin = origin
+            # A page table would have to copy this chunk too, so put off building one.
             if self.is_stored and self._debt > -_PIECES_PER_COPY * len(self.chunks):
                 self._debt -= _PIECES_PER_COPY
             if patch is not None:
@@ -713,10 +737,12 @@ class Chunked:
         return self._put(owner >> CHUNK_BITS, owner & CHUNK_MASK, cells)
 
     def _put(self, number: int, offset: int, cells: Cells) -> int:
+        """Do the work of ``put_cells``, for the slot at ``offset`` in the chunk ``number``."""
         chunk = self.chunks.get(number)
         if chunk is not None and not chunk.is_read:
             chunk.load()
         patch = None if chunk is None else chunk.patch
+        # A missing chunk, or one whose patch is full, gets writable arrays of its own.
         if chunk is None or (patch is not None and len(patch.offsets) >= _HELD_CELLS_MAX):
             self.own(number)
             chunk = self.chunks[number]
@@ -727,6 +753,8 @@ class Chunked:
             if chr(offset) in patch.offsets:
                 old = patch.cells(offset)[0]
             patch = patch.with_cells(offset, cells)
+        # A shared chunk is replaced by one that borrows its arrays and has the new patch. A chunk
+        # of this epoch is written in place: in its patch if it has one, or else in its arrays.
         if chunk.epoch is not self.epoch:
             patch = patch or Patch.of_one(row_format(self.layout), offset, cells)
             chunk = self.chunks[number] = chunk.patched(self.epoch, patch)
@@ -755,21 +783,24 @@ class Chunked:
         ``cells`` has, for each field, one value or an array with a value for each row. The result
         has the bytes of an array, in any order.
         """
+        # The previous first fields: from the chunks written in bulk, and from the single writes.
         replaced: list[bytes] = []
         singles: list[int] = []
         for number, rows, offsets, count in parts:
-            some = [field[rows] if isinstance(field, np.ndarray) else field for field in cells]
+            chunk_cells = [
+                field[rows] if isinstance(field, np.ndarray) else field for field in cells
+            ]
             if count > _FEW_CELLS:
                 if (chunk := self.chunks.get(number)) is None:
                     replaced.append(np.zeros(count, self.layout[0][0]).tobytes())
                 else:
                     old = chunk.first_cells()[offsets]
                     replaced.append(old.astype(self.layout[0][0], copy=False).tobytes())
-                self._put_many(number, offsets, count, some)
+                self._put_many(number, offsets, count, chunk_cells)
                 continue
-            fields = [f.tolist() if isinstance(f, np.ndarray) else [f] * count for f in some]
-            for offset, one in zip(_listed(offsets), zip(*fields, strict=True), strict=True):
-                singles.append(self._put(number, offset, one))
+            fields = [f.tolist() if isinstance(f, np.ndarray) else [f] * count for f in chunk_cells]
+            for offset, cell in zip(_listed(offsets), zip(*fields, strict=True), strict=True):
+                singles.append(self._put(number, offset, cell))
         return b"".join([*replaced, np.array(singles, self.layout[0][0]).tobytes()])
 
     def clear_pieces(self, parts: list[ChunkRows]) -> bytes:
@@ -788,17 +819,17 @@ class Chunked:
                         if chunk.first_cell(offset):
                             singles.append(self._put(number, offset, zeros))
             elif (chunk := self.chunks.get(number)) is not None:
-                first = chunk.first_cells()
-                held = _as_array(offsets)
-                old = first.take(held)
+                first_field = chunk.first_cells()
+                filled = _as_array(offsets)
+                old = first_field.take(filled)
                 if np.count_nonzero(old) < count:
-                    held = held[old != 0]
-                    old = first.take(held)
+                    filled = filled[old != 0]
+                    old = first_field.take(filled)
                 removed.append(old.tobytes())
-                if len(held) == np.count_nonzero(first):
+                if len(filled) == np.count_nonzero(first_field):
                     self.drop(number)
-                elif len(held):
-                    self._put_many(number, held, len(held), zeros)
+                elif len(filled):
+                    self._put_many(number, filled, len(filled), zeros)
         return b"".join([*removed, np.array(singles, self.layout[0][0]).tobytes()])
 
     def _put_many(self, number: int, offsets: Any, count: int, cells: Sequence[Any]) -> None:
@@ -856,32 +887,37 @@ class Chunked:
 
         Unknown ids give empty cells.
         """
+        # The ways to read are tried in this order: from a single chunk, from a copy of a short
+        # range of stored chunks, and from the flat form. Without one, read chunk by chunk.
         ids = self.packing.slots(ids)
         flat = self._flat
         if len(ids) and (flat is None or flat.dirty_any or flat.pages is not None):
-            alone = self._gather_in_one_chunk(ids, fields)
-            if alone is not None:
-                return alone
+            in_one_chunk = self._gather_in_one_chunk(ids, fields)
+            if in_one_chunk is not None:
+                return in_one_chunk
         if self.is_stored and len(ids) >= _NEAR_MIN:
             near = self._gather_near(ids, fields)
             if near is not None:
                 return near
         if flat is None:
             return self._gather_pieces(ids, fields)
-        rows: Any = ()
+        # The rows that were written after the flat form was built. They are corrected at the end.
+        stale_rows: Any = ()
         if flat.dirty_any or flat.has_marks:
-            rows = flat.outdated_rows(ids)
+            stale_rows = flat.outdated_rows(ids)
             self._debt += len(ids) // CHUNK_IDS  # a new flat form would save this check
-            if len(rows) == len(ids):
+            if len(stale_rows) == len(ids):
                 return self._gather_pieces(ids, fields)
         if flat.pages is None:
             index = flat.index.positions(ids)
             out = tuple([array.take(index, mode="clip") for array in flat.arrays[fields]])
         else:
             out = flat.pages.gather(ids, fields)
-        if len(rows):
-            for target, source in zip(out, self._gather_pieces(ids[rows], fields), strict=True):
-                target[rows] = source
+        if len(stale_rows):
+            for target, source in zip(
+                out, self._gather_pieces(ids[stale_rows], fields), strict=True
+            ):
+                target[stale_rows] = source
         return out
 
     def _gather_in_one_chunk(self, ids: IntArray, fields: slice) -> Arrays | None:
@@ -932,6 +968,7 @@ class Chunked:
             patch, arrays = (self.chunks.get(number) or _empty_chunk(self.layout)).layers()
             start = number << CHUNK_BITS
             arrays = arrays[fields]
+            # Trim a chunk that lies only partly in the range.
             if not first <= start <= stop - CHUNK_IDS:
                 arrays = tuple([array[max(first - start, 0) : stop - start] for array in arrays])
             parts.append(arrays)
@@ -939,6 +976,7 @@ class Chunked:
                 patches[number] = patch
         typed = zip(zip(*parts, strict=True), self.layout[fields], strict=True)
         out = tuple([_end_to_end(field, dtype) for field, (dtype, _) in typed])
+        # Overwrite the copied cells with those patched cells that lie in the range.
         if patches:
             slots, cells = joined_patches(patches, CHUNK_BITS)
             inside = slice(*slots.searchsorted((first, stop)).tolist())
@@ -948,6 +986,7 @@ class Chunked:
         return out
 
     def _gather_pieces(self, ids: IntArray, fields: slice) -> Arrays:
+        """Read slots from their chunks, and build a flat form once the debt justifies one."""
         count = len(ids)
         if count == 0:
             return tuple([np.empty(0, dtype) for dtype, _ in self.layout[fields]])
@@ -963,6 +1002,7 @@ class Chunked:
         return out
 
     def _gather_singly(self, ids: IntArray, fields: slice) -> Arrays:
+        """Read slots one by one, which is fastest if each chunk has only a few of them."""
         get = self.chunks.get
         empty = _empty_chunk(self.layout)
         chunks = [get(number) or empty for number in (ids >> CHUNK_BITS).tolist()]
@@ -974,14 +1014,15 @@ class Chunked:
             if (patch := chunk.patch) is not None and chr(offsets[row]) in patch.offsets:
                 patched.append((row, patch.cells(offsets[row])))
         out = []
-        for place in range(len(self.layout))[fields]:
-            cells = [chunk.views[place][at] for chunk, at in zip(chunks, offsets, strict=True)]
-            for row, found in patched:
-                cells[row] = found[place]
-            out.append(np.array(cells, self.layout[place][0]))
+        for field in range(len(self.layout))[fields]:
+            cells = [chunk.views[field][at] for chunk, at in zip(chunks, offsets, strict=True)]
+            for row, patched_cells in patched:
+                cells[row] = patched_cells[field]
+            out.append(np.array(cells, self.layout[field][0]))
         return tuple(out)
 
     def _gather_chunks(self, parts: list[ChunkRows], count: int, fields: slice) -> Arrays:
+        """Read ``count`` slots with one NumPy call for each chunk and field."""
         out = tuple([np.empty(count, dtype) for dtype, _ in self.layout[fields]])
         empty = _empty_chunk(self.layout)
         for number, rows, offsets, _ in parts:
@@ -991,6 +1032,7 @@ class Chunked:
         return out
 
     def _flatten(self) -> None:
+        """Build the flat form: a page table if the array is stored, or else one flat array."""
         self._debt = 0
         order = self.order()
         if len(order) < 2:
@@ -999,6 +1041,7 @@ class Chunked:
             self._make_pages(order)
             return
         if not SPARE_MEMORY.has_room(self.memory_bytes()):
+            # Memory is short. The negative debt puts off the next attempt.
             self._debt = -16 * len(order)
             return
         index = ChunkIndex(order, _FLAT_SPARSENESS_MAX)

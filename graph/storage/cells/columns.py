@@ -1,6 +1,13 @@
 """Property columns: all values of one key, as tagged cells in arrays indexed by id.
 
-See ``cells/tagged_cells.py`` for the form of a cell.
+A *tagged cell* is a one-byte type tag and a 64-bit integer. The integer is the value itself, the
+bits of a float, or the number of a string or object in the column's *heap* (``tagged_cells.py``).
+For example, ``30`` is stored as ``(INTEGER, 30)``, and a missing value as ``(NULL, 0)``. The tags
+are ordered, so ``tag >= STRING`` means that the value is in the heap.
+
+Cells lie in chunks of 4,096 ids (``chunked.py``). ``owner`` is the id of the node or relationship
+that has the value, and ``parts`` are ids grouped by chunk. In a graph with packs, the table
+(``properties.py``) passes in slots instead of ids.
 """
 
 from collections.abc import Callable, Iterator
@@ -103,6 +110,7 @@ class Column(Chunked, TaggedCells):
         # A null always has the cell 0, so tags need to be read only where the cell is 0.
         (cells,) = self.span(ids, _CELLS) or self.gather(ids, _CELLS)
         valid = cells != 0
+        # The cell 0 is also the integer 0 and the float 0.0. In a heap, it is always null.
         if present[0] < STRING and not valid.all():
             rows = np.flatnonzero(~valid)
             if len(rows) * _ZEROS_PER_PASS > len(ids):
@@ -132,15 +140,20 @@ class Column(Chunked, TaggedCells):
         codes = self._value_codes()
         if codes is None:
             return None
+        # For each chunk of members: the codes that occur, and their counts. Code 0 is null, which
+        # all members have where the column has no chunk.
         parts: list[tuple[IntArray, IntArray] | None] = []
         for number in members.order():
-            bits = members.chunks[number]
+            member_chunk = members.chunks[number]
             chunk = self.chunks.get(number)
             if chunk is None:
-                parts.append((np.zeros(1, np.int64), np.array([np.count_nonzero(bits.arrays[0])])))
+                parts.append(
+                    (np.zeros(1, np.int64), np.array([np.count_nonzero(member_chunk.arrays[0])]))
+                )
             else:
-                parts.append(member_counts(chunk, bits, codes))
+                parts.append(member_counts(chunk, member_chunk, codes))
         totals = np.zeros(len(codes.cells), dtype=np.int64)
+        # An ordered set of the codes, by first appearance.
         order: dict[int, None] = {}
         for part in parts:
             if part is None:
@@ -175,6 +188,7 @@ class Column(Chunked, TaggedCells):
         return iter(()) if cell is None else self._holding(TAG_OF_TYPE[type(value)], cell)
 
     def _holding(self, tag: int, cell: Any) -> Iterator[IntArray]:
+        """Yield the ids that have exactly this tag and cell, one array per chunk."""
         for number in self.order():
             tags, cells = self.chunks[number].arrays
             found = np.flatnonzero(cells == cell)
@@ -192,6 +206,7 @@ class Column(Chunked, TaggedCells):
         return Vector(KINDS[tag], data)
 
     def _null_of_one(self) -> Vector:
+        """Return one null, of the column's kind if all its values have the same type."""
         present = [tag for tag in range(1, TAGS) if self.counts[tag]]
         return Vector.nulls(KINDS[present[0]] if len(present) == 1 else Kind.OBJECT, 1)
 

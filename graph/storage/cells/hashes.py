@@ -7,6 +7,11 @@ compared with the one that is asked for.
 Strings that no run covers are looked up in dictionaries. These are the last few strings in the
 stored pages, and all strings added since. So a heap with few strings has no run at all. The
 pages that are held in memory have runs in memory.
+
+A *heap* is the append-only store of a column's strings, which cells refer to by number
+(``heap.py``). That number is also called the string's *code*, and 0 stands for null. An entry is
+the 64-bit integer ``crc32(text) << 32 | number``, and a *run* is a sorted array of entries. So a
+binary search for ``crc32(text) << 32`` finds the first candidate.
 """
 
 from bisect import bisect_left
@@ -81,12 +86,15 @@ def utf8_hashes(data: Bytes, starts: IntArray, stops: IntArray) -> Entries:
     A CRC is linear: it is that of as many zeros, plus a part that leading zeros do not change.
     """
     sizes = stops - starts
+    # Long strings, and all strings of a small batch, are hashed one by one at the end.
     singles = np.flatnonzero((sizes > _SHORT_BYTES) | (len(sizes) < _HASHED_TOGETHER_MIN))
     hashes = np.zeros(len(sizes), "<u4")
     if len(singles) < len(sizes):
         lower, upper, zeros = _crc_tables()
         sizes[singles] = 0
         width = (int(sizes.max(initial=1)) + 3) // 4 * 4
+        # Each string is padded with leading zeros to ``width``. Each round of the loop feeds four
+        # bytes of all strings into their CRCs. ``halves`` views the CRCs as 16-bit table indexes.
         halves = hashes.view("<u2")
         for words in padded_rows(data, stops, sizes, width, are_ends=True).view("<u4").T:
             hashes ^= words
@@ -124,21 +132,21 @@ class HashRun:
 
     def leave_old_places(self) -> None:
         """Drop the cached views of blocks that have moved to another location."""
-        for place, (known, block) in enumerate(zip(self._views, self.blocks, strict=True)):
-            if known is not None and known[1] is not block.extent:
+        for place, (cached, block) in enumerate(zip(self._views, self.blocks, strict=True)):
+            if cached is not None and cached[1] is not block.extent:
                 self._views[place] = None
 
     def view(self, place: int) -> memoryview:
         """The entries of one block."""
-        known = self._views[place]
-        if known is None:
+        cached = self._views[place]
+        if cached is None:
             block = self.blocks[place]
             extent = block.extent
             data = block.read()
             if not data or len(data) % 8:
                 raise block.malformed()
-            known = self._views[place] = data.cast("Q"), extent
-        return known[0]
+            cached = self._views[place] = data.cast("Q"), extent
+        return cached[0]
 
     def entries(self) -> list[Entries]:
         """The entries of each block."""
@@ -204,6 +212,7 @@ class StoredCodes:
         self.add, self.add_many = self._added.add, self._added.add_many
 
     def _read_unhashed(self) -> dict[str | None, int]:
+        """Decode the stored strings that no run covers, and cache their numbers."""
         numbers = self._unhashed
         values = self._values.peek(np.arange(numbers.start, numbers.stop)).tolist()
         pairs = zip(values, numbers, strict=True)
@@ -213,10 +222,12 @@ class StoredCodes:
         return codes
 
     def get(self, text: str | None) -> int | None:
+        """Return the heap number of a string, or None if the heap does not have it."""
         code = (self._unhashed_codes or self._read_unhashed()).get(text) or self._added.get(text)
         return self._find(text) if code is None and text is not None and self._runs else code
 
     def _find(self, text: str) -> int | None:
+        """Look up one string in the runs, comparing it with each string that has its hash."""
         hashed = _hash(text)
         for run in self._runs:
             for number in run.numbers(hashed):
@@ -228,10 +239,14 @@ class StoredCodes:
         """Look up many strings, with None for each one that is absent."""
         if len(texts) <= _FEW_STRINGS:
             return list(map(self.get, texts))
+        # Look in three places: the stored strings without a run, the added strings, and the runs.
         found = list(map((self._unhashed_codes or self._read_unhashed()).get, texts))
         if None in found and len(self._added) > 1:
             added = self._added.get_many(texts)
-            found = [one or other for one, other in zip(found, added, strict=True)]
+            found = [
+                stored_code or added_code
+                for stored_code, added_code in zip(found, added, strict=True)
+            ]
         if None in found and self._runs:
             missing = found.count(None)
             rows: Sequence[int] = range(missing)
@@ -268,12 +283,14 @@ class StoredCodes:
         least = least[order]
         numbers = np.zeros(len(least), dtype=np.int64)
         for run in self._runs:
+            # If the hashes are equal, XOR cancels the upper half and leaves the heap number.
             rests = run.next_entries(least) ^ least
             hits = np.flatnonzero((rests <= _NUMBER_MASK) & (rests > 0))
             numbers[order[hits]] = rests[hits]
         return numbers
 
     def _confirmed(self, texts: list[str], numbers: IntArray) -> list[int | None]:
+        """Check that each candidate number holds its text. After a collision, search again."""
         stored = self._values.peek(numbers).tolist()
         candidates = zip(texts, stored, numbers.tolist(), strict=True)
         return [number if text == other else self._find(text) for text, other, number in candidates]

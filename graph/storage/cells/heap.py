@@ -16,6 +16,13 @@ write first *seals* the objects into pages, too.
 
 Threads: appends to a heap take its lock, since roots in several threads may share it. A reader
 needs none: a value is in the array before its number is in any cell.
+
+The values of a heap, in the order of their numbers:
+
+    0 (null) | adopted pages, in blocks | held pages, in memory | objects, from _first to count
+
+A heap *adopts* the blocks of a checkpoint by reading from them instead of from memory. It is
+*retired* when compaction starts to replace it. A *packed* list is a list of floats as an ``array``.
 """
 
 import sys
@@ -175,6 +182,8 @@ class Heap:
             entered_max = max(_ENTERED_ANEW_MAX, (blocks.count - self.adopted.count) // 4)
             if blocks.count < self.adopted.count or self.count - first > entered_max:
                 return
+            # Keep the held pages that come after the blocks. If the blocks end in the middle of a
+            # held page, the rest of that page becomes a page of its own.
             held = [page for page in self.pages if page.first >= blocks.count]
             for rest in values_between(self.pages, blocks.count, held[0].first if held else first):
                 held[:0] = rest.held(blocks.count)
@@ -220,6 +229,7 @@ class Heap:
                 return None
             first = self.count
             self._hold([PageValues.of_kind(ENCODED_KIND, encoded)], NO_ENTRIES)
+            # Estimate the size as objects: decode a sample, and scale it by the encoded sizes.
             sample = np.arange(0, len(encoded), len(encoded) // _SAMPLE_VALUES + 1)
             decoded = sum([value_bytes(one) - _ENTRY_BYTES for one in self.peek(first + sample)])
             self.size_bytes += decoded * len(encoded.data) // int(encoded.sizes[sample].sum())
@@ -239,18 +249,23 @@ class Heap:
                 new = PageValues.of_kind(STRING_KIND, utf8.where(is_new).terminated())
                 numbers[is_new] = np.arange(self.count, self.count + len(new))
                 self._hold([new], hashes[is_new] | numbers[is_new].astype(np.uint64))
-                # Counted are the bytes that begin a character, except the zero after each string.
+                # Count the characters. A UTF-8 byte begins one unless it is below -64 as an int8.
+                # The zero byte after each string is subtracted.
                 characters = np.count_nonzero(new.strings.data.view(np.int8) >= -64) - len(new)
                 self.size_bytes += _ENTRY_BYTES * len(new) + int(characters)
         return numbers
 
     def _seal(self) -> bool:
-        """Move all objects into pages, and enter all strings in runs. Returns whether it has."""
+        """Move all objects into held pages, and enter the hashes of all strings in runs.
+
+        Returns False, and changes nothing, if the objects cannot be moved now.
+        """
         first = max(self._first, 1)
         if self.count - first > _SEALED_MAX:
             return False
         objects = self._objects[first - self._first : self.count - self._first].tolist()
-        # The bytes of a value do not say that its offset is only presumed, and may be corrected.
+        # Too many bytes would take too long. A date-time with a presumed zone must stay an object:
+        # encoding it would lose the fact that its UTC offset may still be corrected.
         if sum(map(value_bytes, objects)) > _SEALED_BYTES_MAX or has_presumed_zone(objects):
             return False
         start = first if self.retired else self._hashed()
@@ -264,6 +279,7 @@ class Heap:
         return True
 
     def _hashed(self) -> int:
+        """Return the first heap number that no run of hashes covers."""
         return HeapBlocks(runs=self.held_runs or self.adopted.runs).hashed
 
     def _hold(self, parts: list[PageValues], entries: Entries) -> None:
@@ -273,6 +289,7 @@ class Heap:
         entries of those values that are in no sorted run of hashes yet.
         """
         pages = self.pages
+        # Merge a small last held page with the new values, so that small pages do not pile up.
         if parts and len(pages) > len(self.adopted.pages) and is_small(pages[-1]):
             parts = [PageValues.joined([PageValues.of_page(pages[-1]), parts[0]]), *parts[1:]]
             pages = pages[:-1]
@@ -311,10 +328,12 @@ class Heap:
             with self._lock:
                 if self._entered != entered:  # another thread may have added them meanwhile
                     found = self.codes.get_many(texts)
+                # The distinct strings for which no number was found, in order.
                 missing = list(dict.fromkeys(compress(texts, map(is_, found, repeat(None)))))
                 codes = self._enter(missing)
             if len(missing) == len(texts):
                 return np.arange(codes.start, codes.stop, dtype=np.int64)
+            # Each missing string gets its new number, and each other string keeps the one found.
             found = list(map(dict(zip(missing, codes, strict=True)).get, texts, found))
         return np.array(found, dtype=np.int64)
 
@@ -352,7 +371,10 @@ class Heap:
         return numbers
 
     def add_rows(self, matrix: npt.NDArray[Any]) -> IntArray:
-        """Append each row of a matrix as a list of floats, and return their heap numbers."""
+        """Append each row of a matrix as a list of floats, and return their heap numbers.
+
+        A row is stored with 32-bit floats if that loses nothing, and otherwise with 64-bit floats.
+        """
         numbers = np.empty(len(matrix), np.int64)
         step = max(_PACKED_AT_ONCE // matrix.shape[1], 1)
         for start in range(0, len(matrix), step):
@@ -360,14 +382,14 @@ class Heap:
             with np.errstate(over="ignore", invalid="ignore"):
                 narrow = given.astype(np.float32, copy=False)
                 is_exact = narrow == given
-                own = numbers[start : start + step]
+                slice_numbers = numbers[start : start + step]
                 if is_exact.all():
-                    own[:] = self.add_alike(_packed_rows(narrow))
+                    slice_numbers[:] = self.add_alike(_packed_rows(narrow))
                     continue
                 fits = is_exact.all(axis=1)
                 wide = given[~fits].astype(np.float64, copy=False)
-            own[fits] = self.add_alike(_packed_rows(narrow[fits]))
-            own[~fits] = self.add_alike(_packed_rows(wide))
+            slice_numbers[fits] = self.add_alike(_packed_rows(narrow[fits]))
+            slice_numbers[~fits] = self.add_alike(_packed_rows(wide))
         return numbers
 
     def add_alike(self, values: ObjectArray) -> IntArray:
@@ -430,6 +452,7 @@ def _is_large(page: ValuePage) -> bool:
 
 
 def value_bytes(value: Any) -> int:
+    """Estimate the memory that a value takes in a heap as an object."""
     if type(value) is str:
         return _ENTRY_BYTES + len(value)
     if size := nested_bytes(value):
@@ -454,6 +477,7 @@ def _plain_bytes(values: list[Any]) -> int | None:
 
 
 def _packed(numbers: list[float]) -> array[float]:
+    """Convert floats to an array, of 32-bit floats if that loses nothing."""
     wide = array("d", numbers)
     with np.errstate(over="ignore"):
         narrow = np.frombuffer(wide).astype(np.float32)
@@ -463,6 +487,7 @@ def _packed(numbers: list[float]) -> array[float]:
 
 
 def _packed_rows(matrix: npt.NDArray[Any]) -> ObjectArray:
+    """Convert each row of a matrix to an ``array`` of the same type."""
     whole = array(matrix.dtype.char)
     width = matrix.shape[1]
     whole.frombytes(matrix.ravel().view(np.uint8).data)

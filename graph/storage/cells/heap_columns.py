@@ -2,6 +2,11 @@
 
 Each function returns None if its values are scattered or large, or have another form than it
 knows. The caller then decodes them one by one, which also reports any damage.
+
+A *heap* stores a column's strings and lists by number (``heap.py``). Its older values lie encoded
+in *pages*, and the newer ones are Python objects. ``heap.parts()[1]`` is the number of the first
+such object. The entry points are ``stored_texts`` and ``stored_lists``. They read through the cache
+in ``heap_segments.py``, which calls back ``_texts`` or ``_lists``.
 """
 
 from bisect import bisect_right
@@ -44,11 +49,14 @@ _NUMBERS = {INTS_TAG: "<i8", FLOATS_TAG: "<f8"}
 
 
 def _stored(heap: Heap, numbers: IntArray, kind: int) -> tuple[IntArray, IntArray, Bytes] | None:
-    """Return where each value starts and stops in some bytes, and those bytes."""
-    pages, first_object, _ = heap.parts()
+    """Copy the pages that hold the values ``numbers``, which must all be of ``kind``.
+
+    Returns the start and the stop of each value in the copied bytes, and those bytes.
+    """
+    pages, first_unpaged, _ = heap.parts()
     low = int(numbers.min())
     high = int(numbers.max()) + 1
-    if low < 1 or high > first_object or high - low > _COPIED_PER_DECODED * len(numbers):
+    if low < 1 or high > first_unpaged or high - low > _COPIED_PER_DECODED * len(numbers):
         return None
     first, last = (bisect_right(pages, n, key=attrgetter("first")) for n in (low, high - 1))
     pages = pages[first - 1 : last]
@@ -73,18 +81,21 @@ def stored_texts(heap: Heap, numbers: IntArray) -> Array | None:
     """Read the strings with the heap ``numbers`` into an array of Arrow."""
     if len(numbers) * arrow_texts.TEXT_BYTES_MAX <= 2 * arrow_texts.KERNEL_BYTES_MAX:
         return heap_column(heap, numbers, _TEXTS)
-    # So many rows could repeat a long string too often.
+    # With so many rows, repeats of a long string could make the array too large. Read each distinct
+    # string once, and let ``ArrowTexts`` decide whether to expand them.
     numbers, places = distinct_codes(numbers)
     texts = (array := heap_column(heap, numbers, _TEXTS)) and ArrowTexts.of_array(array, places)
     return texts and texts.array()
 
 
 def _texts(heap: Heap, numbers: IntArray) -> Array | None:
+    """Read strings, which are either all objects or all in pages, into an Arrow array."""
     if numbers.min() >= heap.parts()[1]:
         return from_strings(heap.values.take(numbers).tolist())
     if (found := _stored(heap, numbers, STRING_KIND)) is None:
         return None
     starts, stops, data = found
+    # ``stops - 1`` leaves out the zero byte that follows each string in a page.
     return from_spans(starts, stops - 1, data)
 
 
@@ -105,10 +116,12 @@ def stored_lists(heap: Heap, cells: IntArray) -> ListVector | None:
     table = FlatLists(np.diff(to_numpy(lists.offsets)), elements)
     if len(places) == len(cells):
         return ListVector(places, table)
+    # ``cumsum() - 1`` maps each row to its position among the rows that are not null.
     return ListVector(places.take(present.cumsum() - 1), table, present)
 
 
 def _lists(heap: Heap, numbers: IntArray) -> Array | None:
+    """Read lists, which are either all objects or all in pages, into an Arrow array."""
     is_stored = numbers.min() < heap.parts()[1]
     if (flat := (_paged_lists if is_stored else _object_lists)(heap, numbers)) is None:
         return None
@@ -116,6 +129,7 @@ def _lists(heap: Heap, numbers: IntArray) -> Array | None:
 
 
 def _object_lists(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | None:
+    """Return the sizes and the concatenated elements of lists that are Python objects."""
     lists = heap.values.take(numbers).tolist()
     if set(map(type, lists)) != {list}:
         return None
@@ -148,6 +162,7 @@ def _paged_lists(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | None
     if (stops - starts).min() < _HEAD_BYTES or tags.min() < LIST_TAG or tags.max() > FLOATS_TAG:
         return None
     sizes = at_any_byte(data, "<u4")[starts + 1].astype(np.int64)
+    # The tags of the lists that are not empty must agree, since they give the type of the elements.
     filled = tags[sizes > 0]
     if not len(filled) or (filled != filled[0]).any():
         return None
@@ -162,8 +177,11 @@ def _paged_lists(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | None
 def _numbers(
     starts: IntArray, stops: IntArray, sizes: IntArray, data: Bytes, tag: int
 ) -> Array | None:
+    """Read the 8-byte elements of lists of ``sizes``, which lie from ``starts`` to ``stops``."""
     if (stops - starts != 8 * sizes).any():
         return None
+    # Element ``i`` of the result lies at its list's start, plus 8 for each earlier one of that
+    # list.
     positions = (starts - 8 * (sizes.cumsum() - sizes)).repeat(sizes)
     positions += np.arange(0, 8 * len(positions), 8)
     return from_numbers(at_any_byte(data, _NUMBERS[tag])[positions])
@@ -175,20 +193,24 @@ def _strings(starts: IntArray, stops: IntArray, sizes: IntArray, data: Bytes) ->
     longest = int(sizes.max())
     if longest * _STRINGS_PER_STEP_MIN > total or (stops - starts < _HEAD_BYTES * sizes).any():
         return None
+    # Where each string begins and ends in ``data``. ``firsts`` has the index of each list's first
+    # string in these arrays, and ``cursors`` the position of the next string of each unfinished
+    # list.
     heads, ends = np.empty((2, total), np.int64)
     firsts = sizes.cumsum() - sizes
     lengths = at_any_byte(data, "<u4")
     rows = np.arange(len(sizes))
-    at = starts
+    cursors = starts
     for position in range(longest):
-        if not (goes_on := sizes.take(rows) > position).all():
-            rows = rows[goes_on]
-            at = at[goes_on]
-        if at.max() + _HEAD_BYTES > len(data) or (data.take(at) != STRING_TAG).any():
+        if not (has_more := sizes.take(rows) > position).all():
+            rows = rows[has_more]
+            cursors = cursors[has_more]
+        if cursors.max() + _HEAD_BYTES > len(data) or (data.take(cursors) != STRING_TAG).any():
             return None
         places = firsts.take(rows) + position
-        heads[places] = at
-        ends[places] = at = at + _HEAD_BYTES + lengths[at + 1]
+        heads[places] = cursors
+        ends[places] = cursors = cursors + _HEAD_BYTES + lengths[cursors + 1]
+    # The last string of each list must end exactly where the list does.
     if (ends[(firsts + sizes - 1)[sizes > 0]] != stops[sizes > 0]).any():
         return None
     return from_spans(heads + _HEAD_BYTES, ends, data)

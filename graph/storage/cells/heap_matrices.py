@@ -3,6 +3,10 @@
 Normally the first read of a page verifies the hash of all its bytes. A vector search needs one list
 from each of many pages. So it supplies a checksum for each list, and only those lists are read and
 verified. After any mismatch, the whole page is verified as usual.
+
+A *heap* stores a column's lists by number (``heap.py``): older ones in *pages* of bytes, and newer
+ones as objects. A *packed* list, such as an embedding, is stored as raw floats. Its *type code* is
+that of Python's ``array``: "f" for 32 bits and "d" for 64.
 """
 
 from array import array
@@ -58,6 +62,7 @@ def undecoded_lists(heap: Heap, cells: IntArray) -> ListVector | None:
     present = cells != 0
     if len(cells) < _UNDECODED_ROWS_MIN or not present.any():
         return None
+    # Null rows borrow the number of the first list. ``present`` masks them again below.
     numbers, places = distinct_codes(np.where(present, cells, cells[present.argmax()]))
     if (sizes := _sizes(heap, numbers)) is None:
         return None
@@ -72,6 +77,7 @@ def _sizes(heap: Heap, numbers: IntArray) -> IntArray | None:
     for page, rows in _by_page(pages, numbers[:stored_count]):
         if (found := page.float_rows()) is None:
             return None
+        # ``float_rows`` gives (type code, byte matrix). The length is the row's bytes per float.
         sizes[rows] = found[1].shape[1] // np.dtype(found[0]).itemsize
     newest = objects[numbers[stored_count:] - first_object].tolist()
     if not set(map(type, newest)) <= {array}:
@@ -105,10 +111,11 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
         return None
     if checksums is not None:
         return _scattered_rows(heap, numbers, checksums)
+    # Pages are read in ascending order. ``order`` puts each row back where it was asked for.
     order = None if (numbers[1:] >= numbers[:-1]).all() else numbers.argsort(kind="stable")
     ascending = np.ascontiguousarray(numbers) if order is None else numbers[order]
     matrix = None
-    form = ""
+    first_typecode = ""
     start = 0
     for piece in _pieces(heap, ascending):
         if piece is None:
@@ -116,8 +123,8 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
         typecode, rows, places = piece
         if matrix is None:
             matrix = np.empty((len(numbers), rows.shape[1]), np.uint8)
-            form = typecode
-        if (form, matrix.shape[1]) != (typecode, rows.shape[1]):
+            first_typecode = typecode
+        if (first_typecode, matrix.shape[1]) != (typecode, rows.shape[1]):
             return None
         stop = start + len(places)
         if order is None:
@@ -125,7 +132,7 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
         else:
             matrix[order[start:stop]] = rows.take(places, axis=0)
         start = stop
-    return None if matrix is None else matrix.view(form)
+    return None if matrix is None else matrix.view(first_typecode)
 
 
 def _scattered_rows(heap: Heap, numbers: IntArray, checksums: IntArray) -> Array | None:

@@ -4,6 +4,10 @@ A *segment* is a range of ``_SEGMENT_VALUES`` consecutive heap numbers. Its colu
 Arrow or a ``TemporalVector``, of which a scan then needs only a slice. The value of a number never
 changes, and an erasure makes a new heap, so the cache needs no invalidation. It shares the limit of
 ``stored_values.DECODED``.
+
+A *heap* stores a column's strings and objects by number (``heap.py``), the older ones encoded in
+pages. Heap numbers start at 1, so the segments start at 1, ``_SEGMENT_VALUES + 1``, and so on. A
+``Form`` says how to decode values into one kind of column: strings, lists or temporal values.
 """
 
 from collections import Counter
@@ -24,16 +28,19 @@ _SEGMENT_VALUES = 32_768  # randomized: 2..64
 _CACHED_PER_READ = 16  # randomized: 1_000..1
 # One read adds at most this many segments to the cache, so that it takes only milliseconds.
 _CACHED_AT_ONCE = 8  # randomized: 1..4
-# Numbers in no order are taken from their cached range, if it has at most so many for each.
+# Unsorted numbers are taken from a cached column of their whole range, if that range has at most
+# this many values for each number that is read.
 _SPANNED_PER_READ = 4  # randomized: 0..8
 # A segment for which there was no room is tried again after this many scans.
 _SCANS_PER_ATTEMPT = 8
 
 
 class Form(NamedTuple):
-    """The interface of a cached column: ``take``, ``nbytes``, and ``part`` for a range of rows.
+    """The functions that build, concatenate and slice one kind of column.
 
-    ``read`` gets numbers of which all or none are stored in pages. Both functions may return None.
+    ``read`` decodes heap values, of which all or none are stored in pages. ``join`` concatenates
+    columns. Both return None if the values do not fit this kind of column. ``part`` returns a range
+    of rows. The columns themselves must have ``take`` and ``nbytes``.
     """
 
     read: Callable[[Heap, IntArray], Any]
@@ -50,7 +57,8 @@ class _Segments:
         self.forget()
 
     def forget(self) -> None:
-        # Each column has the number of its values, and is None if those do not have the form.
+        # Maps (form, first heap number) to (count of values, column). The column is None if the
+        # values do not fit the form. ``reads`` counts the values read while not cached.
         self.columns: dict[tuple[Form, int], tuple[int, Any]] = {}
         self.reads: Counter[tuple[Form, int]] = Counter()
         self.cached_bytes = 0
@@ -72,6 +80,7 @@ _CACHES: WeakKeyDictionary[StoredValues, _Segments] = WeakKeyDictionary()
 
 def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
     """Read the values with ``numbers``, none of which is null; None unless all have the form."""
+    # ``stored`` is the first heap number that is not in a page. Only values in pages are cached.
     stored = heap.parts()[1]
     values = heap.values
     if not isinstance(values, StoredValues) or numbers.min() >= stored:
@@ -79,6 +88,7 @@ def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
     cache = _CACHES.get(values) or _CACHES.setdefault(values, _Segments())
     low = int(numbers.min())
     high = int(numbers.max()) + 1
+    # Shortcut for unsorted numbers in a short, fully cached range: read the range and index it.
     if high - low <= _SPANNED_PER_READ * len(numbers) and (numbers[1:] < numbers[:-1]).any():
         firsts = range(low - (low - 1) % _SEGMENT_VALUES, high, _SEGMENT_VALUES)
         if all(cache.columns.get((form, first), (0, None))[1] is not None for first in firsts):
@@ -86,27 +96,34 @@ def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
             if spanned is not None:
                 return spanned.take(numbers - low)
     groups, order = _by_segment(numbers, stored)
+    # Count the reads of each segment that is not fully cached, and cache it if they are enough.
     added = 0
-    for first, some in groups:
+    for first, segment_numbers in groups:
         stop = min(first + _SEGMENT_VALUES, stored)
         if first < stored and cache.columns.get((form, first), (0,))[0] < stop - first:
-            cache.reads[form, first] += len(some)
+            cache.reads[form, first] += len(segment_numbers)
             is_due = cache.reads[form, first] * _CACHED_PER_READ >= stop - first
             if is_due and added < _CACHED_AT_ONCE:
                 cache.add(heap, form, first, stop)
                 added += 1
+    # Read each group, from the cache if possible.
     parts = []
     size = 0
-    for first, some in groups:
+    for first, segment_numbers in groups:
         count, column = cache.columns.get((form, first), (0, None))
-        is_cached = column is not None and some.max() < first + count
-        part = _selected(form, column, some - first) if is_cached else form.read(heap, some)
+        is_cached = column is not None and segment_numbers.max() < first + count
+        part = (
+            _selected(form, column, segment_numbers - first)
+            if is_cached
+            else form.read(heap, segment_numbers)
+        )
         if part is None or (size := size + part.nbytes) > arrow_texts.KERNEL_BYTES_MAX:
             return None
         parts.append(part)
     whole = parts[0] if len(parts) == 1 else form.join(parts)
     if whole is None or order is None:
         return whole
+    # Undo the grouping, so that the rows are in the order of ``numbers``.
     places = np.empty_like(order)
     places[order] = np.arange(len(order))
     return whole.take(places)
@@ -135,6 +152,7 @@ def _by_segment(
 
 
 def _selected(form: Form, column: Any, rows: IntArray) -> Any:
+    """Return the ``rows`` of a cached column, as a slice if they are consecutive."""
     start = rows.item(0)
     stop = start + len(rows)
     is_range = rows.item(-1) == stop - 1 and (rows[1:] > rows[:-1]).all()

@@ -5,6 +5,10 @@ character's bytes occur within those of others. So a page of a heap is searched 
 bytes. ``toLower`` and ``toUpper`` change bytes only in ASCII. Strings with other characters are
 then converted by a kernel, or decoded, since their case may depend on their neighbours and change
 their length.
+
+A *heap* stores each string of a column once, under a number that is also called its *code*
+(``heap.py``). Code 0 is null. For ``WHERE n.name CONTAINS 'an'``, a ``TextSearch`` keeps one
+*outcome* for each code: unknown, false or true. A *kernel* is a vectorized function of Arrow.
 """
 
 from collections.abc import Callable
@@ -120,6 +124,8 @@ class TextSearch:
             more = np.zeros(count + count // 8 - len(self._outcomes), dtype=np.uint8)
             self._outcomes = np.concatenate((self._outcomes, more))
         outcomes = self._outcomes.take(codes)
+        # ``_UNKNOWN`` is 0. Decide unknown codes by searching whole pages, and the rest by
+        # decoding.
         if not outcomes.all():
             self._search_pages(codes[outcomes == _UNKNOWN], check)
             outcomes = self._outcomes.take(codes)
@@ -130,6 +136,7 @@ class TextSearch:
         return found
 
     def _search_pages(self, codes: IntArray, check: Callable[[], None]) -> None:
+        """Count the undecided ``codes`` by page, and search each page that now has enough."""
         if not 0 < len(self._text) <= _TEXT_CHARS_MAX:
             return
         if (pages := self.dictionary.heap.pages) is not self._pages:
@@ -149,12 +156,18 @@ class TextSearch:
                 self._search(page, self._outcomes[page.first : page.first + page.count])
 
     def _search(self, page: ValuePage, outcomes: Bytes) -> None:
+        """Test all strings of a page as bytes, and write the results into ``outcomes``.
+
+        If the case must be changed, strings with characters beyond ASCII stay unknown.
+        """
         offsets, data = page.value_bytes()
         case = self.dictionary.case
         undecided = None
         if case is not None:
             if data.max() > _ASCII_MAX:
                 undecided = np.maximum.reduceat(data, offsets[:-1]) > _ASCII_MAX
+            # Flip the case bit of the letters to convert. Lower bytes wrap around, and fail the
+            # test.
             is_letter = data - np.uint8(_FIRST_LETTERS[case]) < _LETTERS
             data = data ^ is_letter.view(np.uint8) * np.uint8(_CASE_BIT)
         wanted = self._text.encode("utf-8", "surrogatepass")
@@ -164,6 +177,10 @@ class TextSearch:
             outcomes[undecided] = _UNKNOWN
 
     def _test_decoded(self, codes: IntArray) -> None:
+        """Decode and test the strings ``codes``, and record their outcomes.
+
+        Adding a Boolean result to ``_FALSE`` gives ``_FALSE`` or ``_TRUE``.
+        """
         if len(codes) >= KERNEL_ROWS_MIN and (found := self._by_kernel(codes)) is not None:
             self._outcomes[codes] = found + np.uint8(_FALSE)
             return
@@ -191,6 +208,7 @@ def _passing(operator: str, offsets: IntArray, data: Bytes, wanted: bytes) -> In
     if operator == "CONTAINS":
         positions = _occurrences(data, wanted)
         places = offsets.searchsorted(positions, "right") - 1
+        # Discard the occurrences that reach beyond the end of their string.
         passing: IntArray = places[positions + len(wanted) <= ends[places]]
         return passing
     sizes = ends - starts

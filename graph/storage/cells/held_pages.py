@@ -3,6 +3,10 @@
 A column that is written in bulk has the bytes of its values already. They become pages at once, in
 the form of ``stored_values.py``. So no object is made for a value, all readers of stored pages
 serve them, and a checkpoint only copies them.
+
+A *heap* is the append-only store of a column's strings and objects (``heap.py``). A *page* has the
+bytes of up to 4,096 consecutive values, and the *kind* of each says how it is encoded. A *held*
+page is one whose block is still in memory, and not yet in a file.
 """
 
 from bisect import bisect_right
@@ -56,7 +60,7 @@ class PageValues(Struct, frozen=True):
         return PageValues(self.kinds[start:stop], self.strings.slice(start, stop))
 
     def page(self, start: int = 0) -> tuple[bytes, int]:
-        """Like ``encode_page``, for the values from ``start`` on."""
+        """Encode one page of the values from ``start`` on. Returns it and their count."""
         offsets = self.strings.offsets[start : start + stored_values.PAGE_VALUES_MAX + 1]
         fitting = int(offsets.searchsorted(offsets[0] + stored_values.PAGE_BYTES, "right"))
         some = self.slice(start, start + min(fitting, len(offsets) - 1))
@@ -73,6 +77,7 @@ class PageValues(Struct, frozen=True):
 
 
 def held_page(data: bytes, first: int, count: int) -> ValuePage:
+    """Wrap the bytes of a page in memory, whose ``count`` values start at the number ``first``."""
     return ValuePage(held_block(data), first, count, len(data))
 
 

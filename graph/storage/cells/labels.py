@@ -3,6 +3,12 @@
 This is a ``CellTable`` (``tables.py``) in which a node that has a label has the cell ``True``. A
 frequent label is a bitmap over node ids, and rare labels share sparse rows. The views here give
 both forms the interface of a bitmap.
+
+A label is given by its number in the catalog, and is called ``name`` in the table's methods. It is
+*dense* in a chunk of 4,096 ids if it has a bitmap there, and *sparse* otherwise. ``labels[label]``
+returns the plain ``Bitmap`` where possible. ``SparseMembers`` adds the sparse cells to it, and
+``PackedMembers`` translates ids to *slots*, their storage positions after compaction. All three
+have ``mask``, ``scan`` and ``spread``, as documented in ``bitmaps.py``.
 """
 
 from collections.abc import Iterator, Sequence
@@ -57,6 +63,7 @@ class Labels(CellTable[Bitmap]):
     def add(self, label: int, ids: IntArray, parts: list[ChunkRows] | None = None) -> int:
         """Give distinct nodes a label, and return how many did not have it."""
         chunks = self.arrays.get(label, _NO_MEMBERS).chunks
+        # Shortcut: all nodes lie in one chunk, in which the label is dense already.
         if parts is not None and len(parts) == 1 and parts[0].chunk in chunks:
             return self.own_array(label).add(parts)
         return len(ids) - self.write(label, ids, Vector.constant(True, len(ids)), parts)
@@ -76,22 +83,29 @@ class Labels(CellTable[Bitmap]):
         """Dictionary-encode the label sets of the nodes ``ids``.
 
         Returns an index for each node, and the list of distinct label sets that it refers to.
+
+        For the nodes ``(:A), (:A:B), (:A)``, the result is ``[0, 1, 0]`` and
+        ``[("A",), ("A", "B")]``.
         """
         slots = self.packing.slots(ids)
+        # The fast way below needs one short list of bitmaps for all nodes, and no sparse cells.
         (dense, _), *others = self._dense_groups(slots)
         if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(slots), None):
             return self._sets_of_cells(ids, texts)
         if not len(ids):
             return ids, []
         masks = [self.arrays[label].mask(slots) for label in dense]
+        # Only the labels that some nodes have and others lack can tell the sets apart.
         masks = [mask for mask in masks if 0 < np.count_nonzero(mask) < len(ids)]
         bits: IntArray = np.zeros(len(ids), dtype=np.int64)
         if not masks:
             return bits, [self.of_one(ids.item(0), texts)]
+        # Give each node an integer with one bit for each label. Adding it to itself shifts it.
         for mask in masks:
             bits += bits
             bits += mask
         found, numbers = numbered(bits)
+        # Read the label names of one example node for each distinct integer.
         examples = np.empty_like(found)
         examples[numbers] = ids
         return numbers, [self.of_one(node, texts) for node in examples.tolist()]
@@ -107,17 +121,19 @@ class Labels(CellTable[Bitmap]):
         labels = labels[np.argsort(rows << 32 | labels)]
         counts = np.bincount(rows, minlength=len(ids))
         starts = counts.cumsum() - counts
+        # ``codes`` numbers the distinct prefixes of the nodes' sorted labels; 0 is the empty one.
+        # ``unfinished`` has the nodes that have a label at ``position``.
         codes = np.zeros(len(ids), dtype=np.int64)
-        longer = counts.nonzero()[0]
+        unfinished = counts.nonzero()[0]
         position = 0
-        unused = 1
-        while len(longer):
-            pairs = codes[longer] << 32 | labels[starts[longer] + position]
-            known, numbers = np.unique(pairs, return_inverse=True)
-            codes[longer] = numbers + unused
+        next_code = 1
+        while len(unfinished):
+            pairs = codes[unfinished] << 32 | labels[starts[unfinished] + position]
+            distinct_pairs, numbers = np.unique(pairs, return_inverse=True)
+            codes[unfinished] = numbers + next_code
             position = position + 1
-            unused = unused + len(known)
-            longer = longer[counts[longer] > position]
+            next_code = next_code + len(distinct_pairs)
+            unfinished = unfinished[counts[unfinished] > position]
         _, first, numbers = np.unique(codes, return_index=True, return_inverse=True)
         listed = tuple(texts_of(labels[spans(starts[first], counts[first])], texts))
         return numbers, [listed[a:b] for a, b in pairwise([0, *counts[first].cumsum().tolist()])]
@@ -188,6 +204,8 @@ class SparseMembers:
     def spread(self, limit: int) -> IntArray:
         listed = self._sparse.listed(self._label).ids
         dense = self._bitmap.spread(limit)
+        # Sample the sparse members at the same rate as the dense ones.
         step = self._bitmap.count // len(dense) if len(dense) else 1
         ids = np.sort(np.concatenate([listed[::step], dense]))
+        # Thin the sample to at most ``limit``. ``-(-a // b)`` is ``a / b`` rounded up.
         return ids[:: -(-len(ids) // limit)]

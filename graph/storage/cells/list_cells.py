@@ -2,6 +2,11 @@
 
 That works for lists whose elements are all integers, floats, Booleans, short strings, or values of
 one temporal type. Each function returns None for other lists, which are then handled one by one.
+
+An encoded list is a *head* (a tag byte and a 4-byte count) followed by its elements, and a null is
+one zero byte. Lists of integers or floats have tags of their own, and 8 bytes for each element. In
+other lists each element has its own tag, and a string has a head with its length in bytes.
+``list_bytes`` encodes a column, and ``decoded_lists`` decodes one.
 """
 
 import struct
@@ -66,7 +71,10 @@ def list_bytes(vector: Vector) -> ByteStrings | None:
 
 
 def _flat(vector: Vector) -> tuple[IntArray, Vector] | None:
-    """Return the sizes of the lists that are not null, and their elements, of which none is."""
+    """Return the sizes and the concatenated elements of the lists that are not null.
+
+    Returns None if the lists are few, too long, contain a null, or are stored as packed floats.
+    """
     if type(vector) is not ListVector or type(vector.table) is not FlatLists:
         return None
     if len(vector) < KERNEL_ROWS_MIN or not 0 < vector.sizes.sum() <= _ELEMENTS_MAX:
@@ -80,6 +88,7 @@ def _flat(vector: Vector) -> tuple[IntArray, Vector] | None:
 
 
 def _element_bytes(elements: Vector) -> ByteStrings | None:
+    """Encode each element; None if their type has no bulk encoding."""
     if elements.kind in _NUMBER_TAGS:
         numbers = elements.data.astype(_NUMBERS[_NUMBER_TAGS[elements.kind]][1])
         return ByteStrings.of_rows(numbers[:, None].view(np.uint8))
@@ -96,6 +105,7 @@ def _element_bytes(elements: Vector) -> ByteStrings | None:
 
 
 def _heads(tags: IntArray | int, counts: IntArray) -> Bytes:
+    """Return a byte matrix with one head (tag and count) in each row."""
     heads = np.empty(len(counts), _HEAD)
     heads["tag"] = tags
     heads["count"] = counts
@@ -109,6 +119,7 @@ def decoded_lists(data: bytes, start: int, rows: int) -> tuple[ListVector, int] 
     """
     if rows < KERNEL_ROWS_MIN or (first := _first_filled(data, start, rows)) is None:
         return None
+    # Guess the type of all elements from the first one, and locate the rows under that guess.
     tag = data[first]
     width = 8 if tag in _NUMBERS else _element_width(data, first + _HEAD_BYTES)
     if width is None or (found := _positions(data, start, rows, tag, width)) is None:
@@ -119,12 +130,14 @@ def decoded_lists(data: bytes, start: int, rows: int) -> tuple[ListVector, int] 
     present = raw.take(places) != 0
     sizes = np.zeros(rows, np.int64)
     sizes[present] = _counts(raw, places[present])
+    # Long lists of floats, such as embeddings, are not handled here.
     if tag == FLOATS_TAG and int(sizes.max()) in MATRIX_WIDTHS:
         return None
     heads = np.fromiter(strings, np.int64, len(strings)) - start
     lengths = _counts(raw, heads)
     if (raw.take(heads) != STRING_TAG).any() or lengths.max(initial=0) > TEXT_BYTES_MAX:
         return None
+    # Without the nulls and the heads, only the bytes of the elements remain.
     body = _without(raw, places[~present], np.append(places[present], heads))
     if tag in _NUMBERS:
         kind, dtype = _NUMBERS[tag]
@@ -184,6 +197,7 @@ def _positions(
             position += _HEAD_BYTES + width * count
             while count and not width:
                 strings.append(position)
+                # Two bytes of the length suffice for a short string. The caller checks the rest.
                 position += _HEAD_BYTES + data[position + 1] + 256 * data[position + 2]
                 count -= 1
     except IndexError, struct.error:  # the guess of the elements' type may have been wrong
@@ -201,10 +215,12 @@ def _without(raw: Bytes, nulls: IntArray, heads: IntArray) -> Bytes:
 
 
 def _counts(raw: Bytes, heads: IntArray) -> IntArray:
+    """Read the count in each of the heads that begin at the positions ``heads``."""
     return at_any_byte(raw, "<u4")[heads + 1].astype(np.int64)
 
 
 def _of_width(rows: Bytes) -> Vector | None:
+    """Decode one element from each row: a Boolean if it is one byte, else a temporal value."""
     if rows.shape[1] > 1:
         return decoded_rows(rows)
     tags = rows[:, 0]

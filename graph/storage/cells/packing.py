@@ -8,6 +8,10 @@ position of an id in that list is its offset in the chunk. So slots have the sam
 A root has one packing for its nodes and one for its relationships. All bitmaps, columns and
 adjacency groups of those entities use the same slots. Values are never translated: the cells of the
 relationship table, adjacency entries and indexes hold ids.
+
+For example, a chunk has 4,096 slots. If only the ids 4,100, 9,000 and 13,000 survive in the chunks
+1 to 3, their pack has ``first`` 1 and ``last`` 3, and their slots are 4,096, 4,097 and 4,098. The
+id 5,000 then has ``NO_SLOT``. The id 20,000 lies outside the pack, and is its own slot.
 """
 
 from bisect import bisect_left, bisect_right
@@ -60,6 +64,7 @@ class Pack:
         return pack
 
     def _load(self) -> tuple[IntArray, memoryview]:
+        """Read and check the block. Returns the ids as an array, and as a view for ``bisect``."""
         assert self.block is not None and self._extent is not None
         data = self._extent.read()
         if len(data) != 8 * self.size:
@@ -77,6 +82,7 @@ class Pack:
         return (self._loaded or self._load())[0]
 
     def slot(self, id: int) -> int:
+        """Return the slot of an id in this pack's range, or ``NO_SLOT`` if it is not listed."""
         ids = (self._loaded or self._load())[1]
         offset = bisect_left(ids, id)
         is_listed = offset < self.size and ids[offset] == id
@@ -140,15 +146,18 @@ class Packing:
         self._bound_array = np.array(self._bounds, dtype=np.int64)
         self.stop = self._bounds[-1] if self._bounds else 0
         self.size = sum([pack.size for pack in self._ordered])
+        # The cost of the searches so far, in id lookups. It decides when ``_hashed`` is built.
         self._debt = 0
         # The last id translated and its slot, in one tuple so that threads see both change
         # together.
         self._last = NO_SLOT, NO_SLOT
+        # The hash table: the position of each packed id, and the slot at each position.
         self._hashed: tuple[Numbering, IntArray] | None = None
 
     def covering(self, id: int) -> Pack | None:
         """Return the pack whose id range contains ``id``, or None."""
         place = bisect_right(self._bounds, id)
+        # The odd index ``2 * n + 1`` lies between the start and the stop of pack ``n``.
         return self._ordered[place >> 1] if place & 1 else None
 
     def slot(self, id: int) -> int:
@@ -170,19 +179,23 @@ class Packing:
             return np.array([self.slot(id) for id in ids.tolist()], dtype=np.int64)
         low = bisect_right(self._bounds, int(ids.min()))
         high = low if low == len(self._bounds) else bisect_right(self._bounds, int(ids.max()))
+        # All ids lie in one gap between packs, where slots equal ids.
         if low == high and not low & 1:
             return ids
         if (hashed := self._hashed) is None:
             return self._search(ids)
         positions = hashed[0][ids]
         slots = hashed[1].take(positions)
+        # An id that no pack lists has no slot if it lies in a pack's range (an odd index).
+        # Otherwise it is its own slot.
         if len(rows := (positions < 0).nonzero()[0]):
-            others = ids.take(rows)
-            others[self._bound_array.searchsorted(others, "right") & 1 != 0] = NO_SLOT
-            slots[rows] = others
+            unlisted = ids.take(rows)
+            unlisted[self._bound_array.searchsorted(unlisted, "right") & 1 != 0] = NO_SLOT
+            slots[rows] = unlisted
         return slots
 
     def _search(self, ids: IntArray) -> IntArray:
+        """Translate ``ids`` pack by pack, and build the hash table once that would be cheaper."""
         slots = ids.astype(np.int64)
         for pack, rows in self.by_pack(ids):
             slots[rows] = pack.slots(ids.take(rows))
@@ -195,6 +208,7 @@ class Packing:
 
     def by_pack(self, ids: IntArray) -> Iterator[tuple[Pack, IntArray]]:
         """Yield each pack that covers some of ``ids``, with the positions of those in ``ids``."""
+        # Keep the rows with an odd index in the bounds, sort them by it, and cut where it changes.
         places = self._bound_array.searchsorted(ids, "right")
         rows = (places & 1).nonzero()[0]
         rows = rows.take(places.take(rows).argsort(kind="stable"))
@@ -213,12 +227,15 @@ class Packing:
         COPIES.add(self, numbering.size_bytes + 2 * ids.nbytes)
 
     def drop(self) -> None:
+        """Free the hash table. The cache ``COPIES`` calls this when it needs room."""
         self._hashed = None
 
     def ids(self, slots: IntArray) -> IntArray:
         """Translate ascending ``slots`` to ids. Each slot must belong to an id."""
         if not len(slots) or slots.item(0) >= self.stop:
             return slots
+        # The packs from ``first`` to before ``stop`` overlap the slots. ``cuts`` has, for each of
+        # them, the start and the end of its part of ``slots``.
         low, high = (bisect_right(self._bounds, slots.item(end)) for end in (0, -1))
         first = low >> 1
         stop = high + 1 >> 1

@@ -7,6 +7,11 @@ a few calls for each window, and NumPy checks every position against the window'
 
 A position is a table entry plus the low bits of an id, so it always lies within that id's chunk. No
 position depends on data read from a block. An id without a chunk maps to a window of zeros.
+
+A *chunk* has the cells of 4,096 ids, in one array for each *field* of a cell. Its *patch* lists the
+cells that override those arrays. ``CellPages.gather`` reads the arrays through the windows, and
+then overwrites the rows that are patched. Ids that are patched after the table was built are only
+*marked*, and the caller (``chunked.py``) reads those from their chunks.
 """
 
 from collections.abc import Mapping, Sequence
@@ -61,18 +66,19 @@ def _window_over(buffer: Any, chunks: dict[int, Sequence[Array]]) -> _Window:
     starts -= low
     last = int(starts.max())
     window = []
-    for one in next(iter(chunks.values())):
-        high = low + last + one.nbytes
+    for field_array in next(iter(chunks.values())):
+        high = low + last + field_array.nbytes
         assert 0 <= low < high <= len(whole), "the arrays lie in the buffer"
-        assert not (starts % one.itemsize).any(), "blocks are aligned"
-        positions = dict(zip(chunks, (starts // one.itemsize).tolist(), strict=True))
-        window.append((whole[low:high].view(one.dtype), positions))
-        low += one.nbytes
+        assert not (starts % field_array.itemsize).any(), "blocks are aligned"
+        positions = dict(zip(chunks, (starts // field_array.itemsize).tolist(), strict=True))
+        window.append((whole[low:high].view(field_array.dtype), positions))
+        low += field_array.nbytes
     return window
 
 
 def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
     """Build windows that cover all ``chunks``. The window with the most chunks comes first."""
+    # Group the chunks by their buffer and by their item size, which is smaller in narrow blocks.
     groups: dict[tuple[int, int], dict[int, Sequence[Array]]] = {}
     for number, (_, arrays) in chunks.items():
         groups.setdefault((id(_buffer_of(arrays[0])), arrays[0].itemsize), {})[number] = arrays
@@ -80,6 +86,8 @@ def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
     for group in groups.values():
         fields = list(zip(*group.values(), strict=True))
         size_bytes = len(group) * sum([field[0].nbytes for field in fields])
+        # Stored chunks share a view of their buffer. Chunks in memory are copied into one window if
+        # they are many, and otherwise each is a window of its own.
         if (buffer := _buffer_of(fields[0][0])) is not None:
             windows.append(_window_over(buffer, group))
         elif len(group) > _LOOSE_CHUNKS_MAX and SPARE_MEMORY.has_room(size_bytes):
@@ -126,7 +134,9 @@ class CellPages:
         windows.append([(_zeros(np.dtype(dtype), 1 << bits), {}) for dtype in dtypes])
         self._index = ChunkIndex(sorted(chunks), PAGES_SPARSENESS_MAX)
         length = self._index.count + 2
+        # The window of each chunk, by its row in ``_index``. The default is the window of zeros.
         self._window_of = np.full(length, len(windows) - 1, np.min_scalar_type(len(windows)))
+        # For each field: its array in each window, and each chunk's start in its window.
         self._fields: list[tuple[list[Array], IntArray]] = []
         for field in zip(*windows, strict=True):
             table = np.zeros(length, dtype=np.int64)
@@ -158,6 +168,7 @@ class CellPages:
         offsets = ids & ((1 << self._bits) - 1)
         windows = self._window_of.take(numbers, mode="clip")
         others = (windows != 0).nonzero()[0]  # the rows that the first window does not have
+        # Sort those rows by window. ``spans`` gets (window, slice of ``others``) for each one.
         spans = []
         if len(others):
             windows = windows.take(others)
@@ -170,6 +181,8 @@ class CellPages:
         for arrays, table in self._fields[fields]:
             positions = table.take(numbers, mode="clip")
             positions += offsets
+            # All rows are first read from the first window. Rows of other windows read position 0
+            # there, and are overwritten below.
             if spans:
                 elsewhere = positions.take(others)
                 positions[others] = 0

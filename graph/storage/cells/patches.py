@@ -6,6 +6,10 @@ patch never changes, so roots and threads share it freely.
 
 The offsets are repeated as the characters of a string. ``str.find`` locates one faster than a
 bisection does, and needs no object for each cell as a dictionary would.
+
+For example, after ``SET n.age = 30`` for the node at offset 7, the chunk of the column ``age``
+keeps its shared arrays, and has a patch with the one row ``(7, INTEGER, 30)``. The ``offsets`` of
+that patch are the string ``chr(7)``.
 """
 
 from bisect import bisect_left
@@ -69,12 +73,14 @@ class Patch:
 
     @staticmethod
     def of_one(format: RowFormat, offset: int, cells: Cells) -> Patch:
+        """Make a patch with a single row."""
         return Patch(format, chr(offset), format.pack(offset, *cells))
 
     @staticmethod
     def of_rows(format: RowFormat, rows: bytes) -> Patch:
         """Wrap encoded rows whose offsets are ascending and lie within a chunk."""
         offsets = np.frombuffer(rows, format.dtype)["offset"]
+        # Decoding 16-bit offsets as UTF-16 gives ``chr(offset)`` for each of them.
         return Patch(format, offsets.tobytes().decode("utf-16-le"), rows)
 
     @property
@@ -93,6 +99,7 @@ class Patch:
         return self.format.unpack_cells(self.rows, start)
 
     def has_any(self, offsets: list[int]) -> bool:
+        """Whether the patch overrides the cell at any of ``offsets``."""
         return any(map(self.offsets.__contains__, map(chr, offsets)))
 
     def with_cells(self, offset: int, cells: Cells) -> Patch:
@@ -100,6 +107,8 @@ class Patch:
         format = self.format
         offsets = self.offsets
         character = chr(offset)
+        # The new row goes between the old rows before ``row`` and those from ``after`` on. So it
+        # replaces the row with the same offset, or is inserted if there is none.
         row = offsets.find(character)
         after = row + 1
         if row < 0:
@@ -133,15 +142,19 @@ class Patch:
             array[offsets] = table[field]
 
     def correct(self, offsets: IntArray, cells: Arrays, fields: slice) -> None:
-        """Correct ``cells``, which are the ``fields`` of a chunk's arrays at ``offsets``."""
+        """Overwrite the patched rows of ``cells`` in place.
+
+        The caller has read ``cells`` from the ``fields`` of a chunk's unpatched arrays, at
+        ``offsets``.
+        """
         table = self.table
-        own = table["offset"].astype(np.intp)
-        places = own.searchsorted(offsets)
-        rows = (own.take(places, mode="clip") == offsets).nonzero()[0]
+        patched_offsets = table["offset"].astype(np.intp)
+        places = patched_offsets.searchsorted(offsets)
+        rows = (patched_offsets.take(places, mode="clip") == offsets).nonzero()[0]
         if len(rows):
-            found = table.take(places.take(rows))
+            patch_rows = table.take(places.take(rows))
             for array, field in zip(cells, self.format.fields[fields], strict=True):
-                array[rows] = found[field]
+                array[rows] = patch_rows[field]
 
 
 def differing_offsets(first: Patch | None, second: Patch | None) -> IntArray:

@@ -3,6 +3,14 @@
 This is a ``CellTable`` (``tables.py``) that maps an entity and a property key to a value. A
 frequent key has a column of its own, and rare keys share sparse rows. The views here give both
 forms the interface of a column.
+
+A key is given by its number in the catalog. It is *dense* in a chunk of 4,096 ids if it has a
+column there, and *sparse* otherwise. ``properties[key]`` returns the plain ``Column`` where
+possible. ``SparseColumn`` adds the sparse cells to it, and ``PackedColumn`` translates ids to
+*slots*, their storage positions after compaction. Their methods are documented in ``columns.py``.
+
+``owner`` is the id of an entity. ``tags >= STRING`` selects the cells whose values lie in a *heap*,
+the store of strings and objects.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -80,7 +88,11 @@ class Properties(CellTable[Column]):
         return [*self.arrays.values(), self.sparse]
 
     def trimmed(self, ids: IntArray, end: int | None) -> tuple[IntArray, int | None]:
-        """Shorten a page of a scan if its stored values would take much memory when decoded."""
+        """Shorten a page of a scan if its stored values would take much memory when decoded.
+
+        ``end`` is the id at which the next page starts, or None. Returns the new ``ids`` and
+        ``end``.
+        """
         large = [column for column in self._columns_of(ids) if column.heap.has_large]
         if len(ids) < 2 or not (large or self.sparse.heap.has_large):
             return ids, end
@@ -146,6 +158,8 @@ class Properties(CellTable[Column]):
         """Return the property map of each of ``ids``. ``texts`` maps key numbers to names."""
         ids = self.packing.slots(ids)
         decode = self.sparse.decode
+        # Collect (rows, keys, values) of the sparse cells and of each column. Sorting them by row
+        # and key then gives each entity's properties in catalog order.
         parts = [
             (rows, keys, decode(tags, cells)) for rows, keys, tags, cells in self.sparse.rows(ids)
         ]
@@ -178,6 +192,7 @@ class Properties(CellTable[Column]):
                 yield texts[key], column.stored(slots)
 
     def _of_columns(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
+        """Do the work of ``of_many`` for slots that have no sparse cells."""
         result: list[dict[str, Any]] = [{} for _ in range(len(ids))]
         for keys, rows in self._dense_groups(ids):
             some = ids
@@ -252,20 +267,22 @@ class SparseColumn:
             return Vector.from_values([self.value(ids.item(0))])
         column = self._column
         tags, cells = self._sparse.gather(self._key, ids)
-        held = tags != NULL
-        if not held.any():
+        is_sparse = tags != NULL
+        if not is_sparse.any():
             return column.vector(ids) if column.chunks else Vector.nulls(Kind.OBJECT, len(ids))
         if column.chunks:
             dense_tags, dense_cells = column.span(ids) or column.gather(ids)
             if dense_tags.any():
-                rows = held.nonzero()[0]
+                # Both forms have values. Append the sparse values to the dense vector, and let
+                # ``order`` pick the appended value for each sparse row.
+                rows = is_sparse.nonzero()[0]
                 order = np.arange(len(ids))
                 order[rows] = np.arange(len(ids), len(ids) + len(rows))
                 sparse = self._sparse.vector_of(tags[rows], cells[rows])
                 both = Vector.concat([column.vector_of(dense_tags, dense_cells), sparse])
-                found = both.take(order)
-                is_whole = found.valid is not None and found.valid.all()
-                return Vector(found.kind, found.data) if is_whole else found
+                merged = both.take(order)
+                has_no_nulls = merged.valid is not None and merged.valid.all()
+                return Vector(merged.kind, merged.data) if has_no_nulls else merged
         return self._sparse.vector_of(tags, cells)
 
     def matrix(self, ids: IntArray, checksums: IntArray | None = None) -> Array | None:
@@ -284,6 +301,7 @@ class SparseColumn:
     def counted(self, members: Chunked) -> tuple[Vector, IntArray] | None:
         if not self._column.chunks:
             return None
+        # The column's counts are right only if no member has a sparse cell of this key.
         if members.gather(members.packing.ids(self._sparse.listed(self._key).ids))[0].any():
             return None
         return self._column.counted(members)
@@ -299,6 +317,7 @@ class SparseColumn:
             ids := ids[(cells == cell) & (tags == TAG_OF_TYPE[type(value)])]
         ):
             return dense
+        # Interleave the dense and the sparse matches by chunk number, so that the ids ascend.
         sparse = [(part.chunk, ids[part.rows]) for part in split_by_chunk(ids)]
         by_chunk = merge(zip(self._column.order(), dense, strict=False), sparse, key=itemgetter(0))
         return map(itemgetter(1), by_chunk)

@@ -2,6 +2,11 @@
 
 This table is the authoritative record of relationships. The adjacency lists, which find the
 relationships of a node, are derived from it (``storage/adjacency/``).
+
+The table is a chunked array (``chunked.py``): 4,096 relationships share a chunk, and a chunk's
+*patch* overrides some cells of its arrays. A relationship's position is its *slot*, which equals
+its id unless compaction has packed its range (``packing.py``). ``parts`` are slots grouped by
+chunk.
 """
 
 import numpy as np
@@ -89,10 +94,16 @@ class RelationshipTable(Chunked):
         self.count -= sum([part.length for part in parts])
 
     def sample(self, step_min: int, runs_max: int, run_slots: int) -> IntArray:
-        """Sample relationships in runs of ``run_slots`` slots, evenly spaced over the chunks."""
+        """Sample relationships in runs of ``run_slots`` slots, evenly spaced over the chunks.
+
+        The runs start at least ``step_min`` slots apart, and there are about ``runs_max`` at most.
+        Returns the ids of the relationships that exist in those slots.
+        """
         order = np.array(self.order(), dtype=np.int64)
         if not len(order):
             return order
+        # Positions count through the existing chunks as if they lay end to end. ``end`` is the
+        # position after the last relationship.
         last = self.chunks[order.item(-1)].first_array.nonzero()[0]
         end = (len(order) - 1) * CHUNK_IDS + int(last.max(initial=0)) + 1
         starts = np.arange(0, end, max(step_min, end // runs_max, run_slots))

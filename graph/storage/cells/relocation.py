@@ -2,6 +2,10 @@
 
 A *packing* (``packing.py``) says which slot each id has. This module rewrites chunks from one
 packing to another. It also yields chunks as they would be without packing, for snapshot images.
+
+For example, if only the ids 7 and 5,000 survive in the chunks 0 and 1, a relocation moves their
+cells to the slots 0 and 1, and chunk 1 disappears. *Dense* chunks belong to one column, bitmap or
+relationship table. *Sparse* chunks hold the cells of all rare keys or labels.
 """
 
 from bisect import bisect_left
@@ -78,6 +82,7 @@ class Relocation(NamedTuple):
 
 
 def _new_chunk(array: Chunked, offsets: IntArray, cells: Arrays) -> CellChunk:
+    """Build a chunk for ``array`` that has ``cells`` at ``offsets``, and is empty elsewhere."""
     if len(offsets) <= ZEROS_PATCH_CELLS_MAX:  # a patch over the shared zeros needs no arrays
         patch = row_format(array.layout).encode(offsets, cells)
         return CellChunk.unread(StoredChunk(ZEROS, patch, array.layout))
@@ -88,6 +93,7 @@ def _new_chunk(array: Chunked, offsets: IntArray, cells: Arrays) -> CellChunk:
 
 
 def _unpacking(packing: Packing) -> Relocation:
+    """Return the relocation that undoes all packs, so that each slot equals its id."""
     return Relocation(packing, NO_PACKS, range(packing.stop // CHUNK_IDS))
 
 

@@ -6,6 +6,10 @@ share one heap.
 Reading one name for many entities visits each of their chunks. So the cells of recently read names
 are cached as lists, ordered by id. A write marks its chunk in the name's list, and the next reader
 fetches that chunk again.
+
+A *cell* is a type tag and a 64-bit value, which may be the number of a string or object in the
+*heap* (``tagged_cells.py``). ``owner`` is the slot of the entity that has the cell, which is
+usually its id. ``number`` is the number of a chunk of 4,096 slots, and ``offset`` a position in it.
 """
 
 from array import array
@@ -114,21 +118,22 @@ class SparseCells(TaggedCells):
         """Yield all cells of ``ids`` in batches of (rows in ``ids``, names, tags, cell values)."""
         if not self.chunks or not len(ids):
             return
-        every = np.arange(len(ids))
+        all_rows = np.arange(len(ids))
+        # (row, name, tag, cell value) from the chunks with few ids, yielded as one last batch.
         singles = list[tuple[int, int, int, int]]()
         for number, rows, _, count in split_by_chunk(ids):
             if (chunk := self.chunks.get(number)) is None:
                 continue
             offsets = ids[rows] & CHUNK_MASK
             if count <= _FEW_IDS:
-                for row, offset in zip(every[rows].tolist(), offsets.tolist(), strict=True):
+                for row, offset in zip(all_rows[rows].tolist(), offsets.tolist(), strict=True):
                     singles += [(row, name, *cell) for name, cell in chunk.row(offset).items()]
                 continue
             arrays = chunk.of_entities(distinct(offsets))
             positions, counts = arrays.spans(offsets)
-            if (found := arrays.take(positions)).size:
-                names = found.names.astype(np.int64)
-                yield every[rows].repeat(counts), names, found.tags, found.cells
+            if (cells := arrays.take(positions)).size:
+                names = cells.names.astype(np.int64)
+                yield all_rows[rows].repeat(counts), names, cells.tags, cells.cells
         if singles:
             table = np.array(singles, dtype=np.int64).T
             yield table[0], table[1], table[2].astype(np.uint8), table[3]
@@ -138,6 +143,7 @@ class SparseCells(TaggedCells):
         if len(ids) <= _FEW_IDS:
             pairs = np.array([self.cell(name, owner) for owner in ids.tolist()], dtype=np.int64)
             return pairs.ravel()[0::2].astype(np.uint8), pairs.ravel()[1::2].copy()
+        # Build the name's whole list only if the read touches enough chunks to pay for it.
         touched = None if name in self._lists else distinct(ids >> CHUNK_BITS).tolist()
         if touched is not None and _LISTED_CHUNKS_DIVISOR * len(touched) < len(self.chunks):
             found = self.in_chunks(name, touched)
@@ -157,15 +163,15 @@ class SparseCells(TaggedCells):
     def in_chunks(self, name: int, numbers: Iterable[int]) -> CellList:
         """Return the cells of the key or label ``name`` in the sorted chunks ``numbers``."""
         parts = []
-        left = self.total(name)
+        remaining = self.total(name)
         for number in numbers:
-            if not left:
+            if not remaining:
                 break
             chunk = self.chunks.get(number)
             if chunk is not None and (found := chunk.of_name(name)).size:
                 ids = found.offsets + (number << CHUNK_BITS)
                 parts.append(CellList(ids, found.tags, found.cells))
-                left -= found.size
+                remaining -= found.size
         return _joined(parts)
 
     def listed(self, name: int) -> CellList:
@@ -174,6 +180,7 @@ class SparseCells(TaggedCells):
         if found is None:
             found = self.in_chunks(name, sorted(self.chunks))
         elif stale:
+            # Keep the cached list between the stale chunks, and read only those chunks again.
             parts = []
             start = 0
             for number in sorted(stale):
@@ -213,6 +220,7 @@ class SparseCells(TaggedCells):
         added = (tag != NULL) - (old[0] != NULL)
         chunk.size += added
         self._note(name, number, added)
+        # Merge the edits into the rows when they are many. An empty chunk is dropped here, too.
         if folds := not chunk.size or chunk.edit_count >= chunk.edits_max:
             self._set_chunk(number, chunk.arrays())
         self._count_change(old[0], tag)
@@ -254,6 +262,7 @@ class SparseCells(TaggedCells):
             self._set_chunk(number, arrays)
 
     def _set_chunk(self, number: int, arrays: CellArrays) -> None:
+        """Replace a chunk by one with the cells ``arrays`` and no edits, or drop it if empty."""
         if arrays.size:
             self.chunks[number] = SparseChunk(self.epoch, SparseRows(arrays))
         else:

@@ -6,6 +6,10 @@ cells of one entity lie together and are found by bisection. A cell takes 13 byt
 
 ``SparseRows`` never change. A ``SparseChunk`` keeps recent writes beside them as *edits*, in the
 same form, and folds those into new rows when they have become many.
+
+For example, the key number 40 of the entity at offset 3 has the place ``3 << 16 | 40``. Its cell is
+a type tag and a 64-bit value (``tagged_cells.py``). Removing that property adds an edit with the
+same place and the tag ``NULL``.
 """
 
 from array import array
@@ -81,6 +85,7 @@ class CellArrays(NamedTuple):
 
     @property
     def names(self) -> npt.NDArray[np.uint16]:
+        """The key or label id of each cell, which is the lower 16 bits of its place."""
         return self.places.astype(np.uint16)
 
     @property
@@ -114,6 +119,7 @@ class CellArrays(NamedTuple):
         new = changes.take(changes.tags != NULL)
         if not new.size and old is not self:
             return old
+        # Merge the two sorted lists. A new cell comes after the smaller old and new ones.
         positions = old.places.searchsorted(new.places) + np.arange(new.size)
         are_old = np.ones(old.size + new.size, dtype=np.bool_)
         are_old[positions] = False
@@ -248,6 +254,7 @@ class SparseChunk:
         row = _row_of(offset, *self.rows.load()[1]) if self.rows.size else {}
         if not self.edit_count or not (edited := _row_of(offset, *self._edits)):
             return row
+        # Edits override the rows, and an edit with the tag ``NULL`` (0) removes the cell.
         return {name: cell for name, cell in (row | edited).items() if cell[0]}
 
     def edits(self) -> CellArrays:
@@ -305,6 +312,7 @@ class SparseChunk:
 
 
 def _row_of(offset: int, places: Any, tags: Any, cells: Any) -> dict[int, Cell]:
+    """Return the cells of the entity at ``offset`` in the given parallel arrays, by name."""
     row: dict[int, Cell] = {}
     for at in range(bisect_left(places, offset << _NAME_BITS), len(places)):
         if (place := places[at]) >> _NAME_BITS != offset:

@@ -14,6 +14,10 @@ reached, further values are decoded for each read. Once those amount to twice th
 start afresh, which lets them follow the load at a bounded cost.
 
 One statement may add at most its ``CacheShare`` to the caches, so a single scan cannot fill them.
+
+A *heap* is the append-only store of a column's strings and objects, which cells refer to by number
+(``heap.py``). A *packed* list is a list of floats as an ``array``. ``ValuePage`` decodes one page,
+and ``StoredValues`` reads all values of a heap through the caches.
 """
 
 import sys
@@ -69,12 +73,15 @@ _STATEMENT_DIVISOR = 8
 
 def encode_page(values: list[Any]) -> tuple[bytes, int]:
     """Encode the leading ``values`` that fit into one page. Returns the page and their count."""
+    # Shortcut for strings: encode all at once. The zero bytes give the offsets, unless a string
+    # contains one itself. The kind ``_STRING`` is 0, so the kinds are zero bytes.
     if set(map(type, values)) == {str} and sum(map(len, values)) <= PAGE_BYTES:
         data = ("\0".join(values) + "\0").encode("utf-8", "surrogatepass")
         ends = np.flatnonzero(np.frombuffer(data, np.uint8) == 0) + 1
         if len(ends) == len(values):
             offsets = bytes(4) + ends.astype("<u4").tobytes()
             return offsets + bytes(len(values)) + data, len(values)
+    # Shortcut for packed lists of one type and length.
     if type(first := values[0]) is array:
         width = len(first) * first.itemsize
         rows = values[: PAGE_BYTES // width + 1]
@@ -83,6 +90,7 @@ def encode_page(values: list[Any]) -> tuple[bytes, int]:
         ):
             offsets = np.arange(0, width * len(rows) + 1, width, dtype="<u4").tobytes()
             return b"".join([offsets, bytes([_encoded(first)[0]]) * len(rows), *rows]), len(rows)
+    # The general case: encode one value after the other, until the page is full.
     kinds = bytearray()
     parts = []
     size = 0
@@ -98,6 +106,7 @@ def encode_page(values: list[Any]) -> tuple[bytes, int]:
 
 
 def _encoded(value: Any) -> tuple[int, bytes]:
+    """Return the kind and the bytes of one value in a page."""
     if type(value) is str:
         return _STRING, value.encode("utf-8", "surrogatepass") + b"\0"
     if type(value) is array:
@@ -163,6 +172,8 @@ class ValuePage:
         offsets, kinds, data = self._views or self._read()
         low = numbers[0] - self.first
         high = numbers[-1] - self.first + 1
+        # If enough of the range is wanted and it has only strings (kind 0), decode it all with one
+        # ``split``. The count of the results shows whether a string contained a zero byte.
         is_dense = 1 < high - low <= _STRINGS_PER_SINGLE * len(numbers)
         if is_dense and (not any(kinds[low:high]) or self._are_strings_amid_nulls(numbers)):
             joined = data[offsets[low] : offsets[high] - 1]
@@ -178,6 +189,7 @@ class ValuePage:
         return list(map(self.value, numbers))
 
     def _are_strings_amid_nulls(self, numbers: list[int]) -> bool:
+        """Whether the values ``numbers`` are strings, and the page has only strings and nulls."""
         kinds = (self._views or self._read())[1]
         if kinds[numbers[0] - self.first] != _STRING:
             return False
@@ -242,6 +254,7 @@ class ValuePage:
         Returns None if the page can only be read as a whole.
         """
         extent = self.block.extent
+        # The values follow ``count + 1`` offsets of four bytes, and ``count`` kinds of one byte.
         start = 5 * self.count + 4
         if not isinstance(extent, PeekableExtent):
             return None
@@ -386,6 +399,7 @@ class _Taken(NamedTuple):
     used: int  # the number of slots assigned to slabs
 
     def places(self, numbers: IntArray) -> IntArray:
+        """Return each heap number's index in ``objects``; out of range if it has none."""
         places: IntArray = self.shifts.take(numbers >> _SLAB_BITS, mode="clip") + numbers
         return places
 
@@ -433,6 +447,8 @@ class StoredValues(dict[int, Any]):
     def set_pages(self, pages: Sequence[ValuePage], newest: ObjectArray) -> None:
         """Set the pages of the older values, and the objects of all later values."""
         firsts = [page.first for page in pages]
+        # (pages, first number of each page, first number after the pages, objects from there on).
+        # They are one tuple so that readers in other threads see them change together.
         self._parts = pages, firsts, pages[-1].first + pages[-1].count, newest
 
     def set_newest(self, newest: ObjectArray) -> None:
@@ -442,11 +458,14 @@ class StoredValues(dict[int, Any]):
     def forget(self) -> None:
         """Free the decoded values."""
         self._taken = _ONLY_NULL
+        # ``_keeps`` says whether the last reservation for single reads was granted, and ``_room``
+        # how many of its bytes are left. ``_decoded`` counts the cache misses of ``take``.
         self._keeps = False
         self.cached_bytes = self._decoded = self._room = 0
         self.clear()
 
     def __missing__(self, number: int) -> Any:
+        """Decode a value that is not in the dictionary, and cache it there if there is room."""
         pages, firsts, count, newest = self._parts
         if number >= count:
             return newest[number - count]
@@ -466,9 +485,9 @@ class StoredValues(dict[int, Any]):
     def take(self, numbers: IntArray) -> ObjectArray:
         """The values with these numbers, in a new array."""
         taken = self._taken
-        cached = numbers if taken is _ONLY_NULL else taken.places(numbers)
-        are_known = taken.known.take(cached, mode="clip")
-        values: ObjectArray = taken.objects.take(cached, mode="clip")
+        cache_places = numbers if taken is _ONLY_NULL else taken.places(numbers)
+        are_known = taken.known.take(cache_places, mode="clip")
+        values: ObjectArray = taken.objects.take(cache_places, mode="clip")
         if np.count_nonzero(are_known) == len(numbers):
             return values
         rows = np.flatnonzero(~are_known)
@@ -478,13 +497,14 @@ class StoredValues(dict[int, Any]):
             values[rows] = np.fromiter(singles, object, len(rows))
             return values
         wanted, places = _distinct(numbers[rows])
-        found = self._ascending(wanted)
+        decoded = self._ascending(wanted)
         with _keeping:
-            self._keep(wanted, found)
-        values[rows] = found if places is None else found[places]
+            self._keep(wanted, decoded)
+        values[rows] = decoded if places is None else decoded[places]
         return values
 
     def _deserves(self, places: int) -> bool:
+        """Whether enough values have been decoded to justify a cache with ``places`` slots."""
         return self._decoded * _PLACES_PER_DECODED >= places
 
     def _keep(self, numbers: IntArray, values: ObjectArray) -> None:
@@ -492,17 +512,19 @@ class StoredValues(dict[int, Any]):
         taken = self._taken
         sample = values[:: len(values) // 4 + 1].tolist()
         size = sum(map(_object_bytes, sample)) * len(values) // len(sample)
-        new = distinct(numbers[taken.places(numbers) >= _NO_PLACE] >> _SLAB_BITS)
-        needed = length = taken.used + (len(new) << _SLAB_BITS) + 1
+        # Find the slabs that have no slots yet, and grow the arrays if those do not fit.
+        new_slabs = distinct(numbers[taken.places(numbers) >= _NO_PLACE] >> _SLAB_BITS)
+        needed = length = taken.used + (len(new_slabs) << _SLAB_BITS) + 1
         if needed > len(taken.known):
             if not self._deserves(needed):
                 return
             length = max(needed, min(2 * len(taken.known), self._parts[2] * 9 // 8))
-        more = max(length - len(taken.known), 0)
-        if not DECODED.admits(self, 9 * more + size, size):
+        added_slots = max(length - len(taken.known), 0)
+        # A slot takes 9 bytes: a pointer in ``objects`` and a flag in ``known``.
+        if not DECODED.admits(self, 9 * added_slots + size, size):
             return
-        taken = taken.with_room(length) if more else taken
-        self._taken = taken = taken.with_slabs(new) if len(new) else taken
+        taken = taken.with_room(length) if added_slots else taken
+        self._taken = taken = taken.with_slabs(new_slabs) if len(new_slabs) else taken
         places = taken.places(numbers)
         taken.objects[places] = values  # set before ``known``, for concurrent readers
         taken.known[places] = True

@@ -11,6 +11,11 @@ cell lies thus depends on the history, and may differ between servers. No result
 
 The public methods of a table take ids, and translate them by its ``packing``. Its private methods,
 its arrays and its sparse cells take slots, and chunk numbers and pieces refer to slots.
+
+In the code, a *name* is the catalog number of a property key or a label, and a *cell* is one
+entity's value for it. A *slot* is an entity's storage position, which is its id unless compaction
+has moved it (``packing.py``). ``owner`` is one id or slot, ``number`` is the number of a chunk, and
+``parts`` are slots grouped by chunk (``split_by_chunk``).
 """
 
 from collections.abc import Iterator, MutableMapping, Sequence
@@ -83,8 +88,8 @@ class CellTable[Dense: (Column, Bitmap)]:
         self._lineage = _Lineage()
 
     def copy(self, epoch: Epoch) -> Self:
-        # If each state is read only after the next one was copied from it, none would inherit
-        # ``_dense``, and each would build it anew.
+        # Build ``_dense`` before copying, so that the copy inherits it. Otherwise, if each table is
+        # read only after its successor was copied from it, every table would build its own.
         if self._dense is None and self._lineage.uses_dense_names:
             self._index_arrays()
         twin = type(self)(epoch)
@@ -115,11 +120,13 @@ class CellTable[Dense: (Column, Bitmap)]:
         return (self._dense or self._index_arrays()).by_chunk.get(number, ())
 
     def _index_arrays(self) -> _DenseNames:
+        """Build and cache ``_dense``, the list of the dense names in each chunk."""
         self._lineage.uses_dense_names = True
         by_chunk: dict[int, list[int]] = {}
         for name in sorted(self.arrays):
             for number in self.arrays[name].chunks:
                 by_chunk.setdefault(number, []).append(name)
+        # Chunks with the same names share one tuple.
         shared = {names: names for names in map(tuple, by_chunk.values())}
         dense = self._dense = _DenseNames(
             {number: shared[tuple(names)] for number, names in by_chunk.items()},
@@ -132,16 +139,17 @@ class CellTable[Dense: (Column, Bitmap)]:
 
         Returns a pair for each group: the name numbers of those arrays, and the rows.
         """
-        every = np.arange(len(ids))
+        all_rows = np.arange(len(ids))
         if len(self.arrays) <= _EXPECTED_NAMES or not len(ids):
-            return [(sorted(self.arrays), every)]
+            return [(sorted(self.arrays), all_rows)]
         groups: dict[tuple[int, ...], list[IntArray]] = {}
         for number, rows, _, _ in split_by_chunk(ids):
-            groups.setdefault(self.dense_in(number), []).append(every[rows])
+            groups.setdefault(self.dense_in(number), []).append(all_rows[rows])
         names = sorted(set().union(*groups))
+        # If the chunks have mostly the same names, one group with all of them is cheaper.
         if len(names) <= 2 * max(map(len, groups)):
-            return [(names, every)]
-        return [(some, np.concatenate(rows)) for some, rows in groups.items()]
+            return [(names, all_rows)]
+        return [(group_names, np.concatenate(rows)) for group_names, rows in groups.items()]
 
     def held(self, ids: IntArray) -> tuple[IntArray, IntArray]:
         """List the keys or labels of the entities ``ids``, in any order.
@@ -161,6 +169,7 @@ class CellTable[Dense: (Column, Bitmap)]:
     def holders_by_name(self, ids: IntArray) -> list[tuple[int, IntArray]]:
         """Like ``held``, but as (key or label id, indexes into ``ids``), both ascending."""
         slots = self.packing.slots(ids)
+        # The shortcut at the end needs one list of arrays for all ids, and no sparse cells.
         (names, _), *others = self._dense_groups(slots)
         if others or not len(ids) or next(self.sparse.rows(slots), None):
             return list(by_name(*self.held(ids)))
@@ -219,11 +228,11 @@ class CellTable[Dense: (Column, Bitmap)]:
             return 0
         array = array or self.new_array(self.epoch)
         parts = split_by_chunk(ids)
-        each = min(len(ids) // len(parts), CHUNK_IDS)
-        count = sum([chunk.extent is not None for chunk in array.copied_chunks(parts)])
-        if each >= DENSE_CELLS_MIN or array.count > DENSE_CELLS_MIN * len(array.chunks):
-            count += sum([part.chunk not in array.chunks for part in parts])
-        return count * array.chunk_bytes * (CHUNK_IDS - each) // CHUNK_IDS
+        ids_per_chunk = min(len(ids) // len(parts), CHUNK_IDS)
+        allocated_chunks = sum([chunk.extent is not None for chunk in array.copied_chunks(parts)])
+        if ids_per_chunk >= DENSE_CELLS_MIN or array.count > DENSE_CELLS_MIN * len(array.chunks):
+            allocated_chunks += sum([part.chunk not in array.chunks for part in parts])
+        return allocated_chunks * array.chunk_bytes * (CHUNK_IDS - ids_per_chunk) // CHUNK_IDS
 
     # writes (by the root that owns this table's epoch)
 
@@ -245,6 +254,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         return self.own_array(name)
 
     def own_sparse(self) -> SparseCells:
+        """Return the sparse cells for writing, copying them first if another root shares them."""
         sparse = self.sparse
         if sparse.epoch is not self.epoch:
             is_new = sparse is _NO_CELLS  # other graphs must not share its heap
@@ -258,6 +268,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         return self._put(name, owner, value)
 
     def _put(self, name: int, owner: int, value: Any) -> bool:
+        """Do the work of ``put`` for the slot ``owner``."""
         number = owner >> CHUNK_BITS
         array = self.arrays.get(name)
         if array is None or number not in array.chunks:
@@ -273,6 +284,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         return had
 
     def _put_sparse(self, name: int, owner: int, value: Any) -> bool:
+        """Write one sparse cell. If that merges the chunk's edits, frequent names become dense."""
         if value is None and not self.sparse.total(name):
             return False
         sparse = self.own_sparse()
@@ -300,23 +312,25 @@ class CellTable[Dense: (Column, Bitmap)]:
         if not len(ids) or (array is None and len(ids) <= _FEW_CELLS):
             return self._put_each(name, ids, values)
         parts = parts or split_by_chunk(ids)
-        sparse = []
+        # In each chunk where the name is not dense yet, make it dense or note the part as sparse.
+        sparse_parts = []
         average = len(ids) // len(parts)
         for part in parts:
             if array is None or part.chunk not in array.chunks:
                 if self._suits_array(name, part.chunk, max(part.length, average)):
                     self._make_dense(part.chunk, [name])
                 else:
-                    sparse.append(part)
-        had = 0
-        if sparse:
-            had = self._write_sparse(name, sparse, ids, values)
-            if len(sparse) == len(parts):
-                return had
-            is_dense = ~_mask_of(sparse, len(ids))
+                    sparse_parts.append(part)
+        # Write the sparse parts, and then the remaining rows into the array.
+        replaced = 0
+        if sparse_parts:
+            replaced = self._write_sparse(name, sparse_parts, ids, values)
+            if len(sparse_parts) == len(parts):
+                return replaced
+            is_dense = ~_mask_of(sparse_parts, len(ids))
             parts = split_by_chunk(ids[is_dense])
             values = values.take(is_dense)
-        return had + self.own_array(name).write(parts, values, fresh=fresh)
+        return replaced + self.own_array(name).write(parts, values, fresh=fresh)
 
     def _put_each(self, name: int, ids: IntArray, values: Vector) -> int:
         return sum(map(self._put, [name] * len(ids), ids.tolist(), values.to_list()))
@@ -325,27 +339,29 @@ class CellTable[Dense: (Column, Bitmap)]:
         self, name: int, parts: list[ChunkRows], ids: IntArray, values: Vector
     ) -> int:
         """Write the rows ``parts`` of ``ids`` and ``values``, where ``name`` is sparse."""
-        had = 0
-        few = []
+        replaced = 0
+        # Large parts are merged into their chunks. The others are written cell by cell below.
+        small_parts = []
         for part in parts:
             if self.sparse.takes_singly(part.chunk, part.length):
-                few.append(part)
+                small_parts.append(part)
             else:
-                had += self._merge(name, part.chunk, ids[part.rows], values.take(part.rows))
+                replaced += self._merge(name, part.chunk, ids[part.rows], values.take(part.rows))
                 self._promote(part.chunk)
-        rows = _mask_of(few, len(ids))
+        rows = _mask_of(small_parts, len(ids))
         sparse = self.own_sparse()
         folded = []
         for owner, value in zip(ids[rows].tolist(), values.take(rows).to_list(), strict=True):
             existed, has_folded = sparse.put(name, owner, sparse.cell_of(value))
-            had += existed
+            replaced += existed
             if has_folded:
                 folded.append(owner >> CHUNK_BITS)
         for number in folded:  # not sooner, since the name may become dense
             self._promote(number)
-        return had
+        return replaced
 
     def _merge(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
+        """Write ``values`` into the sparse chunk ``number``, and return how many they replace."""
         sparse = self.own_sparse()
         tags, cells = encode_vector(values, sparse.heap)
         tags = np.full(len(ids), tags, dtype=np.uint8)
@@ -433,9 +449,12 @@ class CellTable[Dense: (Column, Bitmap)]:
         """Whether to store a key or label densely in a chunk where it will get ``count`` cells."""
         dense = self._dense or self._index_arrays()
         others = len(dense.by_chunk.get(number, ()))
+        # A small table can afford to store every name densely.
         is_free = dense.count < _FREE_CHUNKS and others < _FREE_NAMES and not self.has_many_names
         if is_free or count >= DENSE_CELLS_MIN:
             return True
+        # Otherwise, predict from the past: the name must be frequent in its other chunks. In a
+        # chunk with many dense names, it must also be frequent in the chunk before.
         array = self.arrays.get(name)
         if array is None or array.count < DENSE_CELLS_MIN * len(array.chunks):
             return False
@@ -460,6 +479,7 @@ class CellTable[Dense: (Column, Bitmap)]:
         self._move_to_arrays(number, names)
 
     def _move_to_arrays(self, number: int, names: Sequence[int]) -> None:
+        """Move the sparse cells of ``names`` in the chunk ``number`` into their dense arrays."""
         chunk = self.sparse.chunks.get(number)
         if chunk is None or not any(map(self.sparse.total, names)):
             return
@@ -486,6 +506,7 @@ class CellTable[Dense: (Column, Bitmap)]:
             del self.arrays[name]
 
     def _set_dense(self, number: int, names: list[int]) -> None:
+        """Record that exactly ``names`` are dense in the chunk ``number``."""
         dense = self._dense or self._index_arrays()
         if not self._owns_dense:
             dense = self._dense = _DenseNames(dense.by_chunk.copy(), dense.count)
@@ -523,6 +544,7 @@ class CellTable[Dense: (Column, Bitmap)]:
                 self._merge(name, number, ids[rows], values)
         array, numbers = self.own_array(name), array.order()
         array.clear(parts)
+        # Also drop the chunks that had no cell at all.
         for number in set(numbers).difference(distinct(ids >> CHUNK_BITS).tolist()):
             array.drop(number)
         self._forget_dropped(name, numbers)

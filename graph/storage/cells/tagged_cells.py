@@ -4,6 +4,12 @@ A cell is a one-byte tag (null, boolean, integer, float, string, object) and eig
 itself, or, for strings and objects, its number in a heap (``heap.py``). A null is all zeros. So a
 column can hold any mixture of types. Nearly always it has just one, which a read can tell from the
 number of cells with each tag.
+
+The tags are ordered, so ``tag >= STRING`` means that the cell refers to the heap. The heap only
+grows. Values that no cell refers to are *garbage*, and are removed by copying the others to a new
+heap and renumbering the cells. A write does that if most values are garbage (``_sweep``).
+Compaction asks ``may_have_garbage``, which only estimates, and then calls ``compact``, which scans
+the cells.
 """
 
 from array import array
@@ -158,6 +164,8 @@ class TaggedCells:
     def typed(self, tag: int, valid: BoolArray, cells: IntArray) -> Vector:
         """Decode cells of the single type ``tag`` to a vector, with null where not ``valid``."""
         if tag == OBJECT:
+            # Try the vectorized forms first: temporal values, packed lists of floats, and other
+            # lists in pages. Each returns None if the values are not of its form.
             if (temporal := temporal_cells(self.heap, cells)) is not None:
                 return temporal
             if self.heap.packs and (lists := undecoded_lists(self.heap, cells)):
@@ -178,6 +186,7 @@ class TaggedCells:
         return Vector(Kind.BOOL, cells != 0, mask)
 
     def _taken(self, tag: int, cells: IntArray) -> ObjectArray:
+        """Fetch the heap values ``cells``, with packed floats turned into lists."""
         values: ObjectArray = self.heap.values.take(cells)
         return unpacked(values) if tag == OBJECT and self.heap.packs else values
 
@@ -230,6 +239,8 @@ class TaggedCells:
     def may_have_garbage(self, part: float) -> bool:
         """Whether more than the fraction ``part`` of the heap may be garbage by now."""
         heap = self.heap
+        # Suspect all bytes added since the last scan, plus the share of the older bytes that
+        # corresponds to the references dropped since then.
         cells = self.counts[STRING] + self.counts[OBJECT] + self._lost
         lost_bytes = self._searched_bytes * self._lost // max(cells, 1)
         suspect = heap.size_bytes - self._searched_bytes + lost_bytes
@@ -243,6 +254,7 @@ class TaggedCells:
         heap = self.heap
         size = self.heap.size_bytes
         used = self.used_tags()
+        # Estimate the garbage from a sample of the unused values. Number 0 is null, and is skipped.
         unused = np.flatnonzero(used == NULL)[1:]
         sample = heap.peek(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
         garbage = sum(map(value_bytes, sample)) * len(unused) // max(len(sample), 1)
@@ -287,20 +299,22 @@ class TaggedCells:
         """
         old = self.heap
         heap = Heap()
+        # ``numbers`` maps each old heap number to the new one.
         numbers = np.zeros(len(used), dtype=np.int64)
         kept = np.flatnonzero(used)
-        repeated = old.retired
+        # A retired heap may have a string twice, so its values are added with a lookup.
+        may_repeat = old.retired
         if retire:
             old.retire()
         for start in range(0, len(kept), _MOVED_AT_ONCE):
             pause()
-            some = kept[start : start + _MOVED_AT_ONCE]
-            values = old.peek(some)
-            are_strings = used[some] == STRING
-            if repeated:
-                numbers[some] = _encode_objects(values.tolist(), heap)[1]
+            batch = kept[start : start + _MOVED_AT_ONCE]
+            values = old.peek(batch)
+            are_strings = used[batch] == STRING
+            if may_repeat:
+                numbers[batch] = _encode_objects(values.tolist(), heap)[1]
                 continue
-            numbers[some] = np.arange(heap.count, heap.count + len(some))
+            numbers[batch] = np.arange(heap.count, heap.count + len(batch))
             heap.extend(values, are_strings)
         heap.packs = old.packs
         self._renumber(numbers)
@@ -352,6 +366,7 @@ def object_bytes(vector: Vector) -> ByteStrings | None:
 
 
 def _string_codes(vector: Vector, heap: Heap) -> IntArray:
+    """Return the heap number of each string, adding new ones. Null has the number 0."""
     if not isinstance(vector, ArrowTexts) or len(vector) < KERNEL_ROWS_MIN:
         return heap.strings(vector.data.tolist())
     codes = np.zeros(len(vector), dtype=np.int64)
@@ -379,6 +394,7 @@ def _array_codes(texts: Vector, heap: Heap) -> IntArray:
 
 
 def _encode_objects(values: list[Any], heap: Heap) -> tuple[TagArray, IntArray]:
+    """Encode Python values of any types as tags and cells."""
     if TAG_OF_TYPE.keys().isdisjoint(map(type, values)):
         return np.full(len(values), OBJECT, np.uint8), heap.add_many(values)
     tags = np.array([TAG_OF_TYPE.get(type(v), OBJECT) for v in values], dtype=np.uint8)

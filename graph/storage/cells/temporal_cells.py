@@ -4,6 +4,14 @@ Their bytes (``value_codec.py``) have the fields at fixed places, and the time z
 values become the rows of a matrix of bytes, in which each field is a column. Such a row is a
 *record*. Write sets and pages contain these records. A heap also caches them for values that it
 holds as objects, from their first read on.
+
+*Typed cells* are the integer matrix of a ``TemporalVector``, with one row for each value and
+columns such as ``DAY``, ``TICKS`` (nanoseconds of the day), ``OFFSET`` and ``ZONE``. A *heap*
+stores a column's objects by number (``heap.py``), the older ones encoded in pages.
+
+``temporal_cells`` reads from a heap, ``temporal_bytes`` encodes a vector, and ``decoded_cells``
+decodes the bytes of a write set. These are shortcuts: they return None for anything unusual, and
+the caller then handles the values one by one.
 """
 
 from bisect import bisect_right
@@ -81,12 +89,13 @@ def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
     if len(numbers) < _VALUES_MIN:
         return None
     present = numbers != 0
-    some = numbers.item(present.argmax())
-    type = temporal_type(heap.values[some])
+    # The first value that is not null gives the type, and stands in for the nulls.
+    example = numbers.item(present.argmax())
+    type = temporal_type(heap.values[example])
     is_scan = type is not None and len(numbers) >= KERNEL_ROWS_MIN and heap.pages
     if is_scan and (cached := _cached_cells(heap, numbers, present)) is not None:
         return cached
-    records = None if type is None else _records(heap, np.where(present, numbers, some))
+    records = None if type is None else _records(heap, np.where(present, numbers, example))
     if type is None or records is None:
         return None
     # ``numbers`` is copied below, since it may be a view of cells that a later write changes.
@@ -112,6 +121,7 @@ _CELLS = Form(uncached_cells, _joined, TemporalVector.slice)
 
 
 def _cached_cells(heap: Heap, numbers: IntArray, present: BoolArray) -> TemporalVector | None:
+    """Read through the cache of ``heap_segments.py``, and put the nulls back in."""
     is_full = present.all()
     filled = numbers if is_full else numbers.compress(present)
     found: TemporalVector | None = heap_column(heap, filled, _CELLS)
@@ -137,7 +147,10 @@ def encoded_cells(vector: Vector) -> bytes | None:
 
 
 def temporal_bytes(vector: TemporalVector) -> ByteStrings | None:
-    """Encode the rows that are not null. Returns None if they are few, extreme or old values."""
+    """Encode the rows that are not null.
+
+    Returns None if they are few, are outside the ordinary range, or have a presumed zone.
+    """
     if len(vector) < _VALUES_MIN or any(isinstance(zone, PresumedZone) for zone in vector.zones):
         return None
     filled = vector if vector.present is None else vector.take(vector.present)
@@ -146,10 +159,14 @@ def temporal_bytes(vector: TemporalVector) -> ByteStrings | None:
     cells = filled.cells
     is_duration = vector.type is TemporalType.DURATION
     zones = np.zeros(len(cells), np.int64) if is_duration else cells[:, ZONE]
-    firsts = np.zeros(len(vector.zones), np.int64)
-    firsts[zones] = np.arange(len(zones))
-    models = list(map(encode_value, filled.take(firsts).data.tolist()))
-    records = np.array(models, f"S{max(map(len, models))}")[:, None].view(np.uint8).take(zones, 0)
+    # Encode one example value for each zone, and copy it to all rows of that zone as a template.
+    # Then overwrite the fields, and the UTC offset where the template has one.
+    example_rows = np.zeros(len(vector.zones), np.int64)
+    example_rows[zones] = np.arange(len(zones))
+    templates = list(map(encode_value, filled.take(example_rows).data.tolist()))
+    records = (
+        np.array(templates, f"S{max(map(len, templates))}")[:, None].view(np.uint8).take(zones, 0)
+    )
     if is_duration:  # encoded seconds and nanoseconds have the same sign
         borrows = (cells[:, SECONDS] < 0) & (cells[:, NANOS] > 0)
         cells = cells + borrows[:, None] * [0, 0, 1, -NANOS_PER_SECOND]
@@ -158,9 +175,11 @@ def temporal_bytes(vector: TemporalVector) -> ByteStrings | None:
         numbers = cells[:, column] + UNIX_EPOCH_ORDINAL * (column == DAY and not is_duration)
         records[:, start : start + size].view(f"<i{size}")[:, 0] = numbers
         start += size
-    sizes = np.array(list(map(len, models))).take(zones)
-    has_offset = [len(model) > start + 1 and model[start] != NAME_ALONE for model in models]
-    for size in {len(model) for model in compress(models, has_offset)}:
+    sizes = np.array(list(map(len, templates))).take(zones)
+    has_offset = [
+        len(template) > start + 1 and template[start] != NAME_ALONE for template in templates
+    ]
+    for size in {len(template) for template in compress(templates, has_offset)}:
         offsets = records[:, size - _OFFSET_BYTES : size].view("<i4")[:, 0]
         np.copyto(offsets, cells[:, OFFSET], where=(sizes == size) & np.take(has_offset, zones))
     return ByteStrings.of_rows(records, sizes)
@@ -174,6 +193,7 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
     """
     if count < _VALUES_MIN:
         return None
+    # The first value that is not null gives the type and the likely width of all records.
     first = next((at for at in range(start, min(start + count, len(data))) if data[at]), None)
     if first is None or data[first] not in TEMPORAL_TAGS:
         return None
@@ -183,10 +203,12 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
     width = end - first
     raw = np.frombuffer(data, np.uint8)
     end = start + count * width
+    # Without nulls and with equal widths, the bytes are a matrix of records already.
     if end <= len(data) and _NULL not in data[start:end:width]:
         vector = _of_even_records(type, raw[start:end].reshape(count, width))
         if vector is not None:
             return vector, end
+    # Otherwise, locate each value and copy it into a row that is padded with zeros.
     if (bounds := _record_bounds(data, start, count, type)) is None:
         return None
     present = raw.take(bounds[:-1]) != _NULL
@@ -209,11 +231,15 @@ def decoded_rows(records: Bytes) -> TemporalVector | None:
 
 
 def _fields_end(type: TemporalType) -> int:
+    """Return the size of a record's tag and fields, which is where its zone starts."""
     return 1 + sum([size for _, size in _FIELDS[type]])
 
 
 def _of_even_records(type: TemporalType, records: Bytes) -> TemporalVector | None:
-    """Decode rows that may not be records. The first is one; all must have its kind of zone."""
+    """Decode rows that were cut on the guess that all values are as long as the first.
+
+    Returns None unless each row has the same kind of zone as the first, and so the same length.
+    """
     zone = records[:, _fields_end(type) :]
     if zone.size:
         zone = zone[:, : 3 if zone[0, 0] in (NAME_ALONE, NAME_AND_OFFSET) else 1]
@@ -221,6 +247,7 @@ def _of_even_records(type: TemporalType, records: Bytes) -> TemporalVector | Non
 
 
 def _of_unchecked_records(type: TemporalType, records: Bytes) -> TemporalVector | None:
+    """Like ``_of_records``, but also returns None if a value is out of range."""
     vector = _of_records(type, records, np.ones(len(records), np.bool_))
     if vector is None or not is_ordinary(vector):
         return None
@@ -252,6 +279,11 @@ def _of_records(
     present: BoolArray,
     source: tuple[ObjectArray, IntArray] | None = None,
 ) -> TemporalVector | None:
+    """Decode records to a vector, with null where not ``present``.
+
+    Returns None if their tags differ, or if ``_zones`` cannot handle their zones. ``source`` has
+    the heap's objects and the rows' numbers in it, if the values exist as objects.
+    """
     if (records[:, 0] != records[0, 0]).any():
         return None
     cells = np.zeros((len(records), 4), dtype=np.int64, order="F")
@@ -278,6 +310,8 @@ def _zones(
     Each row's UTC offset and the index of its zone are written into ``cells``.
     """
     encoded = records[:, start:]
+    # Group the rows by the bytes of their zone. ``firsts`` has one example row for each group, and
+    # only that row is decoded.
     firsts: Any = [0]
     groups = np.zeros(len(records), np.int64)
     if not _are_equal(encoded):
@@ -321,6 +355,7 @@ def _named_zones(name: str, cells: IntArray, zones: dict[tzinfo | None, int]) ->
 
 
 def _are_equal(rows: Bytes) -> bool:
+    """Whether all rows equal the first."""
     return bool(rows.tobytes() == rows[0].tobytes() * len(rows))
 
 
@@ -363,6 +398,8 @@ def _kept_records(heap: Heap, first: int, count: int) -> tuple[Bytes, Bytes]:
 
     The cache is grown to hold ``count`` values from the heap number ``first`` on.
     """
+    # The cache is (first heap number, records, lengths). It is void if the first number has
+    # changed.
     kept = heap.records
     if kept is not None and kept[0] == first and len(kept[2]) >= count:
         return kept[1:]

@@ -63,18 +63,21 @@ def _chunk_codes(chunk: Any, values: ValueCodes) -> Codes | None:
     """Return the dictionary codes of a chunk's cells, and cache them.
 
     Returns None for the first ``USES`` calls, and if there are too many distinct values.
+
+    ``chunk.codes`` is None after a write, then the number of calls so far, and finally the tuple
+    (dictionary, code of each cell, cached results of ``member_counts``).
     """
-    kept = chunk.codes
-    if type(kept) is tuple and kept[0] is values:
-        codes: Codes = kept[1]
+    cached = chunk.codes
+    if type(cached) is tuple and cached[0] is values:
+        codes: Codes = cached[1]
         return codes
-    uses = kept + 1 if type(kept) is int else 1
+    uses = cached + 1 if type(cached) is int else 1
     if uses <= USES:
         chunk.codes = uses
         return None
     tags, cells = chunk.arrays
-    different, places = np.unique(cells, return_inverse=True)
-    numbers = values.numbers(different) if len(different) <= VALUES_MAX // 4 else None
+    distinct_cells, places = np.unique(cells, return_inverse=True)
+    numbers = values.numbers(distinct_cells) if len(distinct_cells) <= VALUES_MAX // 4 else None
     if numbers is None:
         values.full = True
         return None
@@ -95,14 +98,16 @@ def member_counts(chunk: Any, members: Any, values: ValueCodes) -> Counts | None
     if members.codes is None:
         members.codes = object()  # a token for the chunk's contents, until the next write
     # A root with another dictionary may share the chunk, and may have replaced its codes.
-    known = chunk.codes
-    kept: dict[Any, Counts] = known[2] if type(known) is tuple and known[0] is values else {}
-    found = kept.get(members.codes)
-    if found is None:
+    cached = chunk.codes
+    counts_by_members: dict[Any, Counts] = (
+        cached[2] if type(cached) is tuple and cached[0] is values else {}
+    )
+    counts = counts_by_members.get(members.codes)
+    if counts is None:
         of_members = codes[members.arrays[0]]
         numbers = np.array(list(dict.fromkeys(of_members.tolist())), dtype=np.int64)
-        found = numbers, np.bincount(of_members, minlength=len(values.cells))[numbers]
-        if len(kept) >= LABELS_MAX:
-            kept.clear()  # cachetools would need a lock between threads
-        kept[members.codes] = found
-    return found
+        counts = numbers, np.bincount(of_members, minlength=len(values.cells))[numbers]
+        if len(counts_by_members) >= LABELS_MAX:
+            counts_by_members.clear()  # cachetools would need a lock between threads
+        counts_by_members[members.codes] = counts
+    return counts
