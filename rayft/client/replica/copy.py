@@ -34,7 +34,8 @@ class Copy(Struct, frozen=True, eq=False):
     settings: EngineSettings
     image_index: int = 0  # the log index at which the copy was made; ``position`` may be before it
     proven_at: float = -inf
-    time_of_day_ns: int = 0  # the leader's time of day at about ``proven_at``
+    time_of_day_ns: int = 0  # the leader's time of day in the answer that has brought the proof
+    received_at: float = 0.0  # when that answer arrived
 
     @property
     def index(self) -> int:
@@ -47,13 +48,17 @@ class Copy(Struct, frozen=True, eq=False):
         return self.group * INDEXES_PER_GROUP + self.index
 
     def cluster_time_ns(self, now: float) -> int:
-        """The leader's time of day at ``now``, in whole microseconds as on a server."""
-        return self.time_of_day_ns + 1_000 * int((now - self.proven_at) * 1_000_000)
+        """The leader's time of day at ``now``, in whole microseconds as on a server.
 
-    def advanced(self, answer: CommitsFound, sent_at: float) -> Copy:
+        It counts from the answer's arrival, so that a delayed request cannot put it in the future.
+        """
+        return self.time_of_day_ns + 1_000 * int((now - self.received_at) * 1_000_000)
+
+    def advanced(self, answer: CommitsFound, sent_at: float, round_trip: float = 0.0) -> Copy:
         """Return the state after an answer to a request that was sent at ``sent_at`` or later.
 
-        The request may have named an earlier position of this copy. Raises ``CopyOutdated``.
+        The answer has arrived ``round_trip`` seconds after ``sent_at``. The request may have named
+        an earlier position of this copy. Raises ``CopyOutdated``.
         """
         if answer.position is None:
             raise CopyOutdated("the cluster's log does not continue this copy")
@@ -70,7 +75,12 @@ class Copy(Struct, frozen=True, eq=False):
             copy = structs.replace(copy, database=answer.database, settings=answer.settings)
         if proven_at <= self.proven_at:
             return copy
-        return structs.replace(copy, proven_at=proven_at, time_of_day_ns=answer.time_of_day_ns)
+        return structs.replace(
+            copy,
+            proven_at=proven_at,
+            time_of_day_ns=answer.time_of_day_ns,
+            received_at=sent_at + round_trip,
+        )
 
     def _applied(self, answer: CommitsFound) -> Root:
         new = (commit for commit in answer.commits if commit.index > self.index)

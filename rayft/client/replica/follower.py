@@ -310,11 +310,12 @@ class Follower:
         position = copy.position
         del copy  # a request that waits must not keep an old graph alive
         answer = self.source.commits(position, wait_seconds, max(age, 0.0))
+        round_trip = server_clock() - sent_at
         with self._changed:
             if self.copy is None or self.copies != generation:
                 return True
             check_installation(answer.settings)
-            self.copy = self.copy.advanced(answer, sent_at)
+            self.copy = self.copy.advanced(answer, sent_at, round_trip)
             self.problem = None
             self._changed.notify_all()
         return answer.is_complete

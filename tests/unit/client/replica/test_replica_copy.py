@@ -43,6 +43,11 @@ def test_the_proof_counts_from_the_sending_and_the_leaders_wait() -> None:
     assert 10.4 < empty_copy().advanced(answer(2, 2, waited=0.5), 10.0).proven_at < 10.5
 
 
+def test_a_delayed_request_does_not_put_the_time_of_day_in_the_future() -> None:
+    copy = empty_copy().advanced(answer(1, 1), 10.0, round_trip=60.0)
+    assert copy.cluster_time_ns(71.0) == 10**9
+
+
 def test_an_incomplete_answer_proves_nothing() -> None:
     copy = empty_copy().advanced(answer(1, 2), 10.0)
     assert (copy.root.node_count, copy.proven_at) == (1, -inf)
