@@ -22,14 +22,19 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from rayft._lazy_modules import LazyModule
+from rayft.actors.base.clock import server_clock
 from rayft.actors.base.limits import CHANGE_WAIT_SECONDS_MAX
 from rayft.bolt import status as codes
-from rayft.client.commit_feed import CommitFeed, Heartbeat, now
 from rayft.client.errors import NotReachable, QueryError
 from rayft.client.handle_result import Record
 
 if TYPE_CHECKING:
+    from rayft.client import commit_feed
     from rayft.client.base_handle import BaseHandle
+    from rayft.client.commit_feed import CommitFeed, Heartbeat
+else:
+    commit_feed = LazyModule("rayft.client.commit_feed")
 
 HEARTBEAT_SECONDS = 0.5
 # The pause before a retry after an error, and the time after which the error is raised.
@@ -58,7 +63,7 @@ class ChangeProgress:
     @property
     def staleness(self) -> float:
         """The seconds since the moment up to which the program has handled all changes."""
-        return now() - self._as_of
+        return server_clock() - self._as_of
 
 
 class Changes:
@@ -102,7 +107,7 @@ class Changes:
             raise ValueError(f"heartbeat must be a positive number of seconds, not {heartbeat!r}")
         self = cls()
         self._db = db.independent()
-        self._feed = CommitFeed(db)
+        self._feed = commit_feed.CommitFeed(db)
         self._selectors = selectors
         self._wait = wait
         self._heartbeat_seconds = min(heartbeat, CHANGE_WAIT_SECONDS_MAX)
@@ -149,7 +154,7 @@ class Changes:
 
     def _begin_loop(self) -> None:
         self._forget_round()
-        self._changed_at = now()
+        self._changed_at = server_clock()
 
     def _forget_round(self) -> None:
         """Drop the fetched but unread changes, so that the next round fetches them again."""
@@ -165,7 +170,7 @@ class Changes:
 
         Raises ``QueryError`` if the position is not valid, or the user may not read changes.
         """
-        deadline = now() + RETRY_SECONDS_MAX
+        deadline = server_clock() + RETRY_SECONDS_MAX
         while True:
             try:
                 return self._fetch()
@@ -174,10 +179,10 @@ class Changes:
                 self._forget_round()
                 if not (error.retryable or is_unanswered):
                     raise
-                if now() > deadline and is_unanswered:
+                if server_clock() > deadline and is_unanswered:
                     text = f"No server has answered for {RETRY_SECONDS_MAX:.0f} seconds: {error}"
                     raise NotReachable(text) from None
-                if now() > deadline:
+                if server_clock() > deadline:
                     raise
             if self._closed.wait(RETRY_PAUSE_SECONDS):
                 return []
@@ -216,7 +221,7 @@ class Changes:
             record = self._unread.popleft()
             self.position = record["id"]
             yield record
-            self._changed_at = now()
+            self._changed_at = server_clock()
         if self._round is not None and self._batches is None:
             heartbeat = self._round
             self._round = None
@@ -227,7 +232,7 @@ class Changes:
 
     def _seconds_left(self) -> float:
         """The time until the loop ends, unless a change arrives."""
-        return inf if self._wait is None else self._changed_at + self._wait - now()
+        return inf if self._wait is None else self._changed_at + self._wait - server_clock()
 
     def _is_at_end(self) -> bool:
         """Whether a heartbeat has proved that ``wait`` seconds have passed without a change."""

@@ -62,7 +62,10 @@ ENGINE = ("graph.engine", "graph.storage.store", "graph.cypher.parser.parser")
 FEATURES = (
     "actors.database.gateway.commands.execution",
     "actors.database.gateway.http",
+    "actors.database.state_machine.embedded_replicas",
     "backup",
+    "client.commit_feed",
+    "client.replica",
     "graph.algorithms",
     "graph.cypher.codegen.program",
     "graph.cypher.operators.paths.steps",
@@ -77,11 +80,11 @@ FEATURES = (
 @pytest.mark.parametrize(
     ("program", "modules_max", "unused"),
     [
-        (FIRST_QUERY, 1_050, FEATURES),
+        (FIRST_QUERY, 1_070, FEATURES),
         ("import rayft; rayft.connect", 220, ENGINE + FEATURES),
         ("import rayft.client.shared", 220, ENGINE + FEATURES),
         ("import rayft.cli.shell.command", 225, ENGINE),
-        ("import rayft.cli.administration_commands", 235, ENGINE),
+        ("import rayft.cli.administration_commands", 245, ENGINE),
     ],
     ids=["first query", "connect", "guest", "shell", "status"],
 )

@@ -17,32 +17,47 @@ two hosts' clocks are ever compared.
 from collections.abc import Callable
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from msgspec import Struct
 
-from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase, View
-from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import AwaitChanges
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.reading import PendingReads
-from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt.packer import pack
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.cdc_procedures import newest_identifier
 
 if TYPE_CHECKING:
-    from rayft.actors.database.state_machine.embedded_replicas import feed as feeds
-else:
-    feeds = LazyModule("rayft.actors.database.state_machine.embedded_replicas.feed")
+    from rayft.actors.database.state_machine.embedded_replicas.feed import ReplicaFeed
 
-# The shortest time that ``turn`` asks its caller to wait, since 0 would mean "never".
+# The shortest time that ``run_pending`` asks its caller to wait, since 0 would mean "never".
 _TIMER_SECONDS_MIN = 0.001
+
+
+class WatchedLog(Protocol):
+    """The members of a server's ``Replica`` that tell whether a database was written."""
+
+    applied_index: int
+    leading_term: int
+
+    def unchanged_since(self, database: ServerDatabase) -> int: ...
+
+    def committed_view(self, database: ServerDatabase) -> View: ...
+
+
+class DatabaseNames(Protocol):
+    """The members of an ``Executor`` that tell whether a request still means the same database."""
+
+    names_version: int
+
+    def rebind(self, context: RequestContext) -> Reply | None: ...
 
 
 class _Waiter(Struct, eq=False):
@@ -65,17 +80,25 @@ class ChangeWaiters:
     """The requests that wait for commits. Each is answered or refused exactly once."""
 
     def __init__(
-        self, replica: Replica, executor: Executor, reading: PendingReads, host: Host
+        self,
+        log: WatchedLog,
+        names: DatabaseNames,
+        responder: Responder,
+        clock: Callable[[], float],
+        reading: PendingReads,
+        host: Host,
+        new_feed: Callable[[], ReplicaFeed],
     ) -> None:
-        self._replica = replica
-        self._executor = executor
+        self._log = log
+        self._names = names
         self._reading = reading
         self._host = host
-        self.replica_feed: feeds.ReplicaFeed | None = None  # is made for the first embedded replica
-        self._responder = executor.responder
-        self._clock = executor.runtime.clock
+        self._new_feed = new_feed
+        self.replica_feed: ReplicaFeed | None = None  # is made for the first embedded replica
+        self._responder = responder
+        self._clock = clock
         self._parked: dict[ServerDatabase, _Parked] = {}
-        self._names_version = executor.names_version  # the parked requests are bound in this one
+        self._names_version = names.names_version  # the parked requests are bound in this one
         self._due_at = inf  # no parked request needs its heartbeat before this time
         self.count = 0
 
@@ -90,45 +113,35 @@ class ChangeWaiters:
         wanted_seconds = context.request_as(AwaitChanges).wait_ms / 1000
         seconds = min(wanted_seconds, context.deadline - context.received)
         waiter = _Waiter(context, context.received + seconds / 2, context.received + seconds)
-        empty = _Parked(self._replica.applied_index, [])
+        empty = _Parked(self._log.applied_index, [])
         self._parked.setdefault(context.database, empty).waiters.append(waiter)
         self._due_at = min(self._due_at, waiter.latest)
         self.count += 1
 
     def _has_seen_all(self, context: RequestContext) -> bool:
         """Whether this leader knows of no commit after the position that a request names."""
-        if not self._replica.leading_term or context.bound_in != self._executor.names_version:
+        if not self._log.leading_term or context.bound_in != self._names.names_version:
             return False
         if context.request_as(AwaitChanges).replica:
             return self._feed().has_seen_all(context)
         try:
-            newest = newest_identifier(self._replica.committed_view(context.database).root)
+            newest = newest_identifier(self._log.committed_view(context.database).root)
         except GraphError:  # the second stage reports this error
             return False
         return newest == context.request_as(AwaitChanges).since
 
-    def _feed(self) -> feeds.ReplicaFeed:
+    def _feed(self) -> ReplicaFeed:
         if self.replica_feed is None:
-            executor = self._executor
-            self.replica_feed = feeds.ReplicaFeed(
-                self._replica,
-                executor.binder,
-                executor.bind,
-                executor.responder,
-                executor.scheduler,
-                executor.runtime,
-                self._host.post,
-            )
+            self.replica_feed = self._new_feed()
         return self.replica_feed
 
     def wake(self) -> None:
         """Release the requests that the newly applied entries or a change of role concern."""
-        has_new_names = self._names_version != self._executor.names_version
-        self._names_version = self._executor.names_version
+        has_new_names = self._names_version != self._names.names_version
+        self._names_version = self._names.names_version
         if not self._parked:
             return
-        replica = self._replica
-        if not replica.leading_term:
+        if not self._log.leading_term:
             self._release(self._take(lambda waiter: True))
             return
         if has_new_names:
@@ -136,7 +149,7 @@ class ChangeWaiters:
         written = [
             database
             for database, parked in self._parked.items()
-            if replica.unchanged_since(database) > parked.index
+            if self._log.unchanged_since(database) > parked.index
         ]
         woken = [waiter.context for one in written for waiter in self._parked.pop(one).waiters]
         self.count -= len(woken)
@@ -146,9 +159,9 @@ class ChangeWaiters:
         """Whether a request would now be refused, or its name would mean another database."""
         context = waiter.context
         database = context.database
-        return self._executor.rebind(context) is not None or context.database is not database
+        return self._names.rebind(context) is not None or context.database is not database
 
-    def turn(self) -> float:
+    def run_pending(self) -> float:
         """Start the heartbeats that are due. Returns the seconds until the next, or 0 for none.
 
         When one is due, all requests that have waited for half of their time go with it. They then

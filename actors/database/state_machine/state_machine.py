@@ -8,8 +8,9 @@ requests are handled by the components ``reading``, ``writer``, ``commands``, ``
 
 from collections.abc import Mapping, Sequence
 from math import inf
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import formats, limits
 from rayft.actors.base.confinement import MACHINE, any_thread, confined_to
 from rayft.actors.base.errors import Diverged, EntryFailed
@@ -68,6 +69,11 @@ from rayft.actors.raft.ready import RefusalReason, Role, SoftState
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 
+if TYPE_CHECKING:
+    from rayft.actors.database.state_machine.embedded_replicas import feed as feeds
+else:
+    feeds = LazyModule("rayft.actors.database.state_machine.embedded_replicas.feed")
+
 # The time for which another server's health report is shown.
 UNHEALTHY_SECONDS = 6.0
 # The maximum number of stuck background tasks that a health report lists. The rest are only
@@ -110,7 +116,9 @@ class StateMachine:
         self._turns = executor.refresher.turns
         self._clock = runtime.clock
         self.reading = PendingReads(replica, executor, host)
-        self.change_waiters = ChangeWaiters(replica, executor, self.reading, host)
+        self.change_waiters = ChangeWaiters(
+            replica, executor, responder, runtime.clock, self.reading, host, self._new_replica_feed
+        )
         self.kept_views = kept_views or KeptViews(lambda: replica, self._clock)
         self.writer = writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(
@@ -148,6 +156,18 @@ class StateMachine:
         # The user-defined functions that the engines have loaded.
         self._functions: Mapping[str, bytes] | None = None
         self._update_executor()
+
+    def _new_replica_feed(self) -> feeds.ReplicaFeed:
+        executor = self.executor
+        return feeds.ReplicaFeed(
+            self.replica,
+            executor.binder,
+            executor.bind,
+            executor.responder,
+            executor.scheduler,
+            executor.runtime,
+            self.host.post,
+        )
 
     @property
     def health(self) -> str:
@@ -392,7 +412,7 @@ class StateMachine:
         is_migrating = self.replica.upgrade.unmigrated and self.starts_own_writes
         if is_migrating and self.commands.migrate_graphs():
             delay = min(delay or inf, _MIGRATION_PAUSE_SECONDS)
-        if seconds := self.change_waiters.turn():
+        if seconds := self.change_waiters.run_pending():
             delay = min(delay or inf, seconds)
         if turns.queues and (seconds := turns.advance(self._clock())):
             return min(delay or inf, seconds)
