@@ -46,6 +46,7 @@ def node_access(wanted: Conditions, labels: Set[str], statistics: Statistics) ->
             paths += *_dynamic(wanted, test, statistics), *_any_label(wanted, test, statistics)
 
     def branch(tests: list[s.Expression]) -> AccessPath:
+        """Return the access path for the predicates ``tests`` of one branch of an OR."""
         named = {*labels, *labels_in(tests, wanted.variable)}
         return node_access(wanted.given(tests), named, statistics)
 
@@ -54,12 +55,13 @@ def node_access(wanted: Conditions, labels: Set[str], statistics: Statistics) ->
 
 
 def _by_labels(wanted: Conditions, labels: Set[str], statistics: Statistics) -> AccessPath:
+    """Return the cheapest of the lookups by id, and of the indexes and scans of ``labels``."""
     variable = wanted.variable
     paths = [*_by_id(wanted)]
     scans = []
     for label in sorted(labels):
-        alone = s.HasLabels(s.Variable(variable), (label,))
-        tests = tuple(test for test in wanted.tests if test == alone)
+        label_test_alone = s.HasLabels(s.Variable(variable), (label,))
+        tests = tuple(test for test in wanted.tests if test == label_test_alone)
         lookups = index_paths(wanted, label, statistics)
         paths += [with_fields(path, {"consumed": path.consumed + tests}) for path in lookups]
         scan = p.NodeLabelScan(p.Argument(), variable, label)
@@ -122,40 +124,44 @@ def _by_id(wanted: Conditions) -> Iterator[AccessPath]:
     for subject, key, operator, value, test in wanted.comparisons:
         if key is not None or operator not in ("=", "IN"):
             continue
-        own = s.Variable(wanted.variable)
+        variable = s.Variable(wanted.variable)
         entity = wanted.entity
         many = operator == "IN"
-        is_id = subject == call("id", own)
-        rows = IN_ROWS if many else 1.0 if subject == own else 0.9
-        if subject == own:
+        is_id = subject == call("id", variable)
+        rows = IN_ROWS if many else 1.0 if subject == variable else 0.9
+        # For ``n = x`` or ``n IN list``, look up the ids of the values that are entities of this
+        # kind.
+        if subject == variable:
             member = s.Variable(f"{p.HIDDEN}member")
-            fits = s.IsTyped(member, s.ValueType((s.TypeName(entity.upper()),)), False)
+            is_entity = s.IsTyped(member, s.ValueType((s.TypeName(entity.upper()),)), False)
             source = members_of(value) if many else s.ListLiteral((value,))
-            value = s.ListComprehension(member.name, source, fits, call("id", member))
+            value = s.ListComprehension(member.name, source, is_entity, call("id", member))
             many = True
-        elif not is_id and subject != call("elementid", own):
+        elif not is_id and subject != call("elementid", variable):
             continue
-        seek = p.IdSeek(p.Argument(), own.name, value, many, entity)
+        seek = p.IdSeek(p.Argument(), variable.name, value, many, entity)
         consumed, implied = ((test,), ()) if is_id and not many else ((), (test,))
-        yield AccessPath(own.name, rows, True, consumed, seek, entity, implied)
+        yield AccessPath(variable.name, rows, True, consumed, seek, entity, implied)
 
 
 def _any_label(wanted: Conditions, test: s.Expression, counts: Statistics) -> Iterator[AccessPath]:
     """Yield a union of access paths for alternative labels, such as ``n:A|(B&C)``."""
-    named = label_test(test)
-    if named is None or named[0] != wanted.variable or has_pattern(test):
+    tested = label_test(test)
+    # ``tested`` is the pair of a variable and the label expression on it.
+    if tested is None or tested[0] != wanted.variable or has_pattern(test):
         return
-    if not 2 <= len(sets := alternatives(named[1]) or ()) <= _ALTERNATIVES_MAX:
+    if not 2 <= len(sets := alternatives(tested[1]) or ()) <= _ALTERNATIVES_MAX:
         return
     parts = [min((_by_labels(wanted, {a}, counts) for a in each), key=_ROWS) for each in sets]
     if all(isinstance(part.leaf, _BY_LABEL) for part in parts):
         union = union_of(parts)
-        consumed = (*union.consumed, test) if names_of(named[1], "|") else union.consumed
+        consumed = (*union.consumed, test) if names_of(tested[1], "|") else union.consumed
         # If any branch depends on the input row, the union must run for each row, like a lookup.
         yield replace(union, seek=union.seek or union.needs(wanted.known), consumed=consumed)
 
 
 def _dynamic(wanted: Conditions, test: s.Expression, counts: Statistics) -> Iterator[AccessPath]:
+    """Yield a scan by labels that are computed at run time, if ``test`` requires such labels."""
     named = named_by(test, s.Variable(wanted.variable))
     if named is not None and wanted.knows(named):
         equal = tuple(

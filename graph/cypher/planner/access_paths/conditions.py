@@ -69,21 +69,26 @@ class Conditions:
         return free_variables(tree) <= self.known and not has_pattern(tree)
 
     def on(self, key: str, *operators: str) -> list[Compared]:
+        """Return the comparisons of the property ``key`` that have one of these operators."""
         return [each for each in self.comparisons if each.key == key and each.operator in operators]
 
     def range(self, keys: Sequence[str]) -> p.KeyRange:
         """The range of an index on ``keys`` that the predicates select."""
         equal = tuple(self.equal[key].value for key in takewhile(self.equal.__contains__, keys))
-        found = p.KeyRange(equal)
+        key_range = p.KeyRange(equal)
         if len(equal) < len(keys):
             for each in self.bounds(keys[len(equal)]):
                 if each.operator == "STARTS_WITH":
-                    found = replace(found, prefix=each.value)
+                    key_range = replace(key_range, prefix=each.value)
                 elif each.operator[0] == ">":
-                    found = replace(found, low=each.value, low_inclusive=each.operator == ">=")
+                    key_range = replace(
+                        key_range, low=each.value, low_inclusive=each.operator == ">="
+                    )
                 else:
-                    found = replace(found, high=each.value, high_inclusive=each.operator == "<=")
-        return found
+                    key_range = replace(
+                        key_range, high=each.value, high_inclusive=each.operator == "<="
+                    )
+        return key_range
 
     def bounds(self, key: str) -> list[Compared]:
         """Return the comparisons that bound a range on ``key``.
@@ -153,6 +158,6 @@ def ensured_by(step: p.Plan) -> list[s.Expression]:
         return conjuncts(step.predicate if isinstance(step, p.Filter) else None)
     values = step.values if isinstance(step, p.IndexSeek) else step.equal
     prefix = step.prefix if isinstance(step, p.IndexRange) else None
-    asked = [*(("=", value) for value in values), ("STARTS_WITH", prefix)]
-    pairs = zip(step.keys, asked, strict=False)
+    comparisons = [*(("=", value) for value in values), ("STARTS_WITH", prefix)]
+    pairs = zip(step.keys, comparisons, strict=False)
     return [s.Binary(how, property_at(step.variable, key), v) for key, (how, v) in pairs if v]

@@ -51,6 +51,7 @@ def with_disjunctions(
     others = [t for t in wanted.tests if not (isinstance(t, Binary) and t.operator == "OR")]
     if len(others) == len(wanted.tests):
         return best
+    # The ORs that have guards, each as the lookups of its other branches and its guards.
     guarded: list[tuple[list[AccessPath], list[Expression]]] = []
     for predicate in wanted.tests:
         branches = junction_operands(predicate, "OR")
@@ -59,10 +60,10 @@ def with_disjunctions(
         if _pages_by_key([wanted.given(conjuncts(each)) for each in branches]):
             continue
         guards = [each for each in branches if wanted.knows(each) and not is_random(each)]
-        asked = [each for each in branches if each not in guards]
-        ways = [access([*conjuncts(branch), *others]) for branch in asked]
+        lookup_branches = [each for each in branches if each not in guards]
+        ways = [access([*conjuncts(branch), *others]) for branch in lookup_branches]
         lookups = [way for way in ways if way is not None and way.seek]
-        if not lookups or len(lookups) < len(asked):
+        if not lookups or len(lookups) < len(lookup_branches):
             continue
         if guards:
             guarded.append((lookups, guards))

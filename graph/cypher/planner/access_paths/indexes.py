@@ -81,11 +81,13 @@ class AccessPath:
     gives_order: bool = False
 
     def on(self, plan: p.Plan) -> p.Plan:
+        """Put the access path on top of ``plan``, and scale its row estimates to that input."""
         *first, last = steps_of(self.leaf)
         below = stacked([replace(step, rows=plan.rows * step.rows) for step in first], plan)
         return with_fields(last, {"input": below, "rows": max(plan.rows, 1.0) * self.rows})
 
     def answers(self, test: s.Expression) -> bool:
+        """Whether this very predicate is consumed, so that it needs no filter."""
         return any(test is each for each in self.consumed)
 
     def accounts_for(self, test: s.Expression) -> bool:
@@ -168,35 +170,38 @@ class _IndexCandidate(NamedTuple):
         wanted = self.wanted
         index = self.used
         keys = self.used.keys
-        part = wanted.range(keys)
-        length = len(part.equal)
-        tests = [wanted.equal[key].test for key in keys[:length]]
-        if length == len(keys):
-            seek = p.IndexSeek(*self._head, keys, part.equal, index.unique, wanted.entity)
+        key_range = wanted.range(keys)
+        equalities = len(key_range.equal)
+        tests = [wanted.equal[key].test for key in keys[:equalities]]
+        # With an equality on every key, this is a point lookup.
+        if equalities == len(keys):
+            seek = p.IndexSeek(*self._head, keys, key_range.equal, index.unique, wanted.entity)
             share = (
                 self.statistics.observed.get(seek.predicate) if self.statistics.observed else None
             )
             if share and not index.unique:
                 rows = max(share * index.size, 1.0)
             else:
-                probe = IndexProbe(wanted.entity, self.label, keys, part)
+                probe = IndexProbe(wanted.entity, self.label, keys, key_range)
                 rows = self._skewed_rows(probe) or index.rows_of()
             yield self._path(seek, rows, *tests)
             return
-        bounds = tuple(each.test for each in wanted.bounds(keys[length]))
-        if part.prefix is not None and len(keys) == 1:
+        bounds = tuple(each.test for each in wanted.bounds(keys[equalities]))
+        # An index with one key answers STARTS WITH exactly. Other bounds stay as filters.
+        if key_range.prefix is not None and len(keys) == 1:
             tests = [*bounds]
             bounds = ()
-        if part.given:
+        if key_range.given:
             scan = wanted.index_range(p.Argument(), self.label, keys)
-            path = self._path(scan, self._range_rows(part), *tests, implied=bounds)
-            ranged = s.Property(s.Variable(wanted.variable), keys[length])
-            if part.given != part.equal and ranged in self.statistics.sort_keys:
-                rows_max = max(index.rows_of(length) * _LIMITED_SHARE, _RANGE_ROWS_MIN)
+            path = self._path(scan, self._range_rows(key_range), *tests, implied=bounds)
+            ranged = s.Property(s.Variable(wanted.variable), keys[equalities])
+            # If the query wants only the first rows in this order, the scan will end early.
+            if key_range.given != key_range.equal and ranged in self.statistics.sort_keys:
+                rows_max = max(index.rows_of(equalities) * _LIMITED_SHARE, _RANGE_ROWS_MIN)
                 path = replace(path, rows=min(path.rows, rows_max), gives_order=True)
             yield path
-        for listed in wanted.on(keys[length], "IN")[:1]:
-            yield from self._by_list(keys[length], listed)
+        for listed in wanted.on(keys[equalities], "IN")[:1]:
+            yield from self._by_list(keys[equalities], listed)
 
     def _skewed_rows(self, probe: Probe | None) -> float | None:
         """The measured rows of a lookup of a flag or a status; None for other indexes."""
@@ -235,6 +240,7 @@ class _IndexCandidate(NamedTuple):
             rows = rows or self._list_rows(listed, max(self.used.rows_of(), 1.0))
             yield self._path(step, rows, listed.test)
             return
+        # Unwind the list, and plan the lookup as if ``key`` had to equal each member.
         name = f"{p.HIDDEN}{self.wanted.variable}.{key}"
         wanted = copy(self.wanted)
         wanted.equal = {**wanted.equal, key: listed._replace(value=s.Variable(name))}

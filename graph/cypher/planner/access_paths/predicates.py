@@ -61,11 +61,17 @@ def _common_factors(predicate: s.Expression) -> list[s.Expression]:
     """Factor out the conjuncts common to all branches of an OR. The rest may become an IN test."""
     parts = [conjuncts(part) for part in junction_operands(predicate, "OR")]
     common = [test for test in parts[0] if all(test in part for part in parts[1:])]
-    left = [[test for test in part if test not in common] for part in parts]
-    sides = [pair for part in left if len(part) == 1 for pair in equal_sides(part[0])]
-    sides = [(a, b) for a, b in sides if _property(a) and isinstance(b, (s.Literal, s.Parameter))]
-    if len(sides) == len(parts) and len(dict(sides)) == 1:
-        return [*common, s.Binary("IN", sides[0][0], s.ListLiteral(tuple(b for _, b in sides)))]
+    remainders = [[test for test in part if test not in common] for part in parts]
+    equalities = [pair for part in remainders if len(part) == 1 for pair in equal_sides(part[0])]
+    equalities = [
+        (a, b) for a, b in equalities if _property(a) and isinstance(b, (s.Literal, s.Parameter))
+    ]
+    # Each branch has only one equality left, and all are on the same property.
+    if len(equalities) == len(parts) and len(dict(equalities)) == 1:
+        return [
+            *common,
+            s.Binary("IN", equalities[0][0], s.ListLiteral(tuple(b for _, b in equalities))),
+        ]
     # Keep the whole OR, and put it before the common factors: it may reject a row for which one of
     # them would raise an error.
     return [predicate, *filter(is_simple, common)]

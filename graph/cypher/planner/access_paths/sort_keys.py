@@ -46,12 +46,12 @@ def limited_sort_keys(query: BoundQuery) -> frozenset[s.Property]:
     for projection in projections:
         for item in projection.items:
             definitions.setdefault(item.name, []).append(item.expression)
-    found: set[s.Expression] = set()
+    resolved: set[s.Expression] = set()
     while values:
-        if (value := values.pop()) not in found:
-            found.add(value)
+        if (value := values.pop()) not in resolved:
+            resolved.add(value)
             values += _resolved_once(value, definitions)
-    return frozenset(value for value in found if isinstance(value, s.Property))
+    return frozenset(value for value in resolved if isinstance(value, s.Property))
 
 
 def _resolved_once(

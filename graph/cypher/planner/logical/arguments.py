@@ -28,6 +28,7 @@ def by_values[Tree](
     ``seen`` has the types of the outer variables. Returns the rewritten subquery, and the property
     that each new variable holds.
     """
+    # Maps each read of an outer property, such as ``u.age``, to its variable.
     properties: dict[s.Expression, str] = {}
     for node in descendants(tree):
         if type(node) in _OBSTACLES:
@@ -37,6 +38,9 @@ def by_values[Tree](
                 properties[node] = name
     if not properties:
         return tree, {}
-    whole = mentioned(replaced(tree, dict.fromkeys(properties, s.Literal(None))))
-    columns = {v: s.Variable(fresh("v")) for v, name in properties.items() if name not in whole}
+    # If the subquery also uses a variable in another way, it needs the entity itself anyway.
+    still_mentioned = mentioned(replaced(tree, dict.fromkeys(properties, s.Literal(None))))
+    columns = {
+        v: s.Variable(fresh("v")) for v, name in properties.items() if name not in still_mentioned
+    }
     return replaced(tree, columns), {column.name: value for value, column in columns.items()}

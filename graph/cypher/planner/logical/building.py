@@ -96,6 +96,7 @@ def _dependent_join(call: s.CallSubquery, fresh: _Fresh) -> DependentJoin:
 def _projection(
     shape: s.Projection, where: s.Expression | None, imported: Collection[str], fresh: _Fresh
 ) -> Iterator[LogicalOperator]:
+    """Yield the operators of a WITH or RETURN, and of the WHERE that follows it."""
     items = tuple([(item.name, item.expression) for item in shape.items])
     keys = tuple([(n, v) for n, v in items if type(v) is s.Variable or not aggregates(v)])
     if len(keys) == len(items):
@@ -118,26 +119,31 @@ def _grouping(
     items: Items, keys: Items, imported: Collection[str], fresh: _Fresh
 ) -> list[LogicalOperator]:
     """Build a grouping by ``keys``, and a projection for items such as ``count(*) + 1``."""
-    results = {value: name for name, value in items if is_aggregate(value)}
-    if len(keys) + len(results) == len(items):
-        return [Grouping(keys, tuple((name, value) for value, name in results.items()))]
+    aggregate_names = {value: name for name, value in items if is_aggregate(value)}
+    if len(keys) + len(aggregate_names) == len(items):
+        return [Grouping(keys, tuple((name, value) for value, name in aggregate_names.items()))]
     # A key that is a variable keeps its original identity, because a pattern in the same item as an
     # aggregate may refer to it.
-    held = {n: value if isinstance(value, s.Variable) else s.Variable(n) for n, value in keys}
-    columns = {value: held[name] for name, value in keys}
+    key_variables = {
+        n: value if isinstance(value, s.Variable) else s.Variable(n) for n, value in keys
+    }
+    key_columns = {value: key_variables[name] for name, value in keys}
 
     def visit(node: object) -> s.Expression | None:
+        """Replace an aggregate or a grouping key by its column. Patterns stay as they are."""
         if not isinstance(node, s.Expression):
             return None
         if is_aggregate(node):
-            return s.Variable(results.setdefault(node, fresh("a")))
-        return columns.get(node, node if isinstance(node, PATTERNS) else None)
+            return s.Variable(aggregate_names.setdefault(node, fresh("a")))
+        return key_columns.get(node, node if isinstance(node, PATTERNS) else None)
 
-    values = tuple((name, held.get(name) or rewrite(value, visit)) for name, value in items)
+    values = tuple(
+        (name, key_variables.get(name) or rewrite(value, visit)) for name, value in items
+    )
     # An imported variable that is used outside the aggregates becomes a grouping key, too. So an
     # empty input gives no result row.
     read = free_variables(values)
-    grouped = {held[name].name: value for name, value in keys}
+    grouped = {key_variables[name].name: value for name, value in keys}
     grouped |= {name: s.Variable(name) for name in imported if name in read}
-    found = tuple((name, value) for value, name in results.items())
-    return [Grouping(tuple(grouped.items()), found), Projecting(values)]
+    aggregate_items = tuple((name, value) for value, name in aggregate_names.items())
+    return [Grouping(tuple(grouped.items()), aggregate_items), Projecting(values)]

@@ -51,6 +51,7 @@ def unnest_subqueries(plan: _Plan, types: Types) -> _Plan:
 
 
 def _body_of(operator: LogicalOperator) -> Sequence[LogicalOperator]:
+    """Return the operators that could replace a subquery or an UNWIND of a pattern, or ()."""
     match operator:
         case DependentJoin((branch,), optional=False, transactions=None) if branch.columns:
             return branch.operators
@@ -62,6 +63,7 @@ def _body_of(operator: LogicalOperator) -> Sequence[LogicalOperator]:
 
 
 def _reads_input(join: PatternJoin) -> bool:
+    """Whether a join's pattern mentions a variable that is bound before it."""
     return not mentioned(join.patterns) <= join.binds
 
 
@@ -110,25 +112,30 @@ def unify_nodes(plan: _Plan, types: Types) -> _Plan:
     result: _Plan = []
     for operator in plan:
         aliases: _Plan = []
-        while isinstance(operator, PatternJoin) and (found := _unified(operator, types)):
-            operator = found[0]
-            aliases.insert(0, found[1])
+        while isinstance(operator, PatternJoin) and (unified := _unified(operator, types)):
+            operator = unified[0]
+            aliases.insert(0, unified[1])
         result += (operator, *aliases)
     return result
 
 
 def _unified(join: PatternJoin, types: Types) -> tuple[PatternJoin, Projecting] | None:
+    """Apply the first equality of two nodes that allows it; None if there is none.
+
+    Returns the join without one of the two variables, and the projection that restores it.
+    """
     if not join.optional:
         for test in join.predicates:
             ends = equated(test)
             if len(ends) != 2 or any(types.get(name) != NODE for name in ends):
                 continue
+            # Keep the variable that is bound before the join, if one of them is.
             kept, new = sorted(ends, key=join.binds.__contains__)
             if new in join.binds and not match_can_fail(join.patterns, None, types):
                 others = tuple(each for each in join.predicates if each is not test)
                 rest = replace(join, predicates=others, binds=join.binds - {new})
-                if found := inlined(rest, {new: s.Variable(kept)}):
-                    return found, Projecting(((new, s.Variable(kept)),))
+                if merged := inlined(rest, {new: s.Variable(kept)}):
+                    return merged, Projecting(((new, s.Variable(kept)),))
     return None
 
 
@@ -192,6 +199,7 @@ def _moved_before(
         return None
     if not all(may_join(join.match) and _is_total_per_row(join, types) for join in (first, last)):
         return None
+    # Nothing is gained if the second pattern shares no variable with the rows before it.
     if pattern_types(last.patterns).keys() <= last.binds or not _is_plain(between, types):
         return None
     return inlined(last, {n: v for n, v in computed(between.items).items() if n in last.reads})
@@ -200,7 +208,8 @@ def _moved_before(
 def whole_patterns(plan: _Plan) -> _Plan:
     """Combine consecutive joins that share nodes into one ``MultiJoin``."""
     result: _Plan = []
-    runs: dict[int, list[PatternJoin]] = {}  # by their positions in the result
+    # The joins to combine, keyed by the position of the first one in ``result``.
+    runs: dict[int, list[PatternJoin]] = {}
     joined = JoinedMatches()
     for before, operator in zip([None, *plan], plan, strict=False):
         if isinstance(before, PatternJoin) and isinstance(operator, PatternJoin):

@@ -89,8 +89,8 @@ class PatternJoin(LogicalOperator):
         bare = replaced(self.patterns, {parts[0]: replace(parts[0], variable=None)})
         patterns = tuple(map(unrolled, bare))
         binds = self.binds - {name}
-        found = join_with(patterns, self.predicates, binds, optional=self.optional)
-        return self if name in found.reads else found
+        rebuilt = join_with(patterns, self.predicates, binds, optional=self.optional)
+        return self if name in rebuilt.reads else rebuilt
 
 
 class RecursiveJoin(PatternJoin):

@@ -57,6 +57,7 @@ def _has_unread_items(last: LogicalOperator, needed: Names) -> bool:
 
 
 def _may_gain(plan: list[LogicalOperator], needed: Names) -> bool:
+    """Whether any rewrite could apply. This quick test saves time for small statements."""
     if len(plan) <= 1:  # a single subquery may be the body of IN TRANSACTIONS, and must stay one
         return DependentJoin not in map(type, plan)
     if type(first := plan[0]) is PatternJoin and not any(map(equated, first.predicates)):

@@ -70,9 +70,11 @@ class _Pruner:
                     operator = Projecting(kept)
                 case Grouping():
                     operator = self._with_counts(self._without_unread(operator))
-                    if rows := self._without_list(operator):
-                        self._earlier += rows
+                    if replacement := self._without_list(operator):
+                        # The operators that replace the grouping are pruned in turn.
+                        self._earlier += replacement
                         continue
+                # Drop a sort whose order nothing can observe, unless a key can raise an error.
                 case Ordering(keys) if _ignores_order(self._later, is_ordered=True):
                     if not any(self._can_fail(key.expression) for key in keys):
                         continue
@@ -84,17 +86,20 @@ class _Pruner:
         return self._later
 
     def _is_read(self, name: str, start: int = 0) -> bool:
+        """Whether the result or a later operator needs the variable ``name``."""
         return name in self._needed or any(name in each.reads for each in self._later[start:])
 
     def _can_fail(self, value: s.Expression) -> bool:
         return can_fail(value, self._types, by_row=True)
 
     def _kept(self, items: Items) -> Items:
+        """Return the items that are read later, or whose evaluation can fail."""
         return tuple(
             [(n, value) for n, value in items if self._is_read(n) or self._can_fail(value)]
         )
 
     def _without_unread(self, grouping: Grouping) -> Grouping:
+        """Drop a grouping's unread aggregates. If none is left, ``count(*)`` takes their place."""
         kept = self._kept(grouping.aggregates) or ((grouping.aggregates[0][0], s.CountStar()),)
         return grouping if kept == grouping.aggregates else Grouping(grouping.keys, kept)
 
@@ -128,11 +133,13 @@ class _Pruner:
 
     def _with_counts(self, grouping: Grouping) -> Grouping:
         """Replace ``collect`` by ``count`` where later operators read only the list's size."""
-        found: Items = ()
+        aggregates: Items = ()
         for name, value in grouping.aggregates:
-            listed = None if name in self._needed else _as_collect(value)
-            found += (listed and self._counts(name, listed)) or ((name, value),)
-        return grouping if found == grouping.aggregates else Grouping(grouping.keys, found)
+            collect_call = None if name in self._needed else _as_collect(value)
+            aggregates += (collect_call and self._counts(name, collect_call)) or ((name, value),)
+        return (
+            grouping if aggregates == grouping.aggregates else Grouping(grouping.keys, aggregates)
+        )
 
     def _counts(self, name: str, listed: s.FunctionCall) -> Items:
         """Replace later reads of the size of the collected list ``name`` by count aggregates.
@@ -179,6 +186,8 @@ class _Pruner:
                 is_exact = not listed.distinct or kind_of(value, self._types) in ENTITIES
                 is_total = not self._can_fail(replace(part, source=listed))
                 if is_exact and is_total and (passes := inlined(test, {each: value})):
+                    # ``size([x IN l WHERE test])`` becomes
+                    # ``count(CASE WHEN test THEN value END)``.
                     chosen = s.Case(None, ((passes, value),), None)
                     return s.FunctionCall("count", (chosen,), listed.distinct)
         return None
@@ -186,25 +195,28 @@ class _Pruner:
     def _without_list(self, grouping: Grouping) -> _Plan:
         """Remove a ``collect`` and the UNWIND that undoes it. Return their replacement, or []."""
         (name, value), *others = grouping.aggregates
-        if others or (listed := _as_collect(value)) is None or self._can_fail(listed):
+        if others or (collect_call := _as_collect(value)) is None or self._can_fail(collect_call):
             return []
-        end, names = _after_aliases(self._later, name)
-        if end == len(self._later) or not isinstance(unnest := self._later[end], Unnest):
+        unwind_position, list_names = _after_aliases(self._later, name)
+        if unwind_position == len(self._later) or not isinstance(
+            unnest := self._later[unwind_position], Unnest
+        ):
             return []
         unnest, each_element = self._without_comprehension(unnest)
-        later = [*each_element, *self._later[end + 1 :]]
+        later = [*each_element, *self._later[unwind_position + 1 :]]
         read = self._needed.union(*[operator.reads for operator in later])
-        unnests_the_list = any(unnest.source == s.Variable(name) for name in names)
-        if not unnests_the_list or names & read:
+        unnests_the_list = any(unnest.source == s.Variable(name) for name in list_names)
+        if not unnests_the_list or list_names & read:
             return []
         if not self._may_ungroup(grouping, later, read):
             return []
-        del self._later[: end + 1]
-        items = (*grouping.keys, (unnest.variable, listed.arguments[0]))
-        rows = [Projecting(items), Selection((s.IsNull(s.Variable(unnest.variable), True),))]
-        if listed.distinct:
-            rows.insert(1, Deduplication(tuple(s.Variable(column) for column, _ in items)))
-        return rows + each_element
+        # Remove the aliases and the UNWIND. ``collect`` skips nulls, so a filter now drops them.
+        del self._later[: unwind_position + 1]
+        items = (*grouping.keys, (unnest.variable, collect_call.arguments[0]))
+        replacement = [Projecting(items), Selection((s.IsNull(s.Variable(unnest.variable), True),))]
+        if collect_call.distinct:
+            replacement.insert(1, Deduplication(tuple(s.Variable(column) for column, _ in items)))
+        return replacement + each_element
 
     def _without_comprehension(self, unnest: Unnest) -> tuple[Unnest, _Plan]:
         """Split ``UNWIND [x IN l WHERE p | f]`` into ``UNWIND l AS x`` and further operators."""

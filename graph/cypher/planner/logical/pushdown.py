@@ -87,18 +87,22 @@ def push_down_predicates(plan: _Plan, types: Types) -> _Plan:
 
 def _append(done: _Plan, operator: LogicalOperator, types: Types) -> None:
     """Add an operator to a plan, after pushing its predicates into that plan."""
+    # The predicates that stay in the operator.
     kept: list[s.Expression] = []
     if isinstance(operator, Selection):
+        # A selection with a random predicate or an assertion gives up only its simple predicates.
         is_pinned = operator.needs_all_rows
         for test in operator.predicates:
             may_move = not is_pinned or (is_simple(test) and not operator.has_state)
             if not (may_move and _push(done, _Stop(len(done) - 1, test, True, not kept), types)):
                 kept.append(test)
+        # A ``TRY`` copy that found no join is useless, because its original is still tested.
         kept = [test for test in kept if not _is_copy(test)]
         done += [Selection(tuple(kept))] if kept else []
     elif done and isinstance(operator, PatternJoin) and not operator.optional:
         done[-1] = _with_ends_narrowed(done[-1], operator, types)
         for test in operator.predicates:
+            # A predicate that reads none of this join's new variables can move to an earlier join.
             is_early = operator.binds.isdisjoint(free_variables(test)) and is_simple(test)
             may_move = is_early and not operator.has_state
             if not (may_move and _push(done, _Stop(len(done) - 1, test, False, False), types)):
@@ -121,23 +125,24 @@ def _push(done: _Plan, start: _Stop, types: Types) -> bool:
         is_fallible = predicate_can_fail(test, types)
         if is_fallible and _must_stay(test, types):
             continue
+        # At that place the predicate would see more rows, and could fail for one of them.
         is_copy = is_fallible and not same_rows
         if is_copy and (has_pattern(test) or not free_variables(test)):
             continue
         added = tuple(s.Unary("TRY", each) if is_copy else each for each in conjuncts(test))
         if isinstance(target, DependentJoin):
-            found = _into_subquery(target, added)
+            replacement = _into_subquery(target, added)
         elif is_near or not free_variables(test).isdisjoint(pattern_types(target.patterns)):
-            found = _into_join(target, test, added, types)
+            replacement = _into_join(target, test, added, types)
         else:
             continue
-        if found:
+        if replacement:
             later = done[at + 1 :]
             del done[at:]
             # The optional join became a NOT EXISTS filter, which may be pushed down further.
-            if isinstance(found[0], Selection):
-                _append(done, found.pop(0), types)
-            done += found + later
+            if isinstance(replacement[0], Selection):
+                _append(done, replacement.pop(0), types)
+            done += replacement + later
             return not is_copy
     return False
 
@@ -149,6 +154,8 @@ def _stops(done: _Plan, start: _Stop, types: Types) -> Iterator[_Stop]:
         operator = done[at]
         if operator.has_effects:
             return
+        # A simple predicate stops only at an operator with state. Any other one stops beyond the
+        # nearest join, and at an operator that must see all rows.
         if operator.has_state if is_simple(test) else not is_near or operator.needs_all_rows:
             return
         # Stop at another selection if the predicate is complex and can fail. Only inlining a
@@ -192,11 +199,14 @@ def _below(operator: LogicalOperator, test: s.Expression) -> s.Expression | None
 
 
 def _with_values(test: s.Expression, values: dict[str, s.Expression]) -> s.Expression | None:
-    given = tuple(values.values())
-    found = None if has_pattern(given) or is_random(given) else inlined(test, values)
-    if found is None or len(descendants(found)) > len(descendants(test)) + _GROWTH_MAX:
+    """Inline a projection's ``values`` into a predicate; None if that is unsafe or too large."""
+    expressions = tuple(values.values())
+    rewritten = (
+        None if has_pattern(expressions) or is_random(expressions) else inlined(test, values)
+    )
+    if rewritten is None or len(descendants(rewritten)) > len(descendants(test)) + _GROWTH_MAX:
         return None
-    return Canonicalizer({}, {}).of(found) if isinstance(found, s.Unary) else found
+    return Canonicalizer({}, {}).of(rewritten) if isinstance(rewritten, s.Unary) else rewritten
 
 
 def is_simple(test: s.Expression) -> bool:
@@ -247,6 +257,7 @@ def _into_join(
             return []
     if join.optional and match_can_fail(join.patterns, join.match.where, types):
         return []
+    # ``b IS NOT NULL`` makes an optional join an inner one, and ``b IS NULL`` an anti-join.
     match test:
         case s.IsNull(s.Variable(name), negated) if (
             name in join.binds and types.get(name) in ENTITIES
@@ -254,9 +265,15 @@ def _into_join(
             if negated:
                 return [replace(join, optional=False)]
             if join.optional:
-                lacks = s.Unary("NOT", _existence(join.patterns, join.match.where, join.binds))
+                has_no_match = s.Unary(
+                    "NOT", _existence(join.patterns, join.match.where, join.binds)
+                )
                 new = [each for each in pattern_types(join.patterns) if each in join.binds]
-                return [Selection((lacks,)), Projecting(tuple((n, s.Literal(None)) for n in new))]
+                return [
+                    Selection((has_no_match,)),
+                    Projecting(tuple((n, s.Literal(None)) for n in new)),
+                ]
+    # Any other predicate can enter an optional join only if it drops the rows without a match.
     if join.optional and not _rejects_nulls(test, join.binds):
         return []
     return [replace(join, predicates=join.predicates + added, optional=False)]
@@ -284,6 +301,7 @@ def _rejects_nulls(test: s.Expression, names: Names) -> bool:
 
 
 def _is_null(value: s.Expression, names: Names) -> bool:
+    """Whether a value is one of the variables ``names``, or a property of one."""
     subject = value.subject if isinstance(value, s.Property) else value
     return isinstance(subject, s.Variable) and subject.name in names
 
@@ -300,16 +318,19 @@ def _with_ends_narrowed(
     selected = search.selected_path
     tests = search.predicates
     ends = selected.nodes[0], selected.nodes[-1]
-    unknown = {end.variable for end in ends if end.properties is None}
+    open_ends = {end.variable for end in ends if end.properties is None}
     inside = free_variables(search.patterns) - {end.variable for end in ends} | {selected.variable}
     for path in join.patterns:
         names = free_variables(path)
         own_types = pattern_types((path,))
         is_fixed = path.singles and not any(step.hops for step in path.singles)
-        if not is_fixed or not names & unknown or names & inside or not names <= own_types.keys():
+        # Use only a fixed-length path that shares an open end, and reads nothing inside the search.
+        if not is_fixed or not names & open_ends or names & inside or not names <= own_types.keys():
             continue
         if not match_can_fail((path,), None, own_types):
-            own = [t for t in join.predicates if free_variables(t) <= names and is_simple(t)]
-            where = all_of(s.Unary("TRY", t) if predicate_can_fail(t, types) else t for t in own)
+            path_tests = [t for t in join.predicates if free_variables(t) <= names and is_simple(t)]
+            where = all_of(
+                s.Unary("TRY", t) if predicate_can_fail(t, types) else t for t in path_tests
+            )
             tests += (_existence((replace(path, variable=None),), where, join.binds),)
     return replace(search, predicates=tests)

@@ -38,6 +38,12 @@ def automaton_of(pattern: s.PathPattern, scope: Scope) -> tuple[Transition, ...]
 
 
 class _Builder:
+    """Collects the transitions of an automaton. ``state`` is the newest, and highest, state.
+
+    ``Transition(0, 0)`` follows no relationship and tests nothing. Its two zeros are placeholders
+    for the states, which ``_next`` fills in.
+    """
+
     def __init__(self, scope: Scope) -> None:
         self.scope = scope
         self.transitions: list[Transition] = []
@@ -61,9 +67,11 @@ class _Builder:
                 self._repeated(once, 0 if is_search else least)
 
     def _repeated(self, path: s.PathPattern, least: int) -> None:
+        """Add the transitions for ``least`` or more repetitions of a path."""
         before = self.state
         for _ in range(1, min(least, _COPIES_MAX)):
             self.path(path)
+        # The last copy is a loop. With a lower bound of 0, a further transition skips it.
         begin = self._next(Transition(0, 0))
         self.path(path)
         self.transitions.append(Transition(self.state, begin))
@@ -72,6 +80,7 @@ class _Builder:
             self.transitions.append(Transition(before, after))
 
     def _node(self, node: s.NodePattern, where: s.Expression | None) -> None:
+        """Add a transition that tests the current node, if there is anything to test."""
         tests = [*own_tests(node, STEP), where]
         if node.variable in self.scope:
             tests.append(s.Binary("=", s.Variable(STEP), s.Variable(node.variable)))
@@ -88,6 +97,7 @@ class _Builder:
         """
         renamed = {name: to for name, to in names.items() if name and name not in self.scope}
         parts = [rename_variables(part, renamed) for test in tests for part in conjuncts(test)]
+        # A test that raises an error counts as passed, so that no matching path is excluded.
         return all_of(
             s.Fallback(part, otherwise=True) if predicate_can_fail(part, STEP_TYPES) else part
             for part in parts

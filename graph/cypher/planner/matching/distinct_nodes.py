@@ -18,17 +18,17 @@ def with_acyclic_modes(
     patterns: tuple[s.PathPattern, ...], where: s.Expression | None
 ) -> tuple[tuple[s.PathPattern, ...], s.Expression | None]:
     """Return the patterns and the predicate of a MATCH, with such tests replaced by the mode."""
-    found = []
+    rewritten = []
     for path in patterns:
         if where is not None and _may_become_acyclic(path):
             tests = [*conjuncts(where)]
             others = [test for test in tests if not _forbids_repeats(test, str(path.variable))]
             if len(others) < len(tests):
-                found.append(replace(path, mode=s.PathMode.ACYCLIC))
+                rewritten.append(replace(path, mode=s.PathMode.ACYCLIC))
                 where = all_of(others)
                 continue
-        found.append(path)
-    return tuple(found), where
+        rewritten.append(path)
+    return tuple(rewritten), where
 
 
 def _may_become_acyclic(path: s.PathPattern) -> bool:
@@ -41,12 +41,14 @@ def _may_become_acyclic(path: s.PathPattern) -> bool:
 
 
 def _forbids_repeats(test: s.Expression, path: str) -> bool:
+    """Whether ``test`` is a known way to say that the path ``path`` has no node twice."""
     nodes = call("nodes", s.Variable(path))
     match test:
         case s.Quantifier("all", name, source, each) if source == nodes:
             return _occurs_once(each, s.Variable(name), nodes)
         case s.Unary("NOT", s.FunctionCall("apoc.coll.containsduplicates", (source,))):
             return source == nodes
+    # The remaining form is ``size(coll.distinct(nodes(p))) = size(nodes(p))``.
     length = call("length", s.Variable(path))
     sizes = call("size", nodes), s.Binary("+", length, s.Literal(1))
     sets = [call("size", call(name, nodes)) for name in ("apoc.coll.toset", "coll.distinct")]
@@ -64,6 +66,7 @@ def _occurs_once(test: s.Expression, node: s.Variable, nodes: s.Expression) -> b
             comparisons = [each for each in readings(negated) if each[1] in (">", "<>")]
         case _:
             comparisons = [each for each in readings(test) if each[1] in ("=", "<=")]
+    # The remaining form is ``size([m IN nodes(p) WHERE m = n]) = 1``.
     for count, _, number in comparisons:
         match count:
             case s.FunctionCall("size", (s.ListComprehension(name, source, kept, None),)):

@@ -2,6 +2,9 @@
 
 The estimates come from the graph's counts and sampled degrees (``planner/statistics.py``). They
 decide where a match begins (``patterns.py``), and in which order it expands (``order.py``).
+
+A *share* is a selectivity: the fraction of rows that pass a predicate. A ``Way`` describes an
+expansion as (source label, types, direction). ``edge.many`` marks a variable-length relationship.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -33,6 +36,7 @@ SIDES = {s.Direction.OUT: "out", s.Direction.IN: "in", s.Direction.BOTH: "both"}
 # Maps each node variable to the expansion that bound it.
 Reached = Mapping[str, Way]
 
+# The numbers of hops beyond which the estimates of paths, and of a search's nodes, stop growing.
 _HOPS_MAX = 8
 _SEARCH_HOPS_MAX = 16
 _ROWS_MAX = 1e12
@@ -92,14 +96,19 @@ class Estimates(Struct):
         degree = self.statistics.degree(*self.way(edge, source))
         if not edge.many:
             return degree
+        # For a variable-length edge, estimate the paths of the greatest length, which are the most.
         hops = edge.maximum if edge.maximum is not None else edge.minimum + 4
-        later = max(self.branching(edge, source), 1.1)
-        first = max(degree, 1.1)
-        passed = self._step_share(edge)
+        later_degree = max(self.branching(edge, source), 1.1)
+        first_degree = max(degree, 1.1)
+        hop_share = self._step_share(edge)
         # Fewer than one path survives each hop, so most paths have the minimum length.
-        if later * passed < 1:
+        if later_degree * hop_share < 1:
             hops = edge.minimum
-        paths = first * passed * (later * passed) ** (min(hops, _HOPS_MAX) - 1) if hops else 1.0
+        paths = (
+            first_degree * hop_share * (later_degree * hop_share) ** (min(hops, _HOPS_MAX) - 1)
+            if hops
+            else 1.0
+        )
         return float(min(paths, _ROWS_MAX))
 
     def _step_share(self, edge: Edge) -> float:
@@ -120,11 +129,11 @@ class Estimates(Struct):
 
     def reach(self, edge: Edge, source: str) -> float:
         """Estimate how many nodes a search along the edge reaches from ``source``."""
-        later = self.branching(edge, source)
+        later_degree = self.branching(edge, source)
         hops = _SEARCH_HOPS_MAX if edge.maximum is None else min(edge.maximum, _SEARCH_HOPS_MAX)
-        first = max(self.statistics.degree(*self.way(edge, source)), 1.0)
-        most = min(self.statistics.nodes, self.statistics.relationships_of(edge.types))
-        return min(first * sum(later**hop for hop in range(hops)), most)
+        first_degree = max(self.statistics.degree(*self.way(edge, source)), 1.0)
+        nodes_max = min(self.statistics.nodes, self.statistics.relationships_of(edge.types))
+        return min(first_degree * sum(later_degree**hop for hop in range(hops)), nodes_max)
 
     def leads_to_one(self, edge: Edge, source: str) -> bool:
         """Whether the sample shows that nodes like ``source`` have at most one such edge."""
@@ -168,13 +177,13 @@ class Estimates(Struct):
 
     def _distinct(self, equality: s.Expression) -> float:
         """The number of distinct values of an indexed property in an equality; 0 if unknown."""
-        found = [0.0]
+        counts = [0.0]
         for value, _ in equal_sides(equality):
             for label in self.labels.get(name := subject_of(value) or "", ()):
                 keys = (property_of(name, value),)
                 indexes = self.statistics.indexes("node", label)
-                found += [index.distinct for index in indexes if index.keys == keys]
-        return max(found)
+                counts += [index.distinct for index in indexes if index.keys == keys]
+        return max(counts)
 
     def _guessed_share(self, predicate: s.Expression) -> float:
         """The default selectivity of a predicate, for which no statistics exist."""
@@ -195,17 +204,23 @@ class Estimates(Struct):
         """The selectivity of a predicate on a property, estimated from a sample of its values."""
         if not self.types:  # a pattern without relationships has too few plans to justify a sample
             return None
+        # ``_values`` gives a pair: the share of entities with the property, and its distinct
+        # values.
         match predicate:
             case s.Binary("=", left, right):
-                if known := [found for x in (left, right) if (found := self._values(x, reached))]:
-                    even = min(present / distinct for present, distinct in known)
-                    return self._skewed_share(predicate, reached, known[0][1]) or even
+                if known := [
+                    sampled for x in (left, right) if (sampled := self._values(x, reached))
+                ]:
+                    uniform_share = min(present / distinct for present, distinct in known)
+                    return self._skewed_share(predicate, reached, known[0][1]) or uniform_share
             case s.Binary("IN", left, listed) if not free_variables(listed):
-                if found := self._values(left, reached):
-                    even = found[0] * min(list_length(listed, self.statistics) / found[1], 1.0)
-                    return self._skewed_share(predicate, reached, found[1]) or even
-            case s.IsNull(value, negated) if found := self._values(value, reached):
-                return found[0] if negated else max(1 - found[0], _SHARE_MIN)
+                if sampled := self._values(left, reached):
+                    uniform_share = sampled[0] * min(
+                        list_length(listed, self.statistics) / sampled[1], 1.0
+                    )
+                    return self._skewed_share(predicate, reached, sampled[1]) or uniform_share
+            case s.IsNull(value, negated) if sampled := self._values(value, reached):
+                return sampled[0] if negated else max(1 - sampled[0], _SHARE_MIN)
             case s.HasLabels() | s.MatchesLabels():
                 return None
         return self._cached_measured_share(predicate, reached)
@@ -224,18 +239,21 @@ class Estimates(Struct):
     def _cached_measured_share(self, predicate: s.Expression, reached: Reached) -> float | None:
         if len(names := free_variables(predicate)) != 1:
             return None
-        asked = predicate, min(names), min(names) in reached
-        if asked not in self._measured_shares:
-            self._measured_shares[asked] = self._measured_share(*asked)
-        return self._measured_shares[asked]
+        cache_key = predicate, min(names), min(names) in reached
+        if cache_key not in self._measured_shares:
+            self._measured_shares[cache_key] = self._measured_share(*cache_key)
+        return self._measured_shares[cache_key]
 
     def _measured_share(self, test: s.Expression, name: str, is_reached: bool) -> float | None:
         """Measure the selectivity of a test on one property, with this run's parameter values."""
         if (sampled := self._sampled(name)) is None or not (probe := sample_probe(*sampled, test)):
             return None
         entity, label = sampled
-        own = self.tests.get(name, [])
-        conditions = Conditions(name, own if test in own else [test], frozenset(), entity)
+        variable_tests = self.tests.get(name, [])
+        conditions = Conditions(
+            name, variable_tests if test in variable_tests else [test], frozenset(), entity
+        )
+        # For each bound of the property's range, lower first: whether it comes from ``test``.
         is_bound = [each.test in links_of(test) for each in conditions.bounds(probe.key)]
         if any(is_bound):
             rows = measured_range(conditions, label, (probe.key,), self.statistics)

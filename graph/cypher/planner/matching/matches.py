@@ -37,6 +37,8 @@ def apart_from_rows(
     # The conditions of shortestPath decide which path is the shortest.
     if later and any(path.shortest is not None for path in clause.patterns):
         return None
+    # A condition on the input rows could make each row's search much smaller. So share the search
+    # only if such conditions exclude little: negations, and at most one ``<`` or ``>``.
     narrowing = [each for each in later if not _is_negative(each)]
     if narrowing and not (len(narrowing) == 1 and _is_bound(narrowing[0]) and rows >= _MANY_ROWS):
         return None
@@ -54,18 +56,18 @@ def _with_guards_kept(
     errors, so that test runs under ``TRY`` in the search, and again afterwards.
     """
     types = pattern_types(clause.patterns)
-    own = list[Expression]()
+    in_search = list[Expression]()
     later = list[Expression]()
     for test in conjuncts(clause.where):
         is_of_nodes = all(types.get(name) == NODE for name in free_variables(test))
         if test in of_rows:
             later.append(test)
         elif later and is_of_nodes and predicate_can_fail(test, types):
-            own.append(Unary("TRY", test))
+            in_search.append(Unary("TRY", test))
             later.append(test)
         else:
-            own.append(test)
-    return own, later
+            in_search.append(test)
+    return in_search, later
 
 
 def _is_negative(condition: Expression) -> bool:
@@ -82,9 +84,11 @@ class JoinedMatches:
     """Summarizes consecutive MATCH clauses, to decide whether the next can be planned with them."""
 
     def __init__(self) -> None:
+        # The variables of the patterns so far, and those of their relationships.
         self._names: set[str] = set()
         self._steps: set[str | None] = set()
         self._parts = 0
+        # Whether all clauses so far may be planned together with another one.
         self._is_open = True
         self._has_recursion = False
         self._is_volatile = False
@@ -105,8 +109,8 @@ class JoinedMatches:
         has_recursion = self._has_recursion or any(map(is_recursive, clause.patterns))
         if has_recursion and (self._is_volatile or asserts(clause) or is_random(clause)):
             return False
-        again = free_variables(clause.patterns) & self._names
-        return bool(again) and again.isdisjoint(self._steps)
+        shared_variables = free_variables(clause.patterns) & self._names
+        return bool(shared_variables) and shared_variables.isdisjoint(self._steps)
 
 
 def may_join(match: Match) -> bool:

@@ -43,20 +43,26 @@ def best_order(
             return cost, list(order)
         for edge in open_edges:
             source, target = edge.ends if edge.left in bound else edge.ends[::-1]
-            closed = [e for e in edges if e is not edge and {*e.ends} - bound == {target}]
-            after = bound | {target, edge.variable, *(other.variable for other in closed)}
-            way = estimates.reached_over(edge, source, reached)
-            made = rows * estimates.fan_out(edge, source, reached)
-            spent = cost + rows + made
-            left = made
+            # The other edges whose ends are both bound once ``target`` is. They are followed at
+            # once.
+            closed_edges = [e for e in edges if e is not edge and {*e.ends} - bound == {target}]
+            new_bound = bound | {target, edge.variable, *(other.variable for other in closed_edges)}
+            new_reached = estimates.reached_over(edge, source, reached)
+            expanded_rows = rows * estimates.fan_out(edge, source, reached)
+            new_cost = cost + rows + expanded_rows
+            remaining_rows = expanded_rows
             for predicate in graph.predicates:
-                if predicate.variables <= after and not predicate.variables <= bound:
-                    left *= estimates.share(predicate.expression, way)
-            for other in closed:
-                spent += left * min(estimates.fan_out(other, end) for end in other.ends)
-                left *= estimates.closing(other)
+                if predicate.variables <= new_bound and not predicate.variables <= bound:
+                    remaining_rows *= estimates.share(predicate.expression, new_reached)
+            for other in closed_edges:
+                new_cost += remaining_rows * min(
+                    estimates.fan_out(other, end) for end in other.ends
+                )
+                remaining_rows *= estimates.closing(other)
             count += 1
-            heapq.heappush(heap, (spent, count, left, after, way, (*order, edge)))
+            heapq.heappush(
+                heap, (new_cost, count, remaining_rows, new_bound, new_reached, (*order, edge))
+            )
 
 
 _State = tuple[float, int, float, frozenset[str], Reached, tuple[Edge, ...]]

@@ -31,10 +31,10 @@ def finds_ends_first(pattern: s.PathPattern, where: s.Expression | None, scope: 
     if not is_one_search(pattern):
         return True
     _, least, _ = repetition(pattern.relationships[0])
-    is_plain = pattern.selector.count == s.Literal(1) and least <= 1
+    wants_one_shortest = pattern.selector.count == s.Literal(1) and least <= 1
     inside = free_variables(pattern.relationships) | {pattern.variable}
     reads_path = any(name not in scope for name in free_variables(pattern.nodes) & inside)
-    return not is_plain and not reads_path and _has_open_end(pattern, where, scope)
+    return not wants_one_shortest and not reads_path and _has_open_end(pattern, where, scope)
 
 
 def _has_open_end(pattern: s.PathPattern, where: s.Expression | None, scope: Scope) -> bool:
@@ -91,45 +91,54 @@ def plan_selected(
     first, last = nodes[0], nodes[-1]
     ends = str(first.variable), str(last.variable)
     inside = {*free_variables(path), path.variable}.difference(scope, ends)
-    alone = [c for c in conjuncts(where) if not free_variables(c) & inside]
-    rest = [c for c in conjuncts(where) if free_variables(c) & inside]
+    end_tests = [c for c in conjuncts(where) if not free_variables(c) & inside]
+    later_tests = [c for c in conjuncts(where) if free_variables(c) & inside]
     types = {**context.types_of(scope), **dict.fromkeys(ends, NODE)}
     (first, own), (last, more) = (_without_fallible(end, types, inside) for end in (first, last))
-    alone = [*own, *more, *alone]
+    end_tests = [*own, *more, *end_tests]
     # An error may only be raised for end nodes that have a path. So predicates that can fail run
     # under TRY before the search, and again after it.
-    again = [test for test in alone if _is_postponed(test, types)]
-    alone = [s.Unary("TRY", test) if test in again else test for test in alone]
-    rest = again + rest
-    finding = tuple(s.PathPattern(None, (end,), ()) for end in (first, last))
+    postponed = [test for test in end_tests if _is_postponed(test, types)]
+    end_tests = [s.Unary("TRY", test) if test in postponed else test for test in end_tests]
+    later_tests = postponed + later_tests
+    # First bind the two ends. If one could be any node, a search finds only the reachable ones.
+    end_patterns = tuple(s.PathPattern(None, (end,), ()) for end in (first, last))
     if ends[0] != ends[1] and _has_open_end(path, where, scope):
-        finding = (s.PathPattern(None, (first, last), (any_steps(path),), shortest="one"),)
-    plan, scope = context.plan_pattern(context, plan, finding, all_of(alone), scope)
+        end_patterns = (s.PathPattern(None, (first, last), (any_steps(path),), shortest="one"),)
+    plan, scope = context.plan_pattern(context, plan, end_patterns, all_of(end_tests), scope)
+    # Then plan the path between the bound ends, whose conditions have been tested already.
     nodes[0], nodes[-1] = (s.NodePattern(end, (), None) for end in ends)
     between = replace(path, nodes=tuple(nodes))
     if is_one_search(path):
-        return context.plan_pattern(context, plan, (between,), all_of(rest), scope)
+        return context.plan_pattern(context, plan, (between,), all_of(later_tests), scope)
     name = path.variable or context.fresh("p")
     row = context.fresh("row")
     between = replace(between, variable=name, selector=None, where=None)
-    seen = {**scope, row: None}
-    listed = replace(between, shortest=None)
+    inner_scope = {**scope, row: None}
+    without_search = replace(between, shortest=None)
     quick = None
-    inner, found = context.plan_pattern(context, Argument(), (listed,), path.where, seen)
+    inner, path_scope = context.plan_pattern(
+        context, Argument(), (without_search,), path.where, inner_scope
+    )
     if path.shortest is not None:
-        quick, known = context.plan_pattern(context, Argument(), (between,), None, seen)
-        quick = context.filtered(quick, conjuncts(path.where), known)
-        found = {each: kind for each, kind in found.items() if each in known}
-    new = {each: kind for each, kind in found.items() if each not in seen}
+        quick, quick_scope = context.plan_pattern(
+            context, Argument(), (between,), None, inner_scope
+        )
+        quick = context.filtered(quick, conjuncts(path.where), quick_scope)
+        path_scope = {each: kind for each, kind in path_scope.items() if each in quick_scope}
+    added_scope = {each: kind for each, kind in path_scope.items() if each not in inner_scope}
     count = path.selector.count
     groups = path.selector.groups
     parts = _repeated_parts(path)
-    plan = SelectPaths(plan, inner, row, name, count, groups, tuple(new), parts, quick, ends)
+    plan = SelectPaths(
+        plan, inner, row, name, count, groups, tuple(added_scope), parts, quick, ends
+    )
     plan = replace(plan, automaton=automaton_of(path, scope), rows=plan.input.rows)
-    return context.filtered(plan, rest, scope | new), scope | new
+    return context.filtered(plan, later_tests, scope | added_scope), scope | added_scope
 
 
 def _is_postponed(test: s.Expression, types: Types) -> bool:
+    """Whether a predicate can fail, and may be tested a second time after the search."""
     return predicate_can_fail(test, types) and is_repeatable(test)
 
 
@@ -156,6 +165,7 @@ def _repeated_parts(pattern: s.PathPattern) -> tuple[tuple[int, int], ...]:
         if isinstance(step, s.QuantifiedPath) or not step.search
     ]
     repeated = [repetition(step) for step in listed if step.hops is not None]
+    # For each repeated part: its hops per repetition, and its own minimum number of hops.
     parts = [(len(once.singles), len(once.singles) * least) for once, least, _ in repeated]
     total = len(listed) - len(parts) + sum(least for _, least in parts)
     return tuple((width, total - least) for width, least in parts)

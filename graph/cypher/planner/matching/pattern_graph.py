@@ -31,7 +31,12 @@ def flipped(direction: s.Direction) -> s.Direction:
 
 @dataclass(eq=False)
 class Edge:
-    """A relationship of the pattern graph. ``many`` says that it has a variable length."""
+    """A relationship of the pattern graph. ``many`` says that it has a variable length.
+
+    ``left`` and ``right`` are the variables of its end nodes, in their written order. ``search``,
+    ``weight`` and ``path`` belong to a search such as ``shortestPath``: its kind, the cost of one
+    hop, and the variable of the path that it builds.
+    """
 
     variable: str
     left: str
@@ -143,10 +148,11 @@ def judged_by_steps(path: s.PathPattern) -> bool:
 
 def narrows(predicate: s.Expression, edges: list[Edge]) -> bool:
     """Narrow an edge's types by a predicate. Return whether that makes the predicate redundant."""
-    if (named := label_test(predicate)) is None:
+    if (tested := label_test(predicate)) is None:
         return False
-    edge = next((e for e in edges if e.variable == named[0]), None)
-    allowed, exact = allowed_types(named[1])
+    # ``tested`` is the pair of a variable and the label expression on it.
+    edge = next((e for e in edges if e.variable == tested[0]), None)
+    allowed, exact = allowed_types(tested[1])
     if edge is None or edge.many or edge.searched or not allowed:
         return False
     types = tuple(name for name in allowed if not edge.types or name in edge.types)
@@ -155,6 +161,7 @@ def narrows(predicate: s.Expression, edges: list[Edge]) -> bool:
 
 
 def _has_any(subject: s.Expression, values: tuple[s.Expression, ...]) -> s.MatchesLabels | None:
+    """Build the test ``subject:A|B`` from string literals; None if a value is anything else."""
     names = [v.value for v in values if isinstance(v, s.Literal) and type(v.value) is str]
     if not names or len(names) < len(values) or not all(names):
         return None
@@ -183,6 +190,8 @@ def join_key(test: s.Expression, bound: Set[str], alone: Set[str]) -> tuple[s.Ex
 
 @dataclass
 class Predicate:
+    """One conjunct of a pattern's conditions, with the variables that it reads."""
+
     expression: s.Expression
     variables: frozenset[str]
     # The edges into which the predicate has been pushed down (``step_predicates.py``).
@@ -191,6 +200,11 @@ class Predicate:
 
 @dataclass
 class PatternGraph:
+    """The parts of a pattern. The solver removes each edge, path and predicate that it plans.
+
+    ``nodes`` are the node variables, and ``labels`` has the labels that each of them must have.
+    """
+
     nodes: list[str] = field(default_factory=list)
     labels: dict[str, set[str]] = field(default_factory=dict)
     edges: list[Edge] = field(default_factory=list)
@@ -208,9 +222,14 @@ class PatternGraph:
         match test:
             case s.Binary("OR"):
                 branches = junction_operands(test, "OR")
-                found = [*filter(None, map(self.as_label_test, branches))]
-                if len(found) == len(branches) and len({each.subject for each in found}) == 1:
-                    return replace(found[0], test=joined("|", [each.test for each in found]))
+                label_tests = [*filter(None, map(self.as_label_test, branches))]
+                if (
+                    len(label_tests) == len(branches)
+                    and len({each.subject for each in label_tests}) == 1
+                ):
+                    return replace(
+                        label_tests[0], test=joined("|", [each.test for each in label_tests])
+                    )
             case s.Binary("IN", name, s.FunctionCall("labels", (s.Variable() as node,))):
                 return _has_any(node, (name,)) if node.name in self.nodes else None
             case s.Binary("=", s.FunctionCall() as called, name):
@@ -226,13 +245,13 @@ class PatternGraph:
         for edge in self.edges:
             for name in edge.parts:
                 touching.setdefault(name, []).extend(edge.parts)
-        found: set[str] = set()
+        connected: set[str] = set()
         stack = list(names)
         while stack:
             name = stack.pop()
-            found.add(name)
+            connected.add(name)
             stack += touching.pop(name, ())
-        return found
+        return connected
 
     def join_keys(self, bound: set[str], names: set[str]) -> list[s.Expression]:
         """The equalities that join the ``bound`` variables with ``names``."""
@@ -244,12 +263,14 @@ class PatternGraph:
 
         Predicates with patterns stay: they are expensive, and fewer rows may be left for them.
         """
-        own = [t for t in self.predicates if t.variables <= names and not has_pattern(t.expression)]
+        moved_predicates = [
+            t for t in self.predicates if t.variables <= names and not has_pattern(t.expression)
+        ]
         edges = [edge for edge in self.edges if edge.variable in names]
         self.edges = [edge for edge in self.edges if edge.variable not in names]
-        self.discard(t.expression for t in own)
+        self.discard(t.expression for t in moved_predicates)
         nodes = [name for name in self.nodes if name in names]
-        return PatternGraph(nodes, self.labels, edges, predicates=own)
+        return PatternGraph(nodes, self.labels, edges, predicates=moved_predicates)
 
     def discard(self, answered: Iterable[s.Expression]) -> None:
         """Remove these predicates, compared by identity."""

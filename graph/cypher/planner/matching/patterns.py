@@ -10,6 +10,16 @@ expanded from the end with fewer relationships, which avoids expanding a hub.
 
 A component that does not depend on the input rows is planned separately. It is joined by a hash
 join if an equality links it to a bound variable, and otherwise by a Cartesian product.
+
+``PatternSolver.solve`` is the entry point, and ``_solve_window`` the main loop. These terms recur:
+
+* A *start* is an ``AccessPath`` at which matching begins: a lookup (``seek``) or a scan.
+* ``edge.many`` marks a variable-length edge, and ``edge.searched`` a search such as
+  ``shortestPath``.
+* A *window* is a part of a very large pattern (``windows.py``). Most patterns are one window.
+* A predicate must not raise an error for a row that does not match the whole pattern. So it is
+  tested again at the end (a *recheck*), or its step is *guarded*: after an error, the step tests
+  whether the rest of the pattern has a match (``rechecks.py``).
 """
 
 from collections import deque
@@ -128,6 +138,8 @@ class PatternSolver:
         self.context = context
         self.depth = depth  # the nesting depth of remainder plans (``remainders.py``)
         self.enclosing: Unmatched | None = None  # the whole pattern, if this is one side of a join
+        # The plan so far. ``outer`` has the variables of its input, and ``scope`` and ``bound``
+        # have all variables that are bound so far.
         self.plan = plan
         self.outer = scope
         self.scope: Scope = dict(scope)
@@ -135,6 +147,7 @@ class PatternSolver:
         self.graph = PatternGraph()
         self.waiting: deque[PatternGraph] = deque()  # the later windows (``windows.py``)
         self.nodes: list[str] = []  # those of all windows
+        # The edges that are planned already.
         self.solved: list[Edge] = []
         self.inside: list[s.Expression] = []  # predicates written inside the patterns
         # All variables of the pattern and its input, except those that are local to a subquery.
@@ -143,6 +156,7 @@ class PatternSolver:
         self.estimates = Estimates(context.statistics, self.graph.labels)
         self.reached = {name: context.reached[name] for name in scope if name in context.reached}
         self.order: list[Edge] = []  # the edges to expand next
+        # The number of MATCH clauses that were added.
         self.clauses = 0
         self.start: AccessPath | None = None  # the access path that was chosen last
         self.rechecks = Rechecks(context, scope)
@@ -175,17 +189,22 @@ class PatternSolver:
         self.inside = []
 
     def _add_conjunct(self, conjunct: s.Expression, *, is_copy: bool) -> None:
+        """Add one conjunct, split into the simplest tests. ``is_copy`` marks a ``TRY`` copy.
+
+        Such a copy was pushed down from a later clause, and must never raise an error.
+        """
         tests = factors(conjunct) if self.context.query.is_optimized else conjuncts(conjunct)
         if self.graph.paths and not self.context.has_deleted:
             tests = [one for test in tests for one in of_each_element(self.graph, test)]
         for test in tests:
             # For a deleted node, ``labels()`` fails, and a label test does not.
-            named = None if self.context.has_deleted else self.graph.as_label_test(test)
-            for expression in label_conjuncts(named or test):
+            as_labels = None if self.context.has_deleted else self.graph.as_label_test(test)
+            for expression in label_conjuncts(as_labels or test):
                 self.rechecks.add_predicate(expression, is_copy=is_copy)
                 self._add_predicate(expression)
 
     def _add_predicate(self, expression: s.Expression) -> None:
+        # A test such as ``r:KNOWS`` becomes part of its edge, and needs no filter.
         if narrows(expression, self.graph.edges):
             return
         free = free_variables(expression) & self.names
@@ -216,6 +235,7 @@ class PatternSolver:
             self.graph.paths.append(p.BuildPath(p.Argument(), name, nodes, steps, is_acyclic))
 
     def _add_node(self, node: s.NodePattern) -> str:
+        """Add a node with its inline conditions, and return its variable, which may be new."""
         name = node.variable or self.context.fresh("n")
         self.graph.nodes.append(name)
         self.graph.labels.setdefault(name, set()).update(node.labels)
@@ -234,6 +254,8 @@ class PatternSolver:
         right: str,
     ) -> Edge:
         """Create a step's edge. A simple quantified path becomes a variable-length relationship."""
+        # ``once`` is the path of one repetition. If it cannot be tested hop by hop, it is a
+        # *group*, which gets an inner plan (``_repeat``).
         once, least, most = repetition(step)
         is_quantified = isinstance(step, s.QuantifiedPath) or step.quantified
         is_group = is_quantified and not judged_by_steps(once)
@@ -259,6 +281,7 @@ class PatternSolver:
         else:
             self.inside += own_tests(single, name)
             self.rechecks.add_variable(name, RELATIONSHIP)
+        # In ``((x)-->(y))+``, the variables ``x`` and ``y`` are lists of the path's nodes.
         begins, ends = (node.variable for node in once.nodes)
         if begins is not None or ends is not None:
             hidden = self.context.fresh("p")
@@ -294,6 +317,7 @@ class PatternSolver:
         # Without clauses, this solver plans one side of a join, and its parent adds the rechecks.
         if matches:
             self.plan = self.rechecks.completed(self.plan)
+        # Tell later clauses what is known about the nodes, for their estimates.
         self.context.labels.update(self.graph.labels)
         for name in {*self.nodes}.difference(self.outer):
             self.context.reached.pop(name, None)
@@ -301,6 +325,7 @@ class PatternSolver:
         return self.plan, self.scope
 
     def _solve_window(self) -> None:
+        """Add steps to the plan until ``self.graph`` has no edge to follow and no node to find."""
         self.ways.clear()
         while True:
             count_work(1 + len(self.solved) // _COMPARED_MAX)
@@ -326,8 +351,8 @@ class PatternSolver:
         for name, _ in nodes:
             if name in self.outer and name not in joined:
                 # A null node from an OPTIONAL MATCH must not match, and no expansion drops it here.
-                found = s.IsNull(s.Variable(name), True)
-                self.graph.predicates.append(Predicate(found, frozenset((name,))))
+                is_not_null = s.IsNull(s.Variable(name), True)
+                self.graph.predicates.append(Predicate(is_not_null, frozenset((name,))))
 
     def _filter_bound(self, *current: Edge) -> None:
         """Add filters for the predicates whose variables are all bound.
@@ -408,12 +433,14 @@ class PatternSolver:
         return Unmatched(graph, tuple(self.solved), frozenset(self.bound), self.names, self.depth)
 
     def _build_paths(self) -> None:
+        """Add the steps that build named paths and their node lists, as far as they are ready."""
         if not self.graph.paths and not self.graph.lists:
             return
         self.graph.paths = [step for step in self.graph.paths if not self._put_if_ready(step)]
         self.graph.lists = [step for step in self.graph.lists if not self._put_if_ready(step)]
 
     def _put_if_ready(self, step: p.BuildPath | p.StepNodes) -> bool:
+        """Add a step if all of its nodes and edges are planned. Return whether it was added."""
         read = read_for(step, bound_by(step))
         if is_ready := read <= self.bound and read.isdisjoint(e.variable for e in self.graph.edges):
             self._put(step, self.plan.rows)
@@ -426,6 +453,7 @@ class PatternSolver:
             self._bind(name, Kind.NODE if name in self.graph.nodes else kind)
 
     def _bind(self, name: str, kind: Kind) -> None:
+        """Mark a variable as bound, and forget the cached access paths that this may improve."""
         self.bound.add(name)
         self.scope[name] = kind
         if not self.ways:
@@ -438,8 +466,10 @@ class PatternSolver:
     # ----------------------------------------------------------------- edges
 
     def _next_edge(self) -> Edge | None:
+        """Choose the edge to follow next; None if no edge can be followed from the bound nodes."""
         costs = {e: cost for e in self.graph.edges if (cost := self._edge_cost(e)) is not None}
         edge = min(costs, key=costs.__getitem__, default=None)
+        # An edge with a negative cost always comes first, and a search only if nothing else can.
         if edge is None or costs[edge] < 0 or edge.searched:
             return edge
         if not self.order and len(edges := self._free_edges()) > 1 and edge in edges:
@@ -469,8 +499,8 @@ class PatternSolver:
             return None
         if edge.searched:
             # A search comes last, since it costs more than any other step.
-            first = left != right and self._worth_finding(edge)
-            return None if first else 1e18
+            find_end_first = left != right and self._worth_finding(edge)
+            return None if find_end_first else 1e18
         if left and right:
             return _BETWEEN if not edge.many else _PATHS_BETWEEN
         return self.estimates.fan_out(edge, self._source(edge))
@@ -483,22 +513,24 @@ class PatternSolver:
         if edge.selector and (edge.selector.count != s.Literal(1) or edge.minimum > 1):
             return True  # the k-th shortest path must be looked for between two nodes
         statistics = self.context.statistics
-        free = edge.other(self._source(edge))
+        free_end = edge.other(self._source(edge))
         size = statistics.nodes + statistics.relationships
-        access = self._best_way(free)
+        access = self._best_way(free_end)
         if access.rows <= 1 + size / _SEARCH_ENTRIES:
             return True
-        keys = Conditions(free, self.graph.about(free), self.bound).equal
-        label = self.estimates.label(free)
-        named = any(not statistics.few_values("node", label, key) for key in keys)
-        if not named and (edge.weight is not None or edge.forwards):
+        keys = Conditions(free_end, self.graph.about(free_end), self.bound).equal
+        label = self.estimates.label(free_end)
+        has_selective_key = any(not statistics.few_values("node", label, key) for key in keys)
+        if not has_selective_key and (edge.weight is not None or edge.forwards):
             return False  # these searches cannot be batched
-        reached = self.estimates.reach(edge, self._source(edge))
+        # Compare a search to each candidate, plus a share of their scan, with one open search.
+        reached_nodes = self.estimates.reach(edge, self._source(edge))
         rows = 1.0 if self._is_one_row() else max(self.plan.rows, _OUTER_ROWS)
-        ends = 1.0 if named else self._kept(access)
-        return ends * _PAIR_NODES + access.rows / _SCANNED_NODES / rows <= reached
+        candidates = 1.0 if has_selective_key else self._kept(access)
+        return candidates * _PAIR_NODES + access.rows / _SCANNED_NODES / rows <= reached_nodes
 
     def _follow(self, edge: Edge) -> None:
+        """Remove an edge from the graph, and add the step that matches it."""
         self.graph.edges = [other for other in self.graph.edges if other is not edge]
         if has_pattern((edge.test, edge.weight)):
             self._lift_steps(edge)
@@ -508,11 +540,11 @@ class PatternSolver:
         else:
             # All paths of a MATCH have one mode, and walks may share their relationships.
             earlier = () if edge.mode is s.PathMode.WALK else self.solved
-            others = tuple(
+            distinct_from = tuple(
                 [e.variable for e in earlier if e.clause == edge.clause and e.overlaps(edge)]
             )
             follow = self._search if edge.searched else self._repeat if edge.group else self._expand
-            follow(edge, bound, others)
+            follow(edge, bound, distinct_from)
         self.solved.append(edge)
 
     def _lift_steps(self, edge: Edge) -> None:
@@ -526,6 +558,7 @@ class PatternSolver:
         self.plan, edge.test = self.context.lift(self.plan, edge.test, self.scope)
 
     def _follow_bound(self, edge: Edge, bound: tuple[bool, bool]) -> None:
+        """Plan an edge whose variable is bound already. ``bound`` says which ends are, too."""
         step = p.BoundRelationship(
             self.plan, edge.variable, edge.left, edge.right, *bound, edge.types, edge.direction
         )
@@ -538,17 +571,19 @@ class PatternSolver:
 
     def _differ(self, edge: Edge) -> None:
         """Add predicates that an edge's relationship differs from those that are bound already."""
-        found = s.Variable(p.EDGE if edge.many else edge.variable)
+        relationship = s.Variable(p.EDGE if edge.many else edge.variable)
         if edge.many and edge.mode is not s.PathMode.WALK:
-            listed = s.Variable(edge.variable)
-            each_once = s.Binary("=", listed, s.FunctionCall("coll.distinct", (listed,)))
+            relationships = s.Variable(edge.variable)
+            each_once = s.Binary(
+                "=", relationships, s.FunctionCall("coll.distinct", (relationships,))
+            )
             self.plan = p.Filter(self.plan, each_once, rows=self.plan.rows)
         for other in self.solved:
             if other.overlaps(edge):
                 self.context.count_compared_pair()
-                test: s.Expression = s.Binary("<>", found, s.Variable(other.variable))
+                test: s.Expression = s.Binary("<>", relationship, s.Variable(other.variable))
                 if other.many:
-                    test = s.Unary("NOT", s.Binary("IN", found, s.Variable(other.variable)))
+                    test = s.Unary("NOT", s.Binary("IN", relationship, s.Variable(other.variable)))
                 if edge.many:
                     test = s.Quantifier("all", p.EDGE, s.Variable(edge.variable), test)
                 self.plan = p.Filter(self.plan, test, rows=self.plan.rows)
@@ -589,6 +624,7 @@ class PatternSolver:
         scope |= {row: None, begin: Kind.NODE}
         group = edge.group
         remainder = self.rechecks.search(edge, self._unmatched)
+        # The inner plan drops a step whose condition fails. The remainder decides on the error.
         if remainder and remainder.steps:
             group = remainder.steps.applied(failure_passes=False).group or group
         inner, _ = plan_pattern(context, p.Argument(), (group,), None, scope)
@@ -600,24 +636,38 @@ class PatternSolver:
         self._put(step, self.plan.rows * self.estimates.fan_out(edge, near))
 
     def _expand(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
+        """Plan an ordinary edge, of length one or of variable length.
+
+        ``bound`` says whether its left and right ends are bound. ``others`` are the relationship
+        variables from which it must differ.
+        """
         source = self._source(edge)
         into = all(bound)
         estimates = self.estimates
-        is_back = not bound[0]
+        is_reversed = not bound[0]
         if edge.many:
             if self.context.query.is_optimized:
                 move_into_steps(self.graph, edge, (*self.graph.edges, *self.solved), self.bound)
                 prune_while_growing(self.graph, edge, self.bound)
             self._filter_bound(edge)
-            is_back |= into and estimates.narrows_back(edge)
-        share = estimates.closing(edge) if into else estimates.fan_out(edge, source, self.reached)
+            is_reversed |= into and estimates.narrows_back(edge)
+        rows_per_input = (
+            estimates.closing(edge) if into else estimates.fan_out(edge, source, self.reached)
+        )
         self.reached = self.reached if into else estimates.reached_over(edge, source, self.reached)
-        parts = edge.parts[::-1] if is_back else edge.parts
-        direction = flipped(edge.direction) if is_back else edge.direction
-        rows = self.plan.rows * share
+        parts = edge.parts[::-1] if is_reversed else edge.parts
+        direction = flipped(edge.direction) if is_reversed else edge.direction
+        rows = self.plan.rows * rows_per_input
         if edge.many:
             step = p.VariableExpand(
-                self.plan, *parts, edge.types, direction, edge.minimum, edge.maximum, into, is_back
+                self.plan,
+                *parts,
+                edge.types,
+                direction,
+                edge.minimum,
+                edge.maximum,
+                into,
+                is_reversed,
             )
             remainder = self.rechecks.search(edge, self._unmatched)
             step = replace(step, test=edge.test, distinct_from=others, remainder=remainder)
@@ -656,21 +706,31 @@ class PatternSolver:
         return best if _CLEARLY * self._cost_from(best) < self._cost_of(self.bound) else None
 
     def _next_start(self) -> AccessPath | None:
+        """Choose the access path at which to begin the next component; None if all are bound."""
         starts = self._starts(self.names)
         if len(starts) <= 1:
             return starts[0] if starts else None
         if any(path.seek and path.rows <= _SINGLE_ROWS for path in starts):
             # Prefer the lookup to an empty scan, which may grow while the statement writes.
             starts = [path for path in starts if path.seek or path.rows >= 1]
+        # Only the starts with nearly the fewest rows are compared by the cost of the whole plan.
         best = (ranked := sorted(starts, key=self._rows_of))[:_STARTS_MAX]
-        few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
+        contenders = [
+            path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])
+        ]
         # A large scan may still be the best start if its predicates are selective.
-        tested = [w for w in ranked[len(few) :] if {*map(type, self._own_tests(w))} - {s.HasLabels}]
-        if tested and self.graph.edges and len(starts) <= _COMPARED_MAX:
-            narrowest = min(tested, key=self._kept)
+        filtered_starts = [
+            w for w in ranked[len(contenders) :] if {*map(type, self._own_tests(w))} - {s.HasLabels}
+        ]
+        if filtered_starts and self.graph.edges and len(starts) <= _COMPARED_MAX:
+            narrowest = min(filtered_starts, key=self._kept)
             if self._repays_scan(narrowest, best[0]):
-                few.append(narrowest)
-        return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
+                contenders.append(narrowest)
+        return (
+            min(contenders, key=self._cost_from)
+            if len(contenders) > 1
+            else next(iter(contenders), None)
+        )
 
     def _repays_scan(self, large: AccessPath, smallest: AccessPath) -> bool:
         """Whether a large scan's predicates are selective enough to consider starting there."""
@@ -704,8 +764,8 @@ class PatternSolver:
             if edge.variable not in self.ways:
                 predicates = self.graph.about(edge.variable)
                 statistics = self.context.statistics
-                own = relationship_access(edge, self.bound, statistics, predicates)
-                ways = (own, either_end(edge, self.graph, self.bound, self.estimates))
+                by_relationship = relationship_access(edge, self.bound, statistics, predicates)
+                ways = (by_relationship, either_end(edge, self.graph, self.bound, self.estimates))
                 self.ways[edge.variable] = [way for way in ways if way is not None]
         return [way for name in (*nodes, *(e.variable for e in edges)) for way in self.ways[name]]
 
@@ -719,23 +779,27 @@ class PatternSolver:
                 continue
             if best.rows > _SEMI_JOIN_GAIN and predicate.variables - self.bound == {name}:
                 scope = {each: self.scope[each] for each in sorted(predicate.variables - {name})}
-                found = through_pattern(self.context, name, labels, predicate.expression, scope)
-                if found is not None and found[1] * _SEMI_JOIN_GAIN < best.rows:
-                    best = replace(found[0], implied=(predicate.expression,))
+                semi_join = through_pattern(self.context, name, labels, predicate.expression, scope)
+                # ``semi_join`` is a pair of an access path and its cost in rows.
+                if semi_join is not None and semi_join[1] * _SEMI_JOIN_GAIN < best.rows:
+                    best = replace(semi_join[0], implied=(predicate.expression,))
         return best
 
     def _cost_from(self, start: AccessPath) -> float:
         """The cost of the rest of the pattern per input row, if it continues at ``start``."""
-        found = {start.variable}
+        newly_bound = {start.variable}
         cost = self._rows_of(start)
-        kept = self._kept(start) * cost / start.rows if start.rows else 0.0
+        rows = self._kept(start) * cost / start.rows if start.rows else 0.0
+        # A relationship binds both of its ends. A node closes the edges to bound nodes at once.
         for edge in self._free_edges():
             if edge.variable == start.variable:
-                found |= {edge.left, edge.right}
-            elif start.variable in edge.parts and {edge.left, edge.right} - self.bound == found:
-                cost += kept * min(self.estimates.fan_out(edge, end) for end in edge.ends)
-                kept *= self.estimates.closing(edge)
-        onward = kept * self._cost_of(self.bound | found)
+                newly_bound |= {edge.left, edge.right}
+            elif (
+                start.variable in edge.parts and {edge.left, edge.right} - self.bound == newly_bound
+            ):
+                cost += rows * min(self.estimates.fan_out(edge, end) for end in edge.ends)
+                rows *= self.estimates.closing(edge)
+        onward = rows * self._cost_of(self.bound | newly_bound)
         return cost + min(onward, self._pooled_cost(start.variable))
 
     def _pooled_cost(self, source: str) -> float:
@@ -781,6 +845,7 @@ class PatternSolver:
         return node_access(wanted, self.graph.labels[name], self.context.statistics)
 
     def _begin(self, start: AccessPath) -> None:
+        """Add the steps that find ``start``: a relationship scan, a join, or its access path."""
         self.order = []  # the order was chosen for a different set of bound nodes
         is_first = isinstance(self.plan, p.Argument) and not self.outer
         if is_first and (scan := self._relationship_scan(start)):
@@ -799,34 +864,41 @@ class PatternSolver:
         if start.seek or not isinstance(start.leaf, _SCANS):
             return None
         statistics = self.context.statistics
-        kept = self._kept(start)
+        passing_nodes = self._kept(start)
         best: Edge | None = None
         fewest = float("inf")
         for edge in self.graph.edges:
             if edge.many or edge.searched or edge.left == edge.right:
                 continue
+            # A scan of nodes would miss the relationships whose end nodes are deleted.
             if statistics.dangling:
                 return edge
             if named_types(edge, self.graph.about(edge.variable), self.bound) is not None:
                 continue
             count = statistics.relationships_of(edge.types)
-            nodes = start.rows
+            # The number of relationships up to which their scan beats starting at the nodes.
+            break_even = start.rows
             if start.variable in (edge.left, edge.right):
-                nodes += kept * self.estimates.fan_out(edge, start.variable) / _SCANNED
+                break_even += (
+                    passing_nodes * self.estimates.fan_out(edge, start.variable) / _SCANNED
+                )
             tests = self.graph.about(edge.variable)
-            left = count * prod(self.estimates.share(test, {}) for test in tests)
+            passing_relationships = count * prod(self.estimates.share(test, {}) for test in tests)
             # If either start has selective predicates, include the cost of the later steps.
-            if left * _ALIKE < count and left < kept:
-                onward = left * self._cost_of({*edge.parts})
-                nodes = max(nodes, self._cost_from(start) / _CLEARLY - onward)
-            elif kept * _ALIKE < start.rows and count < nodes:
-                nodes = self._cost_from(start) - left * self._cost_of({*edge.parts})
-            if count < min(nodes, fewest):
+            if passing_relationships * _ALIKE < count and passing_relationships < passing_nodes:
+                onward = passing_relationships * self._cost_of({*edge.parts})
+                break_even = max(break_even, self._cost_from(start) / _CLEARLY - onward)
+            elif passing_nodes * _ALIKE < start.rows and count < break_even:
+                break_even = self._cost_from(start) - passing_relationships * self._cost_of(
+                    {*edge.parts}
+                )
+            if count < min(break_even, fewest):
                 best = edge
                 fewest = count
         return best
 
     def _scan_relationships(self, edge: Edge, nodes: float) -> None:
+        """Plan ``edge`` as a scan. ``nodes`` is the size of the node scan that it replaces."""
         counts = self.context.statistics
         rows = counts.relationships_of(edge.types) * (1 + (edge.direction is s.Direction.BOTH))
         scan = p.RelationshipScan(self.plan, edge.variable, *edge.ends, edge.types, edge.direction)
@@ -851,17 +923,17 @@ class PatternSolver:
     def _uncorrelated(self, start: AccessPath) -> set[str]:
         """Like ``_apart``, for a start that needs no bound variable, after several rows."""
         alone = {start.variable}
-        whole = self.graph.component(alone)
-        own_keys = start.entity == NODE and self.graph.join_keys(self.bound, alone)
-        if not own_keys and self._joins_whole(whole):
-            return whole
+        component = self.graph.component(alone)
+        join_keys = start.entity == NODE and self.graph.join_keys(self.bound, alone)
+        if not join_keys and self._joins_whole(component):
+            return component
         if not start.seek:
             # After an ungrouped aggregation there is one row, so a per-row scan runs only once.
             last, _ = below_run(self.plan, p.Extend, p.Project)
-            return alone if own_keys or not isinstance(last, p.Aggregation) or last.keys else set()
+            return alone if join_keys or not isinstance(last, p.Aggregation) or last.keys else set()
         if start.entity != NODE or start.rows <= _SINGLE_ROWS:
             return set()
-        if own_keys:
+        if join_keys:
             return alone
         # A Cartesian product filters the node's candidates once, rather than for each input row.
         is_filtered = bool(start.implied) or self._kept(start) < start.rows
@@ -874,14 +946,15 @@ class PatternSolver:
         keys = self.graph.join_keys(self.bound, {lookup.variable})
         if not keys or lookup.entity != NODE or lookup.rows <= _SINGLE_ROWS:
             return False
-        once = self._access(lookup.variable, set())
+        uncorrelated = self._access(lookup.variable, set())
         rows = self._outer_rows()
-        kept = self._kept(once)
+        kept = self._kept(uncorrelated)
         nodes = self.estimates.nodes(lookup.variable)
-        others = [*filterfalse(lookup.answers, keys)]
-        share = self.estimates.join_share(others, nodes)
-        share *= lookup.rows / nodes if len(others) < len(keys) else 1.0
-        return _CLEARLY * (once.rows + kept * (_HASHED + rows * share)) < rows * lookup.rows
+        other_keys = [*filterfalse(lookup.answers, keys)]
+        share = self.estimates.join_share(other_keys, nodes)
+        share *= lookup.rows / nodes if len(other_keys) < len(keys) else 1.0
+        # The join reads its build side once, hashes the rows that pass, and outputs the matches.
+        return _CLEARLY * (uncorrelated.rows + kept * (_HASHED + rows * share)) < rows * lookup.rows
 
     def _joins_whole(self, names: set[str]) -> bool:
         """Whether to hash-join a whole component: it has join keys, and no index can use them."""
@@ -907,18 +980,18 @@ class PatternSolver:
         part.estimates = self.estimates
         part.rechecks = self.rechecks
         part.enclosing = self.enclosing or state
-        right, found = part.solve()
+        right, right_scope = part.solve()
         if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
             self._unwind_membership(names, state)
-        links = self.graph.join_keys(self.bound, names)
-        self.graph.discard(links)
-        if links:
-            keys = [join_key(test, self.bound, names) for test in links]
-            share = self.estimates.join_share(links, right.rows)
+        equalities = self.graph.join_keys(self.bound, names)
+        self.graph.discard(equalities)
+        if equalities:
+            keys = [join_key(test, self.bound, names) for test in equalities]
+            share = self.estimates.join_share(equalities, right.rows)
             rows = self.plan.rows * max(right.rows * share, 1.0)
             left_keys, right_keys = zip(*keys, strict=True)
             join = p.HashJoin(self.plan, right, left_keys, right_keys, rows=rows)
-            self.plan = self.rechecks.join(join, links, state)
+            self.plan = self.rechecks.join(join, equalities, state)
         else:
             self.plan = p.Cartesian(self.plan, right, rows=self.plan.rows * right.rows)
         for edge in part.solved:
@@ -926,7 +999,7 @@ class PatternSolver:
         self.solved += part.solved
         self.reached.update(part.reached)
         for name in names:
-            self._bind(name, found[name] or Kind.OBJECT)
+            self._bind(name, right_scope[name] or Kind.OBJECT)
 
     def _unwind_membership(self, names: set[str], state: Unmatched) -> None:
         """Turn ``n.id IN row.ids`` into a join key by unwinding the list."""

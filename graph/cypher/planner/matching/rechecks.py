@@ -17,6 +17,9 @@ by ``row.key``.
 Assertions and random predicates also rely on the remainder, because a recheck would evaluate them
 twice. An assertion fails even if a later clause would drop the row. A filter before a long pattern
 with a repetition uses the remainder, too, so that its columns can be dropped early.
+
+A *guard* is a remainder on a step that has no recheck. A *copy* is a predicate that pushdown has
+copied from a later clause. That clause tests it again, so the copy never raises an error.
 """
 
 from collections import ChainMap
@@ -63,6 +66,7 @@ class Rechecks:
         self._context = context
         self._outer = outer
         self._types = ChainMap({}, cast("dict[str, str]", context.types_of(outer)))
+        # The predicates in their written order, without the copies.
         self._written: list[s.Expression] = []
         self._clause_start = 0  # the index in ``_written`` of the current clause's first predicate
         self._copies: dict[int, s.Expression] = {}  # by their ``id()``
@@ -141,6 +145,7 @@ class Rechecks:
         # failed. The first candidate for that row then raises the error.
         is_last = len(state.graph.predicates) <= len(answered) and not self._pending
         is_last = is_last and not state.graph.edges and len({*state.graph.nodes} - state.bound) < 2
+        # Without a recheck, the lookup raises its errors itself, under a guard if it needs one.
         if not self._is_deferred(self._computed(fallible)):
             first, *others = steps_of(leaf)
             if is_last or not isinstance(first, p.FallibleStep):
@@ -148,12 +153,14 @@ class Rechecks:
             first = replace(first, remainder=self._field_guard(fallible, state))
             return replace(path, leaf=stacked(others, first))
         remainder = None if is_last else self._remainder(state.without(fallible))
+        # A plain lookup can defer its errors itself.
         if isinstance(leaf, p.LOOKUPS) and isinstance(leaf.input, p.Argument):
             tests = [test for test in path.consumed if not isinstance(test, s.HasLabels)]
             is_alone = len(tests) == 1 and not path.implied
             for test in tests:
                 self._add_recheck(test, self._failing_part(test) if is_alone else test)
             return replace(path, leaf=replace(leaf, timing=p.Timing.EARLY, remainder=remainder))
+        # Any other access path goes into an ``AccessUnion``, which falls back to a label scan.
         union = leaf if isinstance(leaf, p.AccessUnion) else union_of([path]).leaf
         assert isinstance(union, p.AccessUnion)
         for test in path.consumed:
@@ -226,6 +233,7 @@ class Rechecks:
         return plan
 
     def _field_guard(self, tests: list[s.Expression], state: Unmatched) -> PatternRemainder | None:
+        """Return a guard for the tests of the form ``n.id = row.id``, or None if there are none."""
         fields = [compared_value(test, self._types) for test in tests if self._reads_field(test)]
         return self.guard(filter(None, fields), state.without(tests)) if fields else None
 
@@ -237,6 +245,7 @@ class Rechecks:
         keys: tuple[s.Expression, ...] = (),
         labels: s.Expression | None = None,
     ) -> PatternRemainder | None:
+        """Build a remainder from a copy of ``state``; None if remainders are nested too deeply."""
         if state.depth >= _DEPTH_MAX:
             return None
         # Include the predicates with deferred errors, since the rows may not really satisfy them.
@@ -258,9 +267,11 @@ class Rechecks:
         return PatternRemainder(self._context, unmatched, steps=steps, keys=keys, labels=labels)
 
     def _share(self, test: s.Expression, names: Names) -> Predicate:
+        """Return the one ``Predicate`` for ``test`` that all remainders of the pattern use."""
         return self._shared.setdefault(id(test), Predicate(test, names))
 
     def _add_recheck(self, test: s.Expression, evaluated: s.Expression) -> None:
+        """Record that ``test`` has deferred errors, which a filter on ``evaluated`` will raise."""
         self._pending[id(test)] = p.Filter(p.Argument(), evaluated)
 
     def _is_copy(self, test: s.Expression) -> bool:
@@ -280,6 +291,7 @@ class Rechecks:
         return [test for test in tests if self._is_copy(test) or not self._reads_field(test)]
 
     def _reads_field(self, test: s.Expression) -> bool:
+        """Whether a test compares with a property of an outer variable, as ``n.id = row.id``."""
         match compared_value(test, self._types):
             case s.Property(s.Variable(name)):
                 return name in self._outer
@@ -298,9 +310,10 @@ class Rechecks:
     def _semi_join(self, test: s.Expression, scope: Scope) -> p.SemiApply:
         """Plan a predicate and its subqueries as one step, which can catch all their errors."""
         inner, lifted = self._context.lift(p.Argument(), test, scope)
+        # A bare EXISTS or NOT EXISTS needs no boolean column.
         match inner:
             case p.RollUp(p.Argument(), rows, row, name, "exists"):
-                found = s.Variable(name)
-                if lifted in (found, s.Unary("NOT", found)):
-                    return p.SemiApply(p.Argument(), rows, row, negated=lifted != found)
+                column = s.Variable(name)
+                if lifted in (column, s.Unary("NOT", column)):
+                    return p.SemiApply(p.Argument(), rows, row, negated=lifted != column)
         return p.SemiApply(p.Argument(), p.Filter(inner, lifted), self._context.fresh("row"))

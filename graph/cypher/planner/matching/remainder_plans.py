@@ -3,6 +3,10 @@
 Rules may have moved the step, so that its rows lack some columns. The plan then lets a missing node
 match any node, and omits predicates on missing values. That can only add matches, so no error is
 wrongly suppressed.
+
+The *remainder* is the part of the pattern that was still unmatched at that step. If it has no
+match, the error is suppressed. For a path search, ``StepConditions`` holds the conditions on each
+hop, split into the ``fallible`` ones, which can raise an error, and the ``others``.
 """
 
 from collections.abc import Sequence
@@ -75,6 +79,8 @@ class RemainderPlanner:
             return self._any_match([self._steps.applied(failure_passes=True)])
         local = [t for t in self._steps.others if not free_variables(t) & {p.WALKED, p.WEIGHT}]
         steps = self._steps._replace(others=local)
+        # Three forms of the edge: ``passing`` accepts hops with an error, ``failing`` accepts only
+        # those, and ``clean`` accepts none.
         passing = steps.applied(failure_passes=True)
         failing = steps.applied(s.Unary("NOT", _is_accepted(steps)), failure_passes=True)
         hops_max = None if passing.maximum is None else max(passing.maximum - 1, 0)
@@ -98,6 +104,7 @@ class RemainderPlanner:
         return self._any_match([left, middle, right])
 
     def _any_match(self, added: Sequence[Edge]) -> p.Plan:
+        """Plan a query that gives one row if the remainder with the edges ``added`` has a match."""
         plan = self._solved(self._graph(added), self._input, self._scope)
         return p.Distinct(_result(plan, s.Literal(0)), (p.REMAINDER_RESULT,))
 
@@ -181,32 +188,39 @@ class RemainderPlanner:
 
         Edges and predicates are left out if they need a column that the input lacks.
         """
-        old, _, bound, names, _ = self._unmatched
-        edges = [*added, *map(replace, old.edges)]
-        nodes = [name for name in old.nodes if name not in bound]
+        unmatched_graph, _, bound, names, _ = self._unmatched
+        edges = [*added, *map(replace, unmatched_graph.edges)]
+        nodes = [name for name in unmatched_graph.nodes if name not in bound]
         nodes = [*dict.fromkeys([*nodes, *[end for edge in edges for end in edge.ends]])]
-        labels = {name: {*(() if name in bound else old.labels.get(name, ()))} for name in nodes}
+        labels = {
+            name: {*(() if name in bound else unmatched_graph.labels.get(name, ()))}
+            for name in nodes
+        }
         graph = PatternGraph(nodes, labels)
         known = {*self._scope, *nodes}
+        # First take the edges whose conditions can be evaluated. They may bind what others need.
         for edge in sorted(edges, key=lambda edge: not edge.needs & names <= known):
             if edge.needs & names <= known and (edge in added or is_repeatable(edge.test)):
                 graph.edges.append(edge)
                 known |= _variables_of(edge)
-        graph.paths = [step for step in old.paths if read_for(step, bound_by(step)) <= known]
+        graph.paths = [
+            step for step in unmatched_graph.paths if read_for(step, bound_by(step)) <= known
+        ]
         known = known.union(*map(bound_by, graph.paths))
-        graph.lists = [step for step in old.lists if step.path in known]
+        graph.lists = [step for step in unmatched_graph.lists if step.path in known]
         known = known.union(*map(bound_by, graph.lists))
-        testable = [each for each in old.predicates if each.variables <= known]
+        testable = [each for each in unmatched_graph.predicates if each.variables <= known]
         graph.predicates = [each for each in testable if is_repeatable(each.expression)]
         return graph
 
     def _solved(self, graph: PatternGraph, plan: p.Plan, scope: Scope) -> p.Plan:
+        """Plan the pattern ``graph`` on top of ``plan``, whose columns are ``scope``."""
         solver = PatternSolver(self._context, plan, scope, self._unmatched.depth + 1)
         solver.graph.labels.update(graph.labels)
         solver.graph = replace(graph, labels=solver.graph.labels, predicates=[])
         solver.solved = [edge for edge in self._unmatched.solved if edge.variable in scope]
-        made = map(bound_by, (*graph.paths, *graph.lists))
-        solver.names = solver.names.union(*made, *map(_variables_of, graph.edges))
+        path_variables = map(bound_by, (*graph.paths, *graph.lists))
+        solver.names = solver.names.union(*path_variables, *map(_variables_of, graph.edges))
         for name in graph.nodes:
             solver.rechecks.add_variable(name, NODE)
         for edge in graph.edges:

@@ -40,6 +40,7 @@ def evaluating(value: s.Expression) -> s.Expression:
 
 
 def is_number(value: s.Expression) -> s.Expression:
+    """Build a predicate that is true if ``value`` is a number, and so can be compared with 0."""
     return s.IsNull(s.Binary(">=", value, s.Literal(0)), negated=True)
 
 

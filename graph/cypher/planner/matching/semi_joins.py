@@ -42,21 +42,27 @@ def through_pattern(
         return None
     if len(branches) == 1:
         return _through_one(context, variable, labels, predicate, scope)
+    # For each branch, its cheapest access path with the cost. Each branch must have one.
     ways: list[tuple[AccessPath, float]] = []
     for branch in branches:
         tests = factors(branch)
-        own = node_access(Conditions(variable, tests, set(scope)), labels, context.statistics)
-        found = [_through_one(context, variable, labels, test, scope) for test in tests]
-        known = [way for way in (*found, (own, own.rows) if own.seek else None) if way is not None]
-        if not known:
+        direct = node_access(Conditions(variable, tests, set(scope)), labels, context.statistics)
+        through_patterns = [_through_one(context, variable, labels, test, scope) for test in tests]
+        candidates = [
+            way
+            for way in (*through_patterns, (direct, direct.rows) if direct.seek else None)
+            if way is not None
+        ]
+        if not candidates:
             return None
-        ways.append(min(known, key=itemgetter(1)))
+        ways.append(min(candidates, key=itemgetter(1)))
     return replace(union_of([way for way, _ in ways]), consumed=()), sum(map(itemgetter(1), ways))
 
 
 def _through_one(
     context: PlannerContext, variable: str, labels: set[str], predicate: s.Expression, scope: Scope
 ) -> tuple[AccessPath, float] | None:
+    """Like ``through_pattern``, for a predicate that is not an OR."""
     match predicate if not context.in_semi_join else None:
         case s.PatternPredicate(patterns, where):
             pass
@@ -76,8 +82,8 @@ def _through_one(
         context, Argument(), patterns, all_of([*tests, *conjuncts(where)]), scope
     )
     context.in_semi_join = False
-    found = Distinct(inner, (variable,), rows=inner.rows)
-    leaf = applied(context, Argument(), found, scope, {variable: Kind.NODE})
+    distinct_nodes = Distinct(inner, (variable,), rows=inner.rows)
+    leaf = applied(context, Argument(), distinct_nodes, scope, {variable: Kind.NODE})
     leaf = replace(leaf, is_access_path=True)
     work = sum(step.rows for step in walk(inner) if not isinstance(step, Filter))
     return AccessPath(variable, inner.rows, True, (), leaf), work

@@ -20,6 +20,7 @@ def plan_shortest(
     context: PlannerContext, plan: Plan, patterns: Patterns, where: s.Expression, scope: Scope
 ) -> Planned | None:
     """Plan ``shortestPath`` patterns whose path ``where`` reads. Return None if it reads none."""
+    # Push as many predicates as possible into the searches. ``left`` collects the others.
     found = list(patterns)
     left = list[s.Expression]()
     for predicate in conjuncts(where):
@@ -31,19 +32,20 @@ def plan_shortest(
             left.append(predicate)
     if found != list(patterns):
         return context.plan_pattern(context, plan, tuple(found), all_of(left), scope)
+    # None could be pushed. Find a search whose path they read, and plan it after other patterns.
     for path in reversed(patterns):
-        inside = [c for c in left if path.shortest and free_variables(c) & names_of_path(path)]
-        if not inside:
+        path_tests = [c for c in left if path.shortest and free_variables(c) & names_of_path(path)]
+        if not path_tests:
             continue
-        rest = [c for c in left if c not in inside]
+        rest = [c for c in left if c not in path_tests]
         if others := tuple(other for other in patterns if other is not path):
-            mine = free_variables(path) - free_variables(others)
-            before = all_of(c for c in rest if not free_variables(c) & mine)
+            path_variables = free_variables(path) - free_variables(others)
+            before = all_of(c for c in rest if not free_variables(c) & path_variables)
             plan, scope = context.plan_pattern(context, plan, others, before, scope)
-            rest = [c for c in rest if free_variables(c) & mine]
+            rest = [c for c in rest if free_variables(c) & path_variables]
         selector = s.PathSelector(s.Literal(1), path.shortest == "all")
         steps = tuple(r if r.hops else replace(r, hops=(1, 1)) for r in path.relationships)
-        path = replace(path, selector=selector, relationships=steps, where=all_of(inside))
+        path = replace(path, selector=selector, relationships=steps, where=all_of(path_tests))
         return plan_selected(context, plan, path, all_of(rest), scope)
     return None
 
@@ -57,8 +59,9 @@ def _tested(
     """
     if not isinstance(predicate, s.Quantifier) or predicate.quantifier != "all":
         return None
-    judged = "" if pattern.shortest is None else judges_each(pattern, predicate)
-    step = pattern.relationships[0] if judged else None
+    # "relationships" or "nodes" if the predicate tests each of those in this path.
+    list_kind = "" if pattern.shortest is None else judges_each(pattern, predicate)
+    step = pattern.relationships[0] if list_kind else None
     if not isinstance(step, s.RelationshipPattern) or step.hops is None:
         return None
     if step.filter is not None and len(step.filter.variables) > 2:
@@ -66,13 +69,14 @@ def _tested(
     test = predicate.predicate
     name = predicate.variable
     names = context.fresh("r"), context.fresh("n")
-    body = rename_variables(test, {name: names[0 if judged == "relationships" else 1]})
+    body = rename_variables(test, {name: names[0 if list_kind == "relationships" else 1]})
     if step.filter is not None:
         before = dict(zip(step.filter.variables, names, strict=False))
         body = s.Binary("AND", rename_variables(step.filter.body, before), body)
     pattern = replace(pattern, relationships=(replace(step, filter=s.Lambda(names, body)),))
-    if judged == "relationships":
+    if list_kind == "relationships":
         return pattern, []
+    # A hop tests only the node that it leads to, so the path's first node needs its own test.
     first = pattern.nodes[0].variable or context.fresh("n")
     nodes = replace(pattern.nodes[0], variable=first), *pattern.nodes[1:]
     return replace(pattern, nodes=nodes), [rename_variables(test, {name: first})]

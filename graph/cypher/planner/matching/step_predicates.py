@@ -14,6 +14,10 @@ from which the path continues.
 The original predicate is removed only if the step tests are equivalent to it. That holds for tests
 of consecutive pairs if the path is a single repeated step. A predicate that can raise an error
 stays, since only a matching path may raise it.
+
+The test of a hop reads the *step columns*: ``EDGE`` is its relationship, ``FROM`` and ``STEP`` are
+its left and right nodes, ``PREVIOUS`` is the relationship before it, and ``WALKED`` the path so
+far.
 """
 
 from collections.abc import Iterable
@@ -40,10 +44,12 @@ from rayft.graph.cypher.syntax.variables import (
 # Maps a list such as ``nodes(p)`` to the step columns for two consecutive elements, and to its size
 # minus the path's length (1 for nodes, 0 for relationships).
 _Lists = dict[s.Expression, tuple[tuple[str, str], int]]
+# The result of ``_elements``, which explains the three parts of a value.
 _Elements = dict[s.Expression, tuple[str, set[str], list[str]]]
 _RELATIONSHIPS = ((PREVIOUS, EDGE), 0)
 _NODES = ((FROM, STEP), 1)
 _TYPES = {PREVIOUS: RELATIONSHIP, EDGE: RELATIONSHIP, FROM: NODE, STEP: NODE}
+# The maximum length of a fixed-length path whose ``all()`` is split into single tests.
 _STEPS_MAX = 8
 
 
@@ -55,23 +61,27 @@ def move_into_steps(
     When all variable-length parts of its path have the test, the predicate is replaced by tests on
     the path's remaining nodes or relationships.
     """
-    repeated = {each.variable for each in (edge, *others) if each.many}
+    repeated = {quantifier.variable for quantifier in (edge, *others) if quantifier.many}
     for predicate in [*graph.predicates]:
-        each = predicate.expression
-        if not isinstance(each, s.Quantifier) or each.quantifier != "all":
+        quantifier = predicate.expression
+        if not isinstance(quantifier, s.Quantifier) or quantifier.quantifier != "all":
             continue
-        needs = free_variables(each.predicate) - {each.variable}
-        found = _elements(graph, edge, repeated).get(each.source)
-        if found is None or not needs <= bound or not _may_move(each):
+        needs = free_variables(quantifier.predicate) - {quantifier.variable}
+        elements = _elements(graph, edge, repeated).get(quantifier.source)
+        if elements is None or not needs <= bound or not _may_move(quantifier):
             continue
-        column, parts, singles = found
-        test = rename_variables(each.predicate, {each.variable: column})
+        column, repeated_parts, singles = elements
+        test = rename_variables(quantifier.predicate, {quantifier.variable: column})
         edge.test = all_of([test] if edge.test is None else [edge.test, test])
         predicate.tested.add(edge.variable)
-        if parts <= predicate.tested:
-            alone = {n: replace(each, source=s.ListLiteral((s.Variable(n),))) for n in singles}
+        if repeated_parts <= predicate.tested:
+            single_tests = {
+                n: replace(quantifier, source=s.ListLiteral((s.Variable(n),))) for n in singles
+            }
             at = graph.predicates.index(predicate)
-            graph.predicates[at : at + 1] = [Predicate(t, needs | {n}) for n, t in alone.items()]
+            graph.predicates[at : at + 1] = [
+                Predicate(t, needs | {n}) for n, t in single_tests.items()
+            ]
 
 
 def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expression]:
@@ -82,17 +92,22 @@ def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expressio
     if not isinstance(test, s.Quantifier) or test.quantifier != "all":
         return [test]
     singles = {edge.variable for edge in graph.edges if not (edge.many or edge.searched)}
-    each = test.predicate
+    body = test.predicate
     if _may_move(test):
         for path in graph.paths:
-            whole = s.Variable(path.variable)
+            path_variable = s.Variable(path.variable)
             steps = path.relationships
-            lists = {call("nodes", whole): path.nodes, call("relationships", whole): steps}
+            lists = {
+                call("nodes", path_variable): path.nodes,
+                call("relationships", path_variable): steps,
+            }
             if test.source in lists and 0 < len(steps) <= _STEPS_MAX and singles.issuperset(steps):
-                found = [rename_variables(each, {test.variable: n}) for n in lists[test.source]]
+                element_tests = [
+                    rename_variables(body, {test.variable: n}) for n in lists[test.source]
+                ]
                 types = dict.fromkeys(path.nodes, NODE) | dict.fromkeys(steps, RELATIONSHIP)
-                if not any(predicate_can_fail(one, types, by_row=True) for one in found):
-                    return [part for one in found for part in conjuncts(one)]
+                if not any(predicate_can_fail(one, types, by_row=True) for one in element_tests):
+                    return [part for one in element_tests for part in conjuncts(one)]
     return [test]
 
 
@@ -118,23 +133,27 @@ def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> _Elements:
     it, and the variables of its remaining elements.
     """
     paths = {path.variable: path for path in graph.paths if edge.variable in path.relationships}
-    own: dict[str | None, str] = {edge.variable: EDGE}
+    step_columns: dict[str | None, str] = {edge.variable: EDGE}
     for lists in graph.lists:
-        own |= {lists.begins: FROM, lists.ends: STEP} if lists.path in paths else {}
-    found: _Elements = {s.Variable(name): (own[name], {edge.variable}, []) for name in own if name}
+        step_columns |= {lists.begins: FROM, lists.ends: STEP} if lists.path in paths else {}
+    elements: _Elements = {
+        s.Variable(name): (step_columns[name], {edge.variable}, []) for name in step_columns if name
+    }
     for name, path in paths.items():
         parts = repeated.intersection(steps := path.relationships)
         # Pair each single-hop relationship with the node to its right.
         singles = {step: path.nodes[at] for at, step in enumerate(steps, 1) if step not in parts}
-        found[call("relationships", s.Variable(name))] = EDGE, parts, [*singles]
-        found[call("nodes", s.Variable(name))] = STEP, parts, [path.nodes[0], *singles.values()]
-    return found
+        elements[call("relationships", s.Variable(name))] = EDGE, parts, [*singles]
+        elements[call("nodes", s.Variable(name))] = STEP, parts, [path.nodes[0], *singles.values()]
+    return elements
 
 
 def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> None:
     """Add the step tests that predicates on the whole path imply, so that paths end early."""
+    # ``own`` has the lists that cover exactly this edge. ``paths`` also has those of longer paths.
     own: _Lists = {s.Variable(edge.variable): _RELATIONSHIPS}
     paths = [own]
+    # The step column of the node from which a hop starts, and the node where the expansion does.
     begin = (FROM, edge.left) if edge.left in bound else (STEP, edge.right)
     for path in graph.paths:
         name = s.Variable(path.variable)
@@ -159,6 +178,7 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
                 edge.pair_test = all_of([*conjuncts(edge.pair_test), test])
             elif of_nodes and not of_relationships:
                 edge.test = all_of([*conjuncts(edge.test), test])
+            # Drop the original predicate if the test of pairs is equivalent to it.
             if is_total and bool(of_nodes) != bool(of_relationships) and _pair_tests(relative, own):
                 graph.discard([each])
 
@@ -189,10 +209,10 @@ def _inner_tests(
             s.FunctionCall("tail", (nodes,))
             | s.Slice(nodes, None | s.Literal(0 | 1), None | s.Literal(-1)),
         ) if any(lists.get(nodes) == _NODES for lists in paths):
-            found = rename_variables(test.predicate, {name: column})
-            found = s.Binary("OR", s.Binary("=", s.Variable(column), s.Variable(end)), found)
+            hop_test = rename_variables(test.predicate, {name: column})
+            hop_test = s.Binary("OR", s.Binary("=", s.Variable(column), s.Variable(end)), hop_test)
             # Do not copy a predicate that can fail, because it may also be expensive.
-            return [] if predicate_can_fail(found, _TYPES, by_row=True) else [found]
+            return [] if predicate_can_fail(hop_test, _TYPES, by_row=True) else [hop_test]
     return []
 
 
@@ -211,6 +231,11 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
     """Derive a per-hop test from ``all(i IN range(...) WHERE s[i].at < s[i + 1].at)``.
 
     Returns an empty list unless the range covers exactly the consecutive pairs of a path's list.
+
+    The range is ``range(low, size + high)``, where ``size`` exceeds the path's length by ``more``.
+    In the predicate, ``s[i + shift]`` is the first element of a pair if ``low + shift`` is 0, and
+    the second if it is 1. The list ``s`` has ``extra`` more elements than the path has
+    relationships.
     """
     match test:
         case s.Quantifier("all", name, s.FunctionCall("range", (s.Literal(int(low)), last))):
@@ -221,6 +246,7 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
             return []
 
     def element(node: object) -> s.Expression | None:
+        """Rewrite ``s[i + shift]`` in terms of a step column; None for any other expression."""
         if not isinstance(node, s.Index) or (listed := _source(node.subject)) not in lists:
             return None
         (index, shift), (columns, extra) = _shifted(node.index), lists[listed]
@@ -233,8 +259,9 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
             return rename_variables(each.projection, {each.variable: column})
         return s.Variable(column)
 
-    found = rewrite(test.predicate, element)
-    return [] if name in free_variables(found) else [found]
+    hop_test = rewrite(test.predicate, element)
+    # If the index variable is still there, the predicate uses it in some other way.
+    return [] if name in free_variables(hop_test) else [hop_test]
 
 
 def _shifted(value: s.Expression) -> tuple[s.Expression, int]:

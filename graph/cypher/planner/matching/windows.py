@@ -31,11 +31,13 @@ def in_windows(graph: PatternGraph, bound: Set[str], statistics: Statistics) -> 
     if len(graph.nodes) + len(graph.edges) <= _WHOLE_MAX:
         return [graph]
     order = _traversal(graph, _starts(graph, bound, statistics))
+    # The number of the window that binds each variable.
     numbers = {name: place // _WINDOW_VARIABLES for place, name in enumerate(order)}
     last = max(numbers.values())
     windows = [PatternGraph(labels=graph.labels) for _ in range(last + 1)]
 
     def place(reads: Iterable[str], binds: Iterable[str | None] = ()) -> PatternGraph:
+        """Return the first window that has all of ``reads``, and record that it has ``binds``."""
         known = (numbers.get(name, 0 if name in bound else last) for name in reads)
         number = max(known, default=0)
         numbers.update((name, number) for name in binds if name is not None)
@@ -91,19 +93,21 @@ def _traversal(graph: PatternGraph, starts: list[str]) -> Iterable[str]:
     """Order the variables: a component breadth first, then those that predicates link to it."""
     # An edge precedes its ends, so that no node is in an earlier window than the edge to it.
     adjacent = _links((edge.variable, *edge.ends) for edge in graph.edges)
-    own = {*graph.nodes, *adjacent}
-    few = [each.variables for each in graph.predicates if len(each.variables) <= _LINKED_MAX]
-    linked = _links(sorted(names & own) for names in few)
-    found: dict[str, None] = {}
+    variables = {*graph.nodes, *adjacent}
+    small_predicates = [
+        each.variables for each in graph.predicates if len(each.variables) <= _LINKED_MAX
+    ]
+    linked = _links(sorted(names & variables) for names in small_predicates)
+    ordered: dict[str, None] = {}
     roots = starts[::-1]
     while roots:
         queue = deque([roots.pop()])
         while queue:
-            if (name := queue.popleft()) not in found:
-                found[name] = None
+            if (name := queue.popleft()) not in ordered:
+                ordered[name] = None
                 queue += adjacent.get(name, ())
                 roots += linked.get(name, ())
-    return found
+    return ordered
 
 
 def _links(groups: Iterable[Sequence[str]]) -> _Links:

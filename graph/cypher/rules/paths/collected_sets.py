@@ -3,6 +3,10 @@
 ``MATCH (a)-[*]->(x) WITH collect(x) AS old MATCH (y) WHERE NOT y IN old`` gets a DISTINCT before
 its aggregation, so that a search can replace the listing. The DISTINCT compares only the nodes at
 the ends of the paths, because it would merge collected values such as 1 and 1.0.
+
+``readers`` are the steps above the expansion, the lowest first. The *consumer* is the first of them
+that does not handle each row independently, and an ``Exit`` marks the end of an inner plan
+(``readers.py``).
 """
 
 from collections.abc import Sequence
@@ -22,19 +26,20 @@ _TO_SET = ("apoc.coll.toset", "coll.distinct")
 def with_distinct_ends(step: p.VariableExpand, readers: list[p.Plan]) -> list[p.Plan]:
     """Add a DISTINCT before a ``collect`` of the paths' ends, if no later step sees duplicates."""
     passed, _ = until_consumer(readers)
-    groups, *later = readers[len(passed) :] or [step]
-    if not isinstance(groups, p.Aggregation) or is_random_step(groups):
+    aggregation, *later = readers[len(passed) :] or [step]
+    if not isinstance(aggregation, p.Aggregation) or is_random_step(aggregation):
         return readers
-    lists = [*filter(heeds_duplicates, groups.aggregates)]
-    if {item.function for item in lists} != {"collect"}:
+    collects = [*filter(heeds_duplicates, aggregation.aggregates)]
+    if {item.function for item in collects} != {"collect"}:
         return readers
     ends = {step.source, step.target}.difference(*map(assigned_by, passed))
     if any(isinstance(each, Exit) and not isinstance(each.owner, p.Optional) for each in passed):
         return readers
-    read = read_for(groups, ())
-    if not set() < read <= ends or _sees_duplicates(later, frozenset(e.name for e in lists)):
+    read = read_for(aggregation, ())
+    # The aggregation must read at least one end of the paths, and nothing else.
+    if not set() < read <= ends or _sees_duplicates(later, frozenset(e.name for e in collects)):
         return readers
-    return [*passed, p.Distinct(step, tuple(sorted(read)), rows=step.rows), groups, *later]
+    return [*passed, p.Distinct(step, tuple(sorted(read)), rows=step.rows), aggregation, *later]
 
 
 def _sees_duplicates(steps: Sequence[p.Plan], lists: Names) -> bool:
@@ -42,6 +47,8 @@ def _sees_duplicates(steps: Sequence[p.Plan], lists: Names) -> bool:
     for at, step in enumerate(steps, 1):
         if isinstance(step, Exit) or is_random_step(step):
             return True
+        # ``derived`` are the new columns made from the lists. ``read`` are the lists whose
+        # duplicates this step can observe.
         derived: set[str] = set()
         if isinstance(step, (p.Extend, p.Project)):
             derived = {name for name, value in step.items if _is_made_of(value, lists)}
@@ -58,6 +65,7 @@ def _sees_duplicates(steps: Sequence[p.Plan], lists: Names) -> bool:
         kept = frozenset[str]() if isinstance(step, PROJECTIONS) else lists - bound_by(step)
         if not (lists := kept | derived):
             return False
+    # The lists reach the result.
     return True
 
 

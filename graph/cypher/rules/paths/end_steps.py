@@ -3,6 +3,8 @@
 ``(a)-[r*]->(b)`` with ``last(r)`` becomes ``(a)-[*0..]->()-[e]->(b)`` with ``e``. The rest of the
 path is then unused, and need not be enumerated. If a statement reads only the length of each path,
 the expansion outputs the length instead of the list of relationships.
+
+``readers`` are the steps above the expansion, the lowest first (``readers.py``).
 """
 
 from collections.abc import Callable, Sequence
@@ -28,18 +30,25 @@ def with_end_step(
     ends = [at for at, e in enumerate(readers) if isinstance(e, (Exit, p.Aggregation, p.Project))]
     if not is_plain or not step.minimum or step.direction is s.Direction.BOTH or not ends:
         return None
-    own = readers[: ends[0] + 1]
+    # Only the steps up to the first projection or aggregation can read the path.
+    path_readers = readers[: ends[0] + 1]
     rest = readers[ends[0] + 1 :]
-    if isinstance(own[-1], Exit):
+    if isinstance(path_readers[-1], Exit):
         return None
+    # The relationship that is split off, and the node between it and the rest of the path.
     link = fresh(f"{p.HIDDEN}link")
     middle = fresh(f"{p.HIDDEN}middle")
     length = call("size", s.Variable(str(step.relationship)))
     for is_first in (True, False):
-        values = _spellings(step, own, s.Variable(link), s.Variable(middle), is_first=is_first)
-        needed = needed_below(with_values(own, values | {length: s.Literal(0)}))
+        values = _spellings(
+            step, path_readers, s.Variable(link), s.Variable(middle), is_first=is_first
+        )
+        # Try the rewrite with a placeholder for the length, to see whether the path is still read.
+        needed = needed_below(with_values(path_readers, values | {length: s.Literal(0)}))
         if step.relationship not in needed and needed & {link, middle}:
-            changed = with_values(own, values | {length: s.Binary("+", length, s.Literal(1))})
+            changed = with_values(
+                path_readers, values | {length: s.Binary("+", length, s.Literal(1))}
+            )
             return [*_split(step, link, middle, is_near=is_first != step.reverse), *changed, *rest]
     return None
 

@@ -3,6 +3,10 @@
 ``length(p)``, ``size(r)`` and ``reduce(n = 0, r IN relationships(p) | n + r.km)`` are folds. So is
 a ``reduce`` over the nodes, over a group variable or over a comprehension of those, which adds,
 multiplies, or keeps the least or the greatest value (``updates.py``).
+
+A fold is returned as a ``PathFold``, whose fields ``plan/`` documents. Its *term* is the value of
+one step, in which the columns ``p.EDGE``, ``p.FROM`` and ``p.STEP`` are the step's relationship,
+left node and right node.
 """
 
 from __future__ import annotations
@@ -17,6 +21,7 @@ from rayft.graph.cypher.rules.paths.updates import NEUTRAL, Update, single_updat
 from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables
 
+# The placeholder for one element of a list along the path.
 ELEMENT = s.Variable(f"{p.HIDDEN}element")
 _ZERO = s.Literal(0)
 _ONE = s.Literal(1)
@@ -128,6 +133,7 @@ class PathScope:
         return self._fold(replace(listed, test=None), _ZERO, single_update("max", met))
 
     def _of_call(self, name: str, listed: PathList) -> p.PathFold | None:
+        """Recognize the function ``name`` of a list along the path, such as ``size``, as a fold."""
         if name == "size":
             subject = listed.value.subject if isinstance(listed.value, s.Property) else listed.value
             return (
@@ -144,6 +150,10 @@ class PathScope:
         return None
 
     def _fold(self, listed: PathList, initial: s.Expression, update: Update) -> p.PathFold | None:
+        """Build the fold that starts at ``initial``, and applies ``update`` for each element.
+
+        Returns None if the expansion could not compute it while it walks the path.
+        """
         step = self.expansion
         operator = update.operator
         if listed.test is not None:
@@ -152,6 +162,8 @@ class PathScope:
             return None
         if step.target in free_variables(update.term) and not step.into:
             return None
+        # The operands that belong to no step. A list of all nodes has one element more than the
+        # path has steps, so the term for its first node is such an operand.
         operands = [initial]
         if listed.has_first:
             first = s.Variable(step.target if step.reverse else step.source)
@@ -162,24 +174,25 @@ class PathScope:
                 operands = [initial]
             elif update.divisions:
                 return None
-        late = tuple(each for each in operands if step.target in free_variables(each))
-        early = tuple(each for each in operands if each not in late)
+        at_target = tuple(each for each in operands if step.target in free_variables(each))
+        at_source = tuple(each for each in operands if each not in at_target)
         at_step = partial(substitute, mapping={ELEMENT: s.Variable(listed.column)})
         operations = () if update.is_single else update.operations or ()
         return p.PathFold(
             operator,
             at_step(update.term),
-            early or (NEUTRAL[operator],),
-            late,
+            at_source or (NEUTRAL[operator],),
+            at_target,
             in_order=update.operations is not None,
             operations=tuple((how, at_step(operand)) for how, operand in operations),
             divisions=tuple(map(at_step, update.divisions)),
-            begins_at_target=bool(late),
+            begins_at_target=bool(at_target),
         )
 
     def _with_target(
         self, fold: p.PathFold | None, operator: str, operand: s.Expression
     ) -> p.PathFold | None:
+        """Extend a fold by an operand that reads the end node, as in ``length(p) + b.cost``."""
         if fold is None or fold.operator != operator or fold.at_target:
             return None
         if not self._is_known((operand,)):
@@ -201,6 +214,7 @@ class PathScope:
 
 
 def _with_penalty(fold: p.PathFold | None, penalty: s.Literal) -> p.PathFold | None:
+    """Add a constant to each step of a sum, as in ``cost + 30 * length(p)``."""
     if fold is None or fold.operator != "+":
         return None
     written = p.PathPenalty(penalty, fold) if fold.in_order else None

@@ -1,6 +1,9 @@
 """Copies conditions from later steps into a path listing or search, so that it can prune.
 
 The conditions stay where they are. The listing gets a copy, and ignores it if it raises an error.
+
+A *listing* is an expansion that enumerates its paths one by one. ``readers`` are the steps above
+it, the lowest first (``readers.py``).
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -25,13 +28,15 @@ def with_goal(
     step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
 ) -> p.VariableExpand:
     """Copy later conditions on the target, the length or a cost into an expansion, for pruning."""
-    own = [*takewhile(_is_plain, readers)]
+    plain_readers = [*takewhile(_is_plain, readers)]
     tests = [
-        test for test in _conditions(own, {step.target}) if free_variables(test) == {step.target}
+        test
+        for test in _conditions(plain_readers, {step.target})
+        if free_variables(test) == {step.target}
     ]
     if (test := all_of(tests)) is not None and not step.into:
         step = replace(step, end_test=substitute(test, {s.Variable(step.target): _STEP}))
-    match readers[len(own) :]:
+    match readers[len(plain_readers) :]:
         case [
             p.Aggregation(below, keys, (p.AggregateItem(name, "min", (value,)),)) as least,
             *rest,
@@ -40,12 +45,16 @@ def with_goal(
             # matter. So treat the aggregation as a projection, to find such bounds in later
             # filters.
             if not is_random_step(least):
-                own += [p.Project(below, (*keys, (name, value))), *takewhile(_is_filter, rest)]
-    if not any(upper_bounds(_conditions(own, set()))):
+                plain_readers += [
+                    p.Project(below, (*keys, (name, value))),
+                    *takewhile(_is_filter, rest),
+                ]
+    if not any(upper_bounds(_conditions(plain_readers, set()))):
         return step
-    uses = PathUses(step, own, fresh)
+    # Find out which of the bounded values are the path's length, or a sum over its relationships.
+    uses = PathUses(step, plain_readers, fresh)
     for value, is_closed, bound in upper_bounds(_conditions(uses.bare, set())):
-        column = uses.values.get(value, value) if _is_assigned_once(value, own) else None
+        column = uses.values.get(value, value) if _is_assigned_once(value, plain_readers) else None
         match uses.folds.get(column.name) if isinstance(column, s.Variable) else None:
             case p.PATH_LENGTH if step.longest is None:
                 step = replace(step, longest=(bound, is_closed))

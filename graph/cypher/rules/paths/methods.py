@@ -19,6 +19,10 @@
 
 The expansions are processed bottom-up. The choice for one may rewrite its *readers*, the steps
 above it, even those outside of its subquery.
+
+To *list* paths is to enumerate them one by one. A *method* computes what the statement needs
+without doing so. The *consumer* is the first reader that does not handle each row independently,
+such as an aggregation or a LIMIT. An ``Exit`` among the readers marks the end of an inner plan.
 """
 
 from dataclasses import replace
@@ -117,6 +121,11 @@ class _MethodChooser:
         return plan, readers
 
     def _visit_inner(self, step: p.Plan, readers: list[p.Plan]) -> _Rewritten:
+        """Apply the rule to the inner plans of a step.
+
+        Only a choice inside an ``Apply``, ``Optional`` or ``RollUp`` can also rewrite that step and
+        its readers.
+        """
         outer = [Exit(step), *readers]
         if not isinstance(step, (p.Apply, p.Optional, p.RollUp)):
             return with_inner_plans(step, lambda inner: self.visit(inner, outer)[0]), readers
@@ -125,6 +134,12 @@ class _MethodChooser:
         return with_inner_plans(end.owner, lambda _: inner), readers
 
     def _choose(self, step: p.VariableExpand, readers: list[p.Plan]) -> _Rewritten:
+        """Return the replacement for an expansion, or the expansion itself, and its new readers.
+
+        The methods are tried in the order of preference. An expansion ``is_short`` if it has at
+        most three hops, for which listing is usually the fastest.
+        """
+        # A test that reads the path so far can only be evaluated by listing.
         if p.WALKED in free_variables(step.test):
             return step, readers
         is_many = step.input.rows * outer_rows(readers) >= _MANY_ROWS or follows_paths(step)
@@ -132,26 +147,34 @@ class _MethodChooser:
             step = with_goal(on_cycles(step, readers) if is_many else step, readers, self._fresh)
             readers = with_distinct_ends(step, readers)
         _, consumer = until_consumer(readers)
+        # Without a consumer, each path gives a row of its own.
         if consumer is None and not step.is_short:
             return with_length_column(step, readers, self._fresh)
         if consumer is None or step.pair_test is not None:
             return step, readers
         if step.is_short:
             return self._reduced(step, readers, is_many=False) or (step, readers)
+        # One path to each end node is enough.
         if (search := first_match(step, readers) or shortest_of_groups(step, readers)) is not None:
             return search, readers
+        # Any few paths are enough.
         if not is_many and isinstance(consumer, p.Limit):
-            first = first_paths(step, readers, self._fresh) or first_passing_path(step, readers)
-            return first or step, readers
+            early_paths = first_paths(step, readers, self._fresh) or first_passing_path(
+                step, readers
+            )
+            return early_paths or step, readers
+        # The best paths are needed, or an aggregate of all. For ``min`` or ``max``, a summary is
+        # preferred to a ranking.
         runs_once = self._one_row and is_single(step.input)
         readers = counting_paths_once(step, readers) if runs_once else readers
         best = ranked(step, readers, self._fresh, runs_once=runs_once)
         if best is None or not isinstance(consumer, p.Top):
-            found = self._reduced(step, readers, is_many=is_many) or common_ends(step, readers)
-            if found is not None:
-                return found
+            reduced = self._reduced(step, readers, is_many=is_many) or common_ends(step, readers)
+            if reduced is not None:
+                return reduced
         if (best := best or nearest_meetings(step, readers, self._fresh)) is not None:
             return self._with_tests(best), readers
+        # No method applies, but one may apply after the first or last hop is split off.
         is_reduced = isinstance(consumer, (p.Aggregation, p.Distinct))
         split = with_end_step(step, readers, self._fresh) if is_reduced else None
         return (step, readers) if split is None else (step.input, split)
@@ -180,20 +203,23 @@ class _MethodChooser:
         passed, consumer = until_consumer(readers) if step.is_short else until_reduced(readers)
         if consumer is None:
             return None
-        own = [*passed, consumer]
+        path_readers = [*passed, consumer]
         rest = readers[len(passed) :]
         step = replace(step, any_order=ignores_order(consumer))
-        needs = needs_of(PathUses(step, own, self._fresh))
+        needs = needs_of(PathUses(step, path_readers, self._fresh))
         if needs is None or (isinstance(rest[0], p.Top) and not _suits_sort(needs, rest[0])):
             return None
         search = searched(step, needs, readers)
+        # Prefer a summary if no search suffices, or if many rows would each need their own search.
         if not step.is_short and (search is None or (is_many and searches_each_row(search))):
-            own = fused(own) if consumer is rest[0] else own
-            if found := summarised(step, own, self._fresh, is_search=search is not None):
-                summary, own = found
+            path_readers = fused(path_readers) if consumer is rest[0] else path_readers
+            if summarised_plan := summarised(
+                step, path_readers, self._fresh, is_search=search is not None
+            ):
+                summary, path_readers = summarised_plan
                 if summary.count is not None and isinstance(rest[0], p.Top):
-                    own = [self._copies(summary, rest[0]), *own]
-                return self._with_tests(summary), _rejoined(own, rest)
+                    path_readers = [self._copies(summary, rest[0]), *path_readers]
+                return self._with_tests(summary), _rejoined(path_readers, rest)
         return None if search is None else (search, _rejoined(needs.readers, rest))
 
     def _copies(self, summary: p.PathSummary, top: p.Top) -> p.Unwind:
@@ -233,4 +259,5 @@ def _suits_sort(needs: PathNeeds, top: p.Top) -> bool:
     """Whether a ``PathSummary`` may feed an ORDER BY with LIMIT, whose limit it cannot use."""
     sums = [m for m in needs.measures if m.fold != p.PATH_LENGTH and m.fold.operator in ("+", "*")]
     # Descending order is excluded, because it puts null first, whereas ``max`` ignores null.
+    # ``top.items[0][1]`` says whether the first sort key is descending.
     return all(each.wanted is not p.Wanted.EACH and not top.items[0][1] for each in sums)

@@ -1,6 +1,9 @@
 """Handles further cases in which a sort by length needs only the shortest paths (``ranking.py``).
 
 The steps above the expansion stay unchanged. The expansion omits the paths that cannot sort first.
+
+``readers`` are those steps, the lowest first. ``until_consumer`` splits them at the first one that
+does not handle each row independently (``readers.py``).
 """
 
 from collections.abc import Callable, Sequence
@@ -78,6 +81,7 @@ class _PathColumns:
         return ()
 
     def is_never_null(self, value: s.Expression) -> bool:
+        """Whether a value is known not to be null, so that ``collect`` does not skip it."""
         match value:
             case s.FunctionCall("nodes" | "relationships", (whole,)) | s.ListComprehension(
                 _, whole
@@ -96,12 +100,12 @@ def nearest_meetings(
     The result replaces ``step``, the first of the two expansions.
     """
     passed, top = until_consumer(readers)
-    other = next((each for each in passed if isinstance(each, p.VariableExpand)), None)
-    if other is None or (partner := partner_of(step, other)) is None:
+    second = next((each for each in passed if isinstance(each, p.VariableExpand)), None)
+    if second is None or (partner := partner_of(step, second)) is None:
         return None
-    lists = str(step.relationship), str(other.relationship)
+    lists = str(step.relationship), str(second.relationship)
     columns = _PathColumns(*lists)
-    if not all(columns.follow(each) for each in passed if each is not other):
+    if not all(columns.follow(each) for each in passed if each is not second):
         return None
     match top:
         case p.Aggregation(_, (), (p.AggregateItem(_, "min", (key,)),)):
@@ -111,24 +115,26 @@ def nearest_meetings(
             count = rows_wanted(top)
         case _:
             return None
-    ends = filters_of_target(step, passed)
+    end_filters = filters_of_target(step, passed)
+    # The sort key must be the total length of the two expansions.
     if count is None or sorted(columns.length_of(key)) != sorted(lists):
         return None
-    if len(ends) < sum(isinstance(each, _FILTERS) for each in passed):
+    # Each filter in between must test only the meeting node and the input rows.
+    if len(end_filters) < sum(isinstance(each, _FILTERS) for each in passed):
         return None
-    if any(partner in bound_by(each) for each in passed[: passed.index(other)]):
+    if any(partner in bound_by(each) for each in passed[: passed.index(second)]):
         return None
     return p.BestPaths(
         input=step.input,
         listing=replace(step, input=p.Argument()),
-        ends=stacked(ends, p.Argument()) if ends else None,
+        ends=stacked(end_filters, p.Argument()) if end_filters else None,
         row=fresh(f"{p.HIDDEN}row"),
         accepts=None,
         fold=p.PATH_LENGTH,
         descending=False,
         count=count,
         ties=isinstance(top, p.Top) and len(top.items) > 1,
-        partner=(s.Variable(partner), other.minimum),
+        partner=(s.Variable(partner), second.minimum),
         rows=step.rows,
     )
 
@@ -161,6 +167,7 @@ def shortest_of_groups(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.S
         if isinstance(each, p.Sort):
             keys = [key for key in each.items if key[0] in columns.names]
             order = [(columns.length_of(s.Variable(name)), descending) for name, descending in keys]
+            # The only sort key that depends on the path must be its length, ascending.
             is_sorted = order == [((step.relationship,), False)]
         elif isinstance(each, p.Aggregation):
             return shortest(step) if is_sorted and _takes_heads(each, following, columns) else None
@@ -187,12 +194,14 @@ def _takes_heads(groups: p.Aggregation, following: p.Plan, columns: _PathColumns
 def with_presorted_top(step: p.ShortestPath, readers: list[p.Plan]) -> list[p.Plan]:
     """Mark a ``Top`` by distance as presorted: a search from one node finds near nodes first."""
     passed, top = until_consumer(readers)
+    # ``top.items[0]`` is the first sort key, as (column, whether it is descending).
     if not isinstance(top, p.Top) or top.items[0][1] or Exit in map(type, readers):
         return readers
     if step.bound != (True, False) or step.every or not is_single(step.input):
         return readers
     if {p.WALKED, p.WEIGHT} & free_variables(step.test):
         return readers
+    # Trace that key down to the search.
     key: s.Expression | None = s.Variable(top.items[0][0])
     for each in reversed(passed):
         if not isinstance(each, (p.Extend, p.Project, *_FILTERS)) or not keeps_order(each):

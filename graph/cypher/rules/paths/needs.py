@@ -7,6 +7,10 @@ one. Any other expression needs every value of its variables.
 
 ``WHERE cost <= $most`` needs only the least cost, since the cheapest path passes if any does. That
 holds only if the statement needs nothing else of the paths that pass.
+
+A *fold* is a value that is accumulated along a path, such as its length or cost. ``PathUses``
+(``uses.py``) has replaced each fold by a column. ``Wanted.EACH`` means that every value is needed,
+so that paths with different values stay in separate rows.
 """
 
 from __future__ import annotations
@@ -70,32 +74,43 @@ def needs_of(uses: PathUses) -> PathNeeds | None:
     items = consumer.aggregates if isinstance(consumer, p.Aggregation) else ()
     if any(heeds_duplicates(item) and item.function not in _WEIGHTED for item in items):
         return None
+    # Whether the number of paths matters.
     counts = not ignores_duplicates(consumer)
+    # Any fold but the length needs the readers that can also compute it from a listed path.
     is_guarded = bool(uses.unwound) or any(fold != p.PATH_LENGTH for fold in uses.folds.values())
     if uses.avoiding and is_guarded:
         return None
+    # The new columns, which the later steps must pass on.
     kinds = dict.fromkeys((*uses.folds, *uses.step_lists), Kind.OBJECT) | {uses.count: Kind.INT}
     kinds |= {name: Kind.INT for name, fold in uses.folds.items() if fold == p.PATH_LENGTH}
     requests = _requests(carrying(uses.bare, kinds), frozenset(uses.folds))
     if uses.unwound and (uses.folds or not _steps_suffice(uses, counts=counts)):
         return None
     wanted = _settled(uses.folds, requests, counts=counts)
+    # Equal folds of which the same is wanted share one column.
     columns = {(fold, wanted[name]): name for name, fold in uses.folds.items()}
-    shared: dict[s.Expression, s.Expression] = {
+    merged_columns: dict[s.Expression, s.Expression] = {
         s.Variable(name): s.Variable(columns[fold, wanted[name]])
         for name, fold in uses.folds.items()
     }
-    readers = with_values(uses.guarded if is_guarded else uses.bare, shared)
+    readers = with_values(uses.guarded if is_guarded else uses.bare, merged_columns)
+    # A row now stands for several paths, so weight the aggregates by their number.
     if counts and isinstance(last := readers[-1], p.Aggregation):
-        summed = {by for name in wanted if wanted[name] in _SUMS for _, by in requests[name]}
-        items = tuple(_weighted(item, uses.count, item.name in summed) for item in last.aggregates)
+        summed_aggregates = {
+            by for name in wanted if wanted[name] in _SUMS for _, by in requests[name]
+        }
+        items = tuple(
+            _weighted(item, uses.count, item.name in summed_aggregates) for item in last.aggregates
+        )
         readers[-1] = replace(last, aggregates=items)
         counts = uses.count in free_variables(items)
-    tested = {fold for name, fold in uses.folds.items() if any(not by for _, by in requests[name])}
+    filtered_folds = {
+        fold for name, fold in uses.folds.items() if any(not by for _, by in requests[name])
+    }
     return PathNeeds(
         kept=frozenset(requests.keys() - kinds.keys()),
         measures=tuple(
-            p.PathMeasure(name, *key, key[0] in tested) for key, name in columns.items()
+            p.PathMeasure(name, *key, key[0] in filtered_folds) for key, name in columns.items()
         ),
         count=uses.count if counts else None,
         step_lists=uses.step_lists if uses.unwound else (),
@@ -132,9 +147,11 @@ def _steps_suffice(uses: PathUses, *, counts: bool) -> bool:
 
 def _requests(readers: Sequence[p.Plan], measured: Names) -> _Requests:
     """Find what the steps need of each input column. ``measured`` columns hold a ``PathFold``."""
+    # Going up, a column that is computed from a fold counts as measured, too.
     for step in readers:
         if isinstance(step, (p.Extend, p.Project)):
             measured |= {name for name, value in step.items if free_variables(value) & measured}
+    # Going down, translate the requests for a step's output into those for its input.
     requests: _Requests = {}
     for step in reversed(readers):
         below: _Requests = defaultdict(set)
@@ -203,6 +220,8 @@ def wanted_of(value: s.Expression, wanted: Wanted, measured: Names) -> list[tupl
 
 def _of_operand(value: s.Expression, at: int, wanted: Wanted) -> Wanted:
     """Propagate a need from an expression to its operand ``at``, the only path-dependent one."""
+    # The results for a function that is increasing, and for one that is decreasing, in the operand.
+    # They keep only a need for an extreme. ``wanted`` itself also keeps that for a sum.
     same = wanted if wanted in _OPPOSITE else Wanted.EACH
     opposite = _OPPOSITE.get(wanted, Wanted.EACH)
     match value:
@@ -245,15 +264,19 @@ def _settled(
     """Reduce the requests for each fold column to a single ``Wanted``."""
     wanted = {}
     for name, fold in folds.items():
-        asked = {each for each, _ in requests.setdefault(name, set())}
-        wanted[name] = asked.pop() if len(asked) == 1 else Wanted.EACH
+        needs = {each for each, _ in requests.setdefault(name, set())}
+        wanted[name] = needs.pop() if len(needs) == 1 else Wanted.EACH
         if wanted[name] in _SUMS and fold.operator not in ("+", "*"):
             wanted[name] = Wanted.EACH
-    apart = {folds[name] for name in folds if wanted[name] is Wanted.EACH}
-    merged = {(fold, wanted[name]) for name, fold in folds.items() if fold not in apart}
+    # The folds whose different values stay in different rows.
+    kept_apart = {folds[name] for name in folds if wanted[name] is Wanted.EACH}
+    merged = {(fold, wanted[name]) for name, fold in folds.items() if fold not in kept_apart}
+    # A filter can use an extreme only if nothing else is needed of the paths that pass it.
     if counts or len(merged) > 1:
-        apart |= {folds[name] for name in folds if any(by is None for _, by in requests[name])}
-    return {name: Wanted.EACH if fold in apart else wanted[name] for name, fold in folds.items()}
+        kept_apart |= {folds[name] for name in folds if any(by is None for _, by in requests[name])}
+    return {
+        name: Wanted.EACH if fold in kept_apart else wanted[name] for name, fold in folds.items()
+    }
 
 
 def _weighted(item: p.AggregateItem, count: str, is_summed: bool) -> p.AggregateItem:

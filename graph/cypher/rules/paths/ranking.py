@@ -3,6 +3,9 @@
 The later steps stay unchanged, so they still compute the costs and sort by them. The expansion only
 omits the paths that cannot be among the first rows. To know when it has enough paths, it tests them
 with a copy of the later steps that may drop rows.
+
+``readers`` are the steps above the expansion, the lowest first (``readers.py``). A *fold* is a
+value that is accumulated along a path, such as its length or cost.
 """
 
 from collections.abc import Callable, Sequence
@@ -36,19 +39,21 @@ def ranked(
 ) -> p.Plan | None:
     """Replace an expansion by a search for the best paths, if later steps need only those."""
     passed, top = until_consumer(_without_regrouping(step, readers) if runs_once else readers)
+    # Treat a single ``min`` or ``max`` as ORDER BY with LIMIT 1.
     match top:
         case p.Aggregation(_, (), (p.AggregateItem(name, "max" | "min" as function, (value,)),)):
             passed.append(p.Extend(p.Argument(), ((name, value),)))
             top = p.Top(p.Argument(), ((name, function == "max"),), s.Literal(1), None)
     if not isinstance(top, p.Top) or (count := rows_wanted(top)) is None:
         return None
+    # The steps up to the last one that may drop rows decide whether a path counts.
     dropping = [
         at for at, e in enumerate(passed) if not isinstance(e, Exit) and not drops_no_rows(e)
     ]
-    tests = passed[: dropping[-1] + 1] if dropping else []
-    if any(isinstance(each, (Exit, p.Recall)) for each in tests):
+    filtering_steps = passed[: dropping[-1] + 1] if dropping else []
+    if any(isinstance(each, (Exit, p.Recall)) for each in filtering_steps):
         return None
-    if any(isinstance(each, (p.Repeat, p.VariableExpand)) for each in tests):
+    if any(isinstance(each, (p.Repeat, p.VariableExpand)) for each in filtering_steps):
         # A later expansion may reject all of the best paths, and match only far worse ones.
         return None
     if any(is_random_step(each) or asserts(own_parts(each)) for each in passed):
@@ -57,19 +62,22 @@ def ranked(
     if (order := _order_of(uses, top)) is None or order[0].operator not in ("+", "*"):
         return None
     fold, descending = order
+    # With a second sort key, the paths that tie with the last one are needed, too.
     ties = len(top.items) > 1
-    is_plain = step.into and step.mode is None and step.relationship not in needed_below(tests)
+    is_plain = (
+        step.into and step.mode is None and step.relationship not in needed_below(filtering_steps)
+    )
     if is_plain and (fold, descending, count, ties) == (p.PATH_LENGTH, False, s.Literal(1), False):
         return shortest(step)
     second = _second_sum(uses, top) if order == (p.PATH_LENGTH, False) else None
-    ends = [] if step.into else filters_of_target(step, tests)
-    is_decided = all(each in ends or drops_no_rows(each) for each in tests)
+    end_filters = [] if step.into else filters_of_target(step, filtering_steps)
+    is_decided = all(each in end_filters or drops_no_rows(each) for each in filtering_steps)
     return p.BestPaths(
         input=step.input,
         listing=replace(step, input=p.Argument()),
-        ends=stacked(ends, p.Argument()) if ends else None,
+        ends=stacked(end_filters, p.Argument()) if end_filters else None,
         row=fresh(f"{p.HIDDEN}row"),
-        accepts=None if is_decided else stacked(tests, p.Argument()),
+        accepts=None if is_decided else stacked(filtering_steps, p.Argument()),
         fold=fold,
         descending=descending,
         count=count,
@@ -97,11 +105,11 @@ def first_paths(
     name = fresh(f"{p.HIDDEN}length")
     lengths = p.Extend(step, ((name, call("size", s.Variable(str(step.relationship)))),))
     top = p.Top(lengths, ((name, False),), limit.limit, limit.skip)
-    found = ranked(step, [lengths, top], fresh, runs_once=False)
-    if not isinstance(found, p.BestPaths):
-        return found
+    method = ranked(step, [lengths, top], fresh, runs_once=False)
+    if not isinstance(method, p.BestPaths):
+        return method
     # ``BestPaths`` compares the paths of several input rows, but a LIMIT prefers the first rows.
-    return replace(found, page_size=limit.limit) if is_single(step.input) else None
+    return replace(method, page_size=limit.limit) if is_single(step.input) else None
 
 
 def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
@@ -122,6 +130,7 @@ def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
 
 def _second_sum(uses: PathUses, top: p.Top) -> p.PathFold | None:
     """Return the second sort key as a ``PathFold``, if it is an ascending sum along the path."""
+    # Each sort key is a pair (column, whether it is descending).
     if len(top.items) < 2 or top.items[1][1]:
         return None
     key = uses.values.get(s.Variable(top.items[1][0]))
@@ -180,15 +189,15 @@ def as_expansion(search: p.ShortestPath, relationships: str) -> p.VariableExpand
 
 def filters_of_target(step: p.VariableExpand, readers: Sequence[p.Plan]) -> list[p.Plan]:
     """Return the later filters that read only the expansion's input columns and target node."""
-    later = {str(step.relationship)}
-    found = list[p.Plan]()
+    later_columns = {str(step.relationship)}
+    filters = list[p.Plan]()
     for each in readers:
         if isinstance(each, PROJECTIONS):
             break
-        if isinstance(each, _FILTERS) and later.isdisjoint(read_for(each, ())):
-            found.append(each)
-        later |= bound_by(each)
-    return found
+        if isinstance(each, _FILTERS) and later_columns.isdisjoint(read_for(each, ())):
+            filters.append(each)
+        later_columns |= bound_by(each)
+    return filters
 
 
 def _without_regrouping(step: p.VariableExpand, readers: Sequence[p.Plan]) -> Sequence[p.Plan]:

@@ -103,6 +103,10 @@ def counting_paths_once(step: p.VariableExpand, readers: list[p.Plan]) -> list[p
 
 
 def _as_consumer(owner: p.Plan, outer: Sequence[p.Plan]) -> p.Plan | None:
+    """Describe the end of an inner plan of ``owner`` as a step; None if it needs every row.
+
+    ``outer`` are the steps above ``owner``.
+    """
     match owner:
         case p.SemiApply() | p.RollUp(mode="exists") | p.PathMethod():
             return p.Distinct(p.Argument(), ())

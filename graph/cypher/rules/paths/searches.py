@@ -40,14 +40,21 @@ def searched(step: p.VariableExpand, needs: PathNeeds, readers: list[p.Plan]) ->
         return None
     length = needs.measures[0].name if needs.measures else None
     step = without_arrival(step)
-    is_shared = is_alike(step) and not step.distinct_from
-    is_any = (step.minimum, step.maximum, step.longest, length) == (1, None, None, None)
+    is_row_independent = is_alike(step) and not step.distinct_from
+    has_any_length = (step.minimum, step.maximum, step.longest, length) == (1, None, None, None)
     step = replace(step, relationship=None, end_test=None, reach=True, length=length)
-    is_closed = step.source == step.target and is_shared and is_any
+    tests_cycle = step.source == step.target and is_row_independent and has_any_length
     below = step.input
-    if is_closed and isinstance(below, p.OnCycle) and below == cycle_test(step, below.input):
+    # For ``(a)-[*]->(a)``, the ``OnCycle`` below already decides, with the search as its fallback.
+    if tests_cycle and isinstance(below, p.OnCycle) and below == cycle_test(step, below.input):
         return replace(below, search=replace(step, input=p.Argument()))
-    pooled = is_shared and step.ends_like_walks and not step.into and needs.kept <= {step.target}
+    # One search can serve all input rows if later steps need only the reached nodes.
+    pooled = (
+        is_row_independent
+        and step.ends_like_walks
+        and not step.into
+        and needs.kept <= {step.target}
+    )
     shows_order = p.Limit in map(type, readers) and any(map(sorts, walk(step.input)))
     return replace(
         step, pooled=pooled and (step.input.rows > 1 or follows_paths(step)) and not shows_order
@@ -70,6 +77,7 @@ def first_match(step: p.VariableExpand, readers: list[p.Plan]) -> p.Plan | None:
 
 
 def _search_pays(step: p.VariableExpand) -> bool:
+    """Whether a reachability search can replace the expansion, and is likely to be faster."""
     if step.only_shortest:
         return False
     if step.mode is s.PathMode.ACYCLIC or (step.into and step.mode is s.PathMode.WALK):

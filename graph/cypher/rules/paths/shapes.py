@@ -53,12 +53,16 @@ def go_on(step: p.VariableExpand, later: Sequence[p.Expand | p.VariableExpand]) 
     If so, they can revisit a relationship of the path only within the strongly connected component
     of the path's end node.
     """
-    ahead: set[str | None] = {step.target}
+    nodes_ahead: set[str | None] = {step.target}
     for each in later:
         ends = _along(step, each)
-        if not ends or ends[0] not in ahead or not {*step.distinct_from} <= {*each.distinct_from}:
+        if (
+            not ends
+            or ends[0] not in nodes_ahead
+            or not {*step.distinct_from} <= {*each.distinct_from}
+        ):
             return False
-        ahead.add(ends[1])
+        nodes_ahead.add(ends[1])
     return not later or (step.maximum, step.longest, step.mode) == (None, None, None)
 
 
@@ -84,6 +88,7 @@ def follows_paths(step: p.VariableExpand) -> bool:
 
 
 def _as_link(step: p.Plan) -> p.Plan:
+    """Return the expansion that a ``PathSummary`` has replaced, and any other step unchanged."""
     return step.listing if isinstance(step, p.PathSummary) else step
 
 
@@ -135,7 +140,10 @@ def cycle_test(step: p.VariableExpand, below: p.Plan) -> p.OnCycle:
 
 
 def partner_of(step: p.VariableExpand, other: p.VariableExpand) -> str | None:
-    """If two expansions form ``(a)-[*]->(x)<-[*]-(b)``, return the bound node ``b``, else None."""
+    """If two expansions form ``(a)-[*]->(x)<-[*]-(b)``, return the bound node ``b``, else None.
+
+    ``step`` leads from ``a`` to the new node ``x``, and ``other`` connects ``x`` with ``b``.
+    """
     if not other.into or step.into or step.distinct_from:
         return None
     partner, end = _along(step, other) or (None, None)

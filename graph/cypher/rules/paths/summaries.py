@@ -2,6 +2,8 @@
 
 ``needs.py`` says which aggregates the statement needs, and ``methods.py`` tries this rewrite. Later
 filters on the path's target move into the summary.
+
+``readers`` are the steps above the expansion, the lowest first (``readers.py``).
 """
 
 from collections.abc import Callable
@@ -57,6 +59,7 @@ def summarised(
     if needs.step_lists and step.target in tested and not step.into:
         # Each row would be a single hop, which lacks the path targets that the filter tests.
         return None
+    # A search for each row is better if the ends are read, unless rows can share their work.
     kept = needs.kept - {step.relationship}
     is_end_read = step.target in kept or step.into
     may_share = follows_paths(step) and bool(
@@ -82,6 +85,7 @@ def summarised(
 
 
 def _can_summarise(step: p.VariableExpand, needs: PathNeeds) -> bool:
+    """Whether a ``PathSummary`` can compute what is needed of this expansion."""
     if step.only_shortest:  # shortest paths form a DAG, even for an undirected pattern
         return not needs.continued
     is_each = any(measure.wanted is p.Wanted.EACH for measure in needs.measures)
@@ -97,32 +101,34 @@ def _tests_of_target(
     step: p.VariableExpand, readers: list[p.Plan]
 ) -> tuple[list[p.Plan], list[p.Plan]]:
     """Split ``readers`` into the leading steps that only filter the path's target, and the rest."""
-    of_path = {str(step.relationship)}
+    path_columns = {str(step.relationship)}
     counts = not ignores_duplicates(readers[-1])
     tests: list[p.Plan] = []
-    others: list[p.Plan] = []
-    found: tuple[list[p.Plan], list[p.Plan]] = [], readers
+    path_builders: list[p.Plan] = []
+    best_split: tuple[list[p.Plan], list[p.Plan]] = [], readers
     for at, each in enumerate([] if step.into else readers[:-1]):
         if isinstance(each, (Exit, p.Recall, p.Sort, *PROJECTIONS)) or is_random_step(each):
             break
         if is_recheck(each):
             break
-        if of_path & read_for(each, bound_by(each)):
+        # Of the steps that read the path, only those that merely build it can be skipped over.
+        if path_columns & read_for(each, bound_by(each)):
             if not isinstance(each, (p.BuildPath, p.StepNodes)):
                 break
             if isinstance(each, p.BuildPath) and each.acyclic:
                 break
-            of_path |= bound_by(each)
-            others.append(each)
+            path_columns |= bound_by(each)
+            path_builders.append(each)
             continue
         if (counts and not repeats_no_rows(each)) or asserts(own_parts(each)):
             break
         tests.append(each)
-        rest = [*others, *readers[at + 1 :]]
-        read = needed_below(rest).union(*[read_for(e, bound_by(e)) for e in others])
+        rest = [*path_builders, *readers[at + 1 :]]
+        read = needed_below(rest).union(*[read_for(e, bound_by(e)) for e in path_builders])
+        # The split is valid here only if no remaining step reads a column that the tests bind.
         if all(read.isdisjoint(bound_by(test)) for test in tests):
-            found = [*tests], rest
-    return found
+            best_split = [*tests], rest
+    return best_split
 
 
 def fused(readers: list[p.Plan]) -> list[p.Plan]:

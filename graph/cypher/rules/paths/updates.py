@@ -82,7 +82,9 @@ def _linear(body: s.Expression, total: s.Variable, operator: str) -> Update | No
 
 
 def _of_arithmetic(body: s.Binary, total: s.Variable, operator: str) -> Update | None:
+    """Like ``_linear``, for a binary operation. ``left`` is None if that side is no update."""
     left, right = (_linear(each, total, operator) for each in (body.left, body.right))
+    # ``total * a + total * b`` is the product of ``total`` and ``a + b``.
     if left and right and operator == "*" and body.operator in ("+", "-"):
         term = s.Binary(body.operator, left.term, right.term)
         return Update("*", term, None, left.divisions + right.divisions)
@@ -97,6 +99,7 @@ def _of_arithmetic(body: s.Binary, total: s.Variable, operator: str) -> Update |
 
 
 def _followed_by(update: Update | None, operator: str, operand: s.Expression) -> Update | None:
+    """Extend an update by one more operation on its result, such as ``/ 100``."""
     if update is None:
         return None
     term = update.term
@@ -147,6 +150,7 @@ def _extreme(body: s.Expression, total: s.Variable) -> Update | None:
             changed = otherwise if then == total else then
         case _:
             return None
+    # A test without the accumulator only filters the elements, so look into the other branch.
     if total.name not in free_variables(test):
         if (inner := _extreme(changed, total)) is None:
             return None

@@ -45,10 +45,13 @@ class PathUses:
     def __init__(
         self, expansion: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
     ) -> None:
+        # The columns that hold the path at the current step. Each reader replaces this.
         self._scope = PathScope(expansion, {str(expansion.relationship): PathList(p.EDGE)})
         self.expansion = expansion
         self._fresh = fresh
+        # Maps each new column to ``coalesce(column, original expression)``.
         self._guards: dict[s.Expression, s.Expression] = {}
+        # The columns for the number of paths that a row stands for, and for a single hop.
         self.count = fresh(f"{p.HIDDEN}paths")
         self.step_lists = fresh(f"{p.HIDDEN}nodes"), fresh(f"{p.HIDDEN}relationships")
         self.folds: dict[str, p.PathFold] = {}
@@ -67,6 +70,7 @@ class PathUses:
                 self._read(step)
 
     def _leave(self, step: Exit) -> None:
+        """Follow the rows out of an inner plan. The bare version passes no path column out."""
         owner = step.owner
         scope = self._scope
         self._may_be_null = True
@@ -99,8 +103,11 @@ class PathUses:
         return True
 
     def _read(self, step: p.Plan) -> None:
+        """Add a step to both versions, and update which columns hold the path after it."""
         scope = self._scope
         step = self._with_columns(step)
+        # The guarded version keeps all of the step. The bare one drops the items that hold the
+        # path.
         self.guarded.append(with_expressions(step, partial(substitute, mapping=self._guards)))
         after = PathScope(scope.expansion, {}, is_outside=scope.is_outside)
         after.later = scope.later | assigned_by(step)
@@ -138,6 +145,7 @@ class PathUses:
         return True
 
     def _with_columns(self, step: p.Plan) -> p.Plan:
+        """Rewrite a step to read new columns in place of its folds and its lists along the path."""
         if isinstance(step, p.Unwind) and (source := self._step_list(step.source)):
             self.unwound.append(step.variable)
             return replace(step, source=source)
@@ -184,6 +192,7 @@ class PathUses:
         return form
 
     def _measured(self, value: s.Expression) -> s.Expression:
+        """Replace each fold within an expression by a new column."""
         scope = self._scope
         if scope.names.isdisjoint(free_variables(value)):
             return value
@@ -203,6 +212,7 @@ class PathUses:
         return value if bound_variables(value) else rebuild(value, self._measured)
 
     def _column(self, fold: p.PathFold, written: s.Expression) -> s.Variable:
+        """Create the column for a fold. ``written`` is the expression that it replaces."""
         column = s.Variable(self._fresh(LENGTH if fold == p.PATH_LENGTH else MEASURE))
         self.folds[column.name] = fold
         if fold != p.PATH_LENGTH:
@@ -237,7 +247,7 @@ def with_expressions(step: p.Plan, change: Callable[[s.Expression], s.Expression
 
 def carrying(readers: Sequence[p.Plan], kinds: dict[str, Kind]) -> list[p.Plan]:
     """Make the steps pass on each new column in ``kinds``, up to the last step that reads it."""
-    found: list[p.Plan] = []
+    rewritten: list[p.Plan] = []
     needed: set[str] = set()
     for step in reversed(readers):
         typed = tuple((name, int(kinds[name])) for name in sorted(needed))
@@ -251,5 +261,5 @@ def carrying(readers: Sequence[p.Plan], kinds: dict[str, Kind]) -> list[p.Plan]:
                 step = replace(step, items=step.items + more)
         if not isinstance(step, Exit):
             needed |= kinds.keys() & read_for(step, ())
-        found.append(step)
-    return found[::-1]
+        rewritten.append(step)
+    return rewritten[::-1]
