@@ -7,6 +7,11 @@ The stored relationships of a hub are hashed once. Those that the overlay create
 entered again, and stay listed under their old values, so the caller must test each result.
 
 With 2,000 rows that depend on each other, the tables make that statement over thirty times as fast.
+
+An *overlay* is a transaction's uncommitted changes on top of an unchanged graph (``overlay.py``). A
+*pair* is (relationship id, id of the node at its other end). ``keys`` lists the properties that the
+pattern compares, and ``values`` has the wanted value of each. ``spend`` charges work to the
+statement, in steps of generated code.
 """
 
 from collections import defaultdict
@@ -46,6 +51,7 @@ class _Pairs:
         return {*map(tuple, self._pairs[start:stop].tolist()), *self.added.get(number, ())}
 
     def get_all(self, numbers: list[int]) -> list[_Pair]:
+        """Return the pairs of all ``numbers``, in any order."""
         wanted = np.array(numbers)
         is_given = self._numbers.searchsorted(wanted) < self._numbers.searchsorted(wanted, "right")
         present = {*wanted[is_given].tolist(), *filter(self.added.__contains__, numbers)}
@@ -113,6 +119,10 @@ class NeighbourTables:
         return [(relationship, other) for relationship in relationships]
 
     def _looked_up(self, node: int, values: Sequence[Any]) -> list[_Pair]:
+        """Find a hub's live pairs whose values have the hash of ``values``.
+
+        The hub's table is built on first use, and brought up to date before each lookup.
+        """
         overlay = self._overlay
         if (table := self._tables.get(node)) is None:
             self._spend(overlay.node_degree(node, *self._way) // _HASHED_PER_STEP)
@@ -125,25 +135,29 @@ class NeighbourTables:
         return live
 
     def _stored(self, node: int) -> _Table:
+        """Build a hub's table from the graph beneath the overlay."""
         base = self._overlay.base
         nodes = np.array([node] if base.has_node(node) else [], np.int64)
-        _, links, ends = base.expand(nodes, *self._way)
-        hashes = np.empty(len(links), np.int64)
-        for start in range(0, len(links), CHUNK_ROWS):
+        _, relationships, neighbours = base.expand(nodes, *self._way)
+        hashes = np.empty(len(relationships), np.int64)
+        for start in range(0, len(relationships), CHUNK_ROWS):
             self._spend(0)
             page = slice(start, start + CHUNK_ROWS)
             vectors = [
-                base.node_property(ends[page], key)
+                base.node_property(neighbours[page], key)
                 if of_node
-                else base.relationship_property(links[page], key)
+                else base.relationship_property(relationships[page], key)
                 for of_node, key in self._keys
             ]
             columns = [map(key_of, vector.to_list()) for vector in vectors]
             hashes[page] = [*map(hash, zip(*columns, strict=True))]
-        return _Table(hashes, links, ends)
+        return _Table(hashes, relationships, neighbours)
 
     def _enter_changes(self, node: int, table: _Table) -> None:
+        """Add the pairs of ``node`` that the overlay has created or changed to its table."""
         overlay = self._overlay
+        # Move the overlay's journal into the lists of changes, which all tables share. Changes that
+        # set only other keys are skipped.
         for of_node, owner, keys in self._journal:
             if keys is not None and not any((of_node, key) in self._keys for key in keys):
                 continue
@@ -159,6 +173,8 @@ class NeighbourTables:
             pairs += table.by_neighbour.get_all(changed)
         for pair in pairs:
             if overlay.has_relationship(pair[0]):
+                # A pair is indexed by ``of_node``: False gives the relationship, and True the
+                # neighbour.
                 values = [key_of(read(pair[of_node])) for of_node, read in self._readers]
                 table.by_hash.added[hash(tuple(values))].add(pair)
                 table.by_neighbour.added[pair[1]].add(pair)

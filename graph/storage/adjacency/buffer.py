@@ -9,6 +9,10 @@ CREATE (a)-[:KNOWS]->(b)`` grows with the graph, to three times as much among te
 
 A group's state after a batch is the same in all forks that have the batch. So the batch caches that
 state, and readers, checkpoints and the next write compute it only once.
+
+A *group* has the adjacency lists of 4,096 nodes (``groups.py``), and ``number`` is its number. An
+*entry* is one relationship in one node's list. A *piece* is the encoded entries that one batch has
+for one group. A *fork* is a copy-on-write copy of the graph.
 """
 
 from collections.abc import Iterator, MutableMapping
@@ -50,6 +54,7 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
     def add(self, pieces: dict[int, bytes], size_bytes: int) -> None:
         self._batches += (_BufferedBatch(pieces, {}),)
         self.size_bytes += size_bytes
+        # A group that exists only in the buffer gets an empty placeholder, so that it is listed.
         self.base.update(dict.fromkeys(pieces.keys() - self.base.keys(), _NO_GROUP))
 
     @property
@@ -71,27 +76,33 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         return [*self.base.values(), *later]
 
     def copy(self) -> dict[int, AdjacencyGroup]:
+        """Return all groups in a plain dictionary, with their buffered entries merged in."""
         return {number: self[number] for number in self.base}
 
     def _latest(self, number: int) -> tuple[AdjacencyGroup, list[bytes], _BufferedBatch | None]:
-        """Return a group's newest version, its unmerged entries, and the batch that caches it."""
+        """Return a group's newest version, its unmerged entries, and the batch that caches it.
+
+        The batches are searched from the newest back, until one has a cached version of the group.
+        The batch is None if the version comes from ``base``.
+        """
         pieces: list[bytes] = []
         for batch in reversed(self._batches[self._included.get(number, 0) :]):
-            if (known := batch.groups.get(number)) is not None:
-                return known, pieces, batch
+            if (cached := batch.groups.get(number)) is not None:
+                return cached, pieces, batch
             if (piece := batch.pieces.get(number)) is not None:
                 pieces.append(piece)
         return self.base[number], pieces, None
 
     def __getitem__(self, number: int) -> AdjacencyGroup:
-        group, pieces, maker = self._latest(number)
+        """Return a group with all its buffered entries, and cache it in the newest batch."""
+        group, pieces, caching_batch = self._latest(number)
         if not pieces:
             return group
         group = group.copy(None)
         group.append(b"".join(pieces), None)
-        if maker is not None:
+        if caching_batch is not None:
             # Evict the older cached version of the group, so that its runs can be freed.
-            maker.groups.pop(number, None)
+            caching_batch.groups.pop(number, None)
         return self._batches[-1].groups.setdefault(number, group)
 
     def __setitem__(self, number: int, group: AdjacencyGroup) -> None:

@@ -3,6 +3,12 @@
 The forks of an adjacency share its flat copy. A fork that changes a node's list marks the node as
 stale in the copy, and from then on reads marked nodes from their groups. The marks are shared too,
 so forking copies nothing. A mark set by another fork only makes a read slower, never wrong.
+
+The lists normally lie in *groups* of 4,096 nodes (``groups.py``), and a bulk read pays for each
+group that it touches. A flat copy has the compressed sparse row (CSR) form instead: one array of
+relationship ids, one of neighbour ids, and each node's start and stop in them. A *fork* is a
+copy-on-write copy of the graph. The *packing* maps a node's id to its storage slot
+(``cells/packing.py``).
 """
 
 from collections.abc import Callable, Mapping
@@ -91,9 +97,11 @@ class FlatAdjacency:
         return rows, self.relationships_at(index), self.neighbours_at(index)
 
     def mark(self, positions: IntArray | int) -> None:
+        """Mark the nodes at ``positions`` as stale: their lists have changed since the copy."""
         self._marks.put(positions, True, mode="clip")
 
     def marked(self, ids: IntArray) -> BoolArray:
+        """Return a mask of the nodes ``ids`` that are marked as stale."""
         return self._marks.take(self._positions(ids), mode="clip")
 
     @property
@@ -146,28 +154,34 @@ def flat_copy(
     """
     numbers = sorted(groups)
     index = ChunkIndex(numbers, _SPARSENESS_MAX)
-    covered = index.count
+    covered_groups = index.count
     count = min(count, sum([groups[number].size for number in numbers if number not in left_out]))
-    width = np.dtype(np.int32 if count < 2**31 else np.int64)
-    counts_bytes = width.itemsize * covered * CHUNK_IDS
-    if not COPIES.has_room(8 * count + counts_bytes + covered * CHUNK_IDS, counts_bytes):
+    count_type = np.dtype(np.int32 if count < 2**31 else np.int64)
+    counts_bytes = count_type.itemsize * covered_groups * CHUNK_IDS
+    # The copy keeps two 32-bit ids for each entry, and an offset and a mark for each node.
+    # ``counts`` is needed only while it is built.
+    if not COPIES.has_room(8 * count + counts_bytes + covered_groups * CHUNK_IDS, counts_bytes):
         return None
     positions = _GroupPositions(packing, index)
     end = 0
-    counts = np.zeros(covered * CHUNK_IDS + 2, dtype=width)
+    counts = np.zeros(covered_groups * CHUNK_IDS + 2, dtype=count_type)
+    # The relationship ids and the neighbour ids. Each is widened when an id needs 64 bits.
     columns: list[Array] = [np.empty(count, np.int32), np.empty(count, np.int32)]
     for number in numbers:
         if number in left_out:
             continue
         keys, *ids = groups[number].entries(types, table)
-        at = index.position(number << CHUNK_BITS)
-        counts[at : at + CHUNK_IDS] = np.bincount(keys >> TYPE_BITS, minlength=CHUNK_IDS)
+        group_start = index.position(number << CHUNK_BITS)
+        # The upper bits of an entry's key are its node's offset in the group.
+        counts[group_start : group_start + CHUNK_IDS] = np.bincount(
+            keys >> TYPE_BITS, minlength=CHUNK_IDS
+        )
         start = end
         end = end + len(keys)
-        for place, part in enumerate(map(narrowed, ids)):
-            if part.itemsize > columns[place].itemsize:
-                columns[place] = columns[place].astype(np.int64)
-            columns[place][start:end] = part
+        for column, part in enumerate(map(narrowed, ids)):
+            if part.itemsize > columns[column].itemsize:
+                columns[column] = columns[column].astype(np.int64)
+            columns[column][start:end] = part
     lists = FlatAdjacency(positions.of_many, counts, *columns)
     for number in left_out:
         lists.mark(np.arange(CHUNK_IDS) + index.position(number << CHUNK_BITS))

@@ -2,6 +2,12 @@
 
 One node's entries lie side by side in a run, as an *entry range*. Each run costs a few NumPy calls
 to find the ranges, and a few more to fetch their entries. All other work is done once for all runs.
+
+A *group* has the lists of 4,096 nodes, in a few sorted arrays called *runs* (``runs.py``). An
+*entry* is (key, relationship, neighbour), with the key ``local << TYPE_BITS | type``, where
+``local`` is the node's offset in its group. A *row* is an index into the input ``ids``. A deleted
+relationship stays in its run, and its node is *marked* so that readers check the relationship
+table.
 """
 
 from collections.abc import Mapping
@@ -43,6 +49,8 @@ class EntryRanges:
         self, groups: Mapping[int, AdjacencyGroup], ids: IntArray, types: Selection
     ) -> None:
         self._types = types
+        # With too many types to search for each, all entries are fetched and filtered by
+        # ``_picked``.
         self._picked = types if types is not None and len(types) > SEARCHED_TYPES_MAX else None
         # For each searched run: its entries, the input rows, and each row's start and stop in the
         # run. Only the types of the keys are read, so one type may stand for all keys of a run.
@@ -60,10 +68,16 @@ class EntryRanges:
         self.inexact = self._marked if self._picked is None else np.ones_like(self._marked)
 
     def _search(self, group: AdjacencyGroup, rows: IntArray, local: IntArray, keys: Array) -> None:
+        """Add the ranges of some nodes of one group to ``_found``.
+
+        ``local`` has the offsets of these nodes in the group, and ``keys`` their lowest keys.
+        """
         found = self._found
         types = None if self._picked else self._types
         before = len(found)
-        searched = [group.latest_entries()] if group.latest_count else []
+        # A run's offsets give the ranges directly if all of its entries are wanted. Runs of mixed
+        # types, and the latest entries, are collected here and then searched by key.
+        to_search = [group.latest_entries()] if group.latest_count else []
         for run in group.runs:
             arrays = run.arrays()
             if types is None or arrays.only_type in types:
@@ -75,14 +89,15 @@ class EntryRanges:
                 )
                 found.append((entries, rows, offsets.take(local), offsets[1:].take(local)))
             elif arrays.only_type == ANY_TYPE:
-                searched.append(arrays.entries)
-        for entries in searched:
+                to_search.append(arrays.entries)
+        for entries in to_search:
             search = entries[0].searchsorted
             if types is None:
                 found.append((entries, rows, search(keys), search(keys + TYPE_MASK)))
-            for number in types or ():
-                wanted = keys + number
+            for type_id in types or ():
+                wanted = keys + type_id
                 found.append((entries, rows, search(wanted), search(wanted, "right")))
+        # A node with several ranges needs a sort to put its entries in order.
         if len(found) > before + 1:
             self._is_ordered = False
         if group.dead:
@@ -117,6 +132,7 @@ class EntryRanges:
         index = spans(starts, counts)
         if not len(index):
             return NO_EDGES
+        # Split ``index``, which has the positions of all wanted entries, by their run.
         cuts = pairwise([0, *np.add.reduceat(counts, firsts).cumsum().tolist()])
         parts = [
             (found[0], index[start:stop])
@@ -125,14 +141,18 @@ class EntryRanges:
         ]
 
         def column(place: int) -> IntArray:
+            """Fetch one field of all wanted entries: 0 keys, 1 relationships, 2 neighbours."""
             pieces = [run[place].take(at, mode="clip") for run, at in parts]
             return np.concatenate(pieces, dtype=np.int64)
 
         rows = rows.repeat(counts)
+        # These keys have the input row in place of the node, so sorting gives the order of the
+        # rows.
         keys = rows << TYPE_BITS
         if self._types is None or len(self._types) > 1:
             keys |= column(0) & TYPE_MASK
         entries = keys, column(1), column(2)
+        # Drop the deleted relationships, which only marked nodes can have.
         if self._marked.any() and (suspects := self._marked.take(rows)).any():
             kept = ~suspects
             kept[suspects] = table.mask(entries[1][suspects])

@@ -8,6 +8,11 @@ O(log n) times (O'Neil et al. 1996): a hub is not rewritten for each new relatio
 A deleted relationship stays where it is, and readers ask the relationship table. The group counts
 its dead entries, and is compacted when they are more than half of it. A relationship that comes
 back with its id takes its dead entry again, if that is still there.
+
+An *entry* is (key, relationship id, neighbour id). Its key is ``local << TYPE_BITS | type``, where
+``local`` is the node's offset in the group. A *run* is an immutable, sorted array of entries
+(``runs.py``). An entry is *dead* if its relationship was deleted. A *hub* is a node with very many
+relationships.
 """
 
 from bisect import bisect_left
@@ -41,6 +46,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 Entry = tuple[int, int, int]
 
+# The maximum number of entries in a group's dictionary ``latest``, and in its tail.
 _LATEST_MAX = 24  # randomized: 2..4
 _TAIL_MAX = 1_024  # randomized: 4..32
 # A run is merged with the newer entries if the ratio of its size to theirs is at most this.
@@ -48,6 +54,7 @@ _MERGE_RATIO = 3  # randomized: 1..8
 # Entries that need no merge yet stay unsorted up to this number. The next checkpoint then sorts
 # them once, and a batch that is spread over thousands of groups sorts nothing.
 _UNSORTED_MAX = 8_192  # randomized: 4..64
+# A group is compacted when its dead entries outnumber the live ones by more than this.
 _DEAD_SPARE = 256  # randomized: 0..4
 # A node's list, merged from several runs, is cached only if it is longer than this.
 _JOINED_MIN = 256  # randomized: 0..4
@@ -194,21 +201,25 @@ class AdjacencyGroup:
             added += self.latest_table().T.tobytes()
         runs = list(self.runs)
         size = len(added) // ENTRY_BYTES
-        older = None
+        tail = None
+        # Take the last run apart if it is short or still unsorted, and extend it.
         if runs and (is_tail(runs[-1].size) or runs[-1].is_open):
             size += runs[-1].size
-            older = runs.pop().unsorted()
+            tail = runs.pop().unsorted()
+        # If no merge is due, the entries become a new last run, which its first reader sorts.
         may_wait = size <= _UNSORTED_MAX and runs and not _absorbs(size, runs[-1])
         if size <= _TAIL_MAX or may_wait:
-            self._set_runs((*runs, AdjacencyRun(size, (added, older))), 0)
+            self._set_runs((*runs, AdjacencyRun(size, (added, tail))), 0)
             return
-        parts = [RunArrays.of(sorted_entries((added, older)))]
+        # Otherwise, sort them, and merge them with each older run that is not much larger.
+        parts = [RunArrays.of(sorted_entries((added, tail)))]
         while runs and _absorbs(size, runs[-1]):
             size += runs[-1].size
             parts.insert(0, runs.pop().arrays())
         if not self.dead or table is None:
             self._set_runs((*runs, AdjacencyRun.with_arrays(merged_runs(parts))), 0)
             return
+        # The merge also drops the dead entries of these runs.
         entries = self._live(merged([part.entries for part in parts]), table)
         if len(entries[0]):
             runs.append(AdjacencyRun.of(entries))
@@ -262,6 +273,7 @@ class AdjacencyGroup:
         return np.unpackbits(bits, bitorder="little").view(np.bool_)
 
     def _live(self, entries: Entries, table: RelationshipTable | None) -> Entries:
+        """Return ``entries`` without the dead ones; unchanged if there is no ``table``."""
         if not self.dead or table is None:
             return entries
         suspects = self.marked_nodes().take(entries[0] >> TYPE_BITS)
@@ -285,10 +297,11 @@ class AdjacencyGroup:
     ) -> tuple[Array, Array]:
         """The relationships and neighbours of one node, as views of a run where possible."""
         joined = self._joined
-        if joined is not None and (known := joined.lists.get((local, types))) is not None:
-            return known
+        if joined is not None and (cached := joined.lists.get((local, types))) is not None:
+            return cached
         parts = list(self._parts(local, types))
         is_marked = self.nodes_with_dead >> local & 1
+        # A single part without dead entries is returned as a view, and nothing is copied.
         copied = sum([len(part[0]) for part in parts]) if is_marked or len(parts) > 1 else 0
         release = charge_copy(copied, _MERGING_BYTES)
         try:
@@ -309,8 +322,8 @@ class AdjacencyGroup:
     ) -> int:
         """Count a hub's relationships, or those to one ``neighbour``, without a merged list."""
         joined = self._joined = self._joined or _Joined()
-        if (known := joined.counts.get((local, types, neighbour))) is not None:
-            return known
+        if (cached := joined.counts.get((local, types, neighbour))) is not None:
+            return cached
         is_marked = self.nodes_with_dead >> local & 1
         total = 0
         for _, relationships, neighbours in self._parts(local, types):
@@ -335,6 +348,7 @@ class AdjacencyGroup:
 
 
 def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
+    """Return one node's entries of ``types`` in one run, as sorted parts."""
     offsets, keys, _, _, only_type = run.views or run.read()
     low = offsets[local]
     high = offsets[local + 1]
@@ -344,6 +358,7 @@ def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
     if only_type != ANY_TYPE:
         if types is not None and only_type not in types:
             return []
+        # A run of one type may have no keys, so they are computed.
         implied = np.full(high - low, local << TYPE_BITS | only_type, np.int32)
         return [(implied, arrays.relationships[low:high], arrays.neighbours[low:high])]
     entries = arrays.entries
@@ -351,8 +366,8 @@ def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
         part = taken(entries, slice(low, high))
         return [part if types is None else taken(part, of_types(part[0], types))]
     parts = []
-    for number in types:
-        key = local << TYPE_BITS | number
+    for type_id in types:
+        key = local << TYPE_BITS | type_id
         start = bisect_left(keys, key, low, high)
         low = bisect_left(keys, key + 1, start, high)
         if start < low:

@@ -3,14 +3,18 @@
 A node's list is read whole, by many kinds of readers, and only the storage knows whether that takes
 a copy. So a statement names its budget for the time in which it runs (``ChargedLists``), and the
 storage charges each large copy before it makes it. Reads outside a statement are not charged.
+
+A *hub* is a node with very many relationships. For example, reading the list of a node with ten
+million followers may merge several sorted runs into a new array. That memory must count against the
+statement's memory limit.
 """
 
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final, Protocol
 
-# A shorter list takes a few MiB, like any batch of rows. A count lists no more than that
-# (``COUNTED_AT_ONCE``), so it is never charged.
+# Only longer lists are charged. A shorter one takes a few MiB, like any batch of rows. Counting
+# reads at most this many entries at once (``COUNTED_AT_ONCE``), so it is never charged.
 HUB_ENTRIES: Final = 1 << 16
 
 

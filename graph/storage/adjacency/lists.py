@@ -6,6 +6,17 @@ groups (``gather.py``). Frequently read types are served from a flat copy (``fla
 
 A copy is made when reads without it have cost as much as making it. Like renting skis until the
 rent equals the price, this costs at most about twice what the best schedule would.
+
+Terms in this file:
+
+* A *group* has the lists of 4,096 nodes (``groups.py``). A node's *slot* is its storage position,
+  which is usually its id (``cells/packing.py``). ``slot >> CHUNK_BITS`` is its group, and ``local``
+  is its offset in that group.
+* An *entry* is (key, relationship, neighbour), with the key ``local << TYPE_BITS | type``.
+* A group has a few sorted *runs* of entries, in which a node's entries lie from ``offsets[local]``
+  to before ``offsets[local + 1]``. Its newest entries are in the dictionary ``latest``.
+* A *dead* entry is that of a deleted relationship. It stays in its run, and the group sets the
+  node's bit in ``nodes_with_dead``.
 """
 
 from bisect import bisect_left, bisect_right
@@ -105,6 +116,7 @@ class Adjacency:
     # writes, by the root that owns this epoch
 
     def _own(self, number: int) -> AdjacencyGroup:
+        """Return the group ``number`` for writing, creating or copying it if need be."""
         group = self.groups.get(number)
         if group is None:
             assert number >= 0, "a node gets a slot before its relationships"
@@ -144,8 +156,10 @@ class Adjacency:
         )
         if order is not None:
             entries = entries.take(order, axis=0)
+        # ``few`` is 0 for a bulk batch, which never adds entries one by one.
         few = _FEW_ENTRIES if len(nodes) < _BULK_ENTRIES else 0
         data = entries.tobytes()
+        # Buffer a bulk batch that touches many groups, and has few entries for each of them.
         if not few and _BUFFERED_GROUPS_MIN <= len(groups) > len(nodes) // _BUFFERED_ENTRIES_MAX:
             ends = pairwise([ENTRY_BYTES * cut for cut in cuts])
             parts = [data[start:stop] for start, stop in ends]
@@ -159,8 +173,12 @@ class Adjacency:
                 group.append_one(entry, table)
 
     def revive(self, numbers: IntArray | int, nodes: IntArray, ids: IntArray) -> BoolArray:
-        """Let new relationships take their dead entries again, and return which had one."""
-        found = np.zeros(len(ids), dtype=np.bool_)
+        """Let new relationships take their dead entries again, and return which had one.
+
+        A revert or a merge can bring a deleted relationship back with its old id. ``numbers`` are
+        the type ids of the relationships ``ids``, and ``nodes`` their ends on this side.
+        """
+        had_entry = np.zeros(len(ids), dtype=np.bool_)
         slots = self.packing.slots(nodes)
         keys = (slots & CHUNK_MASK) << TYPE_BITS | numbers
         groups = self.unbuffered()[0]  # a buffered entry is never dead
@@ -168,10 +186,10 @@ class Adjacency:
             group = groups.get(number)
             local = slots[rows] & CHUNK_MASK
             if group is not None and group.dead and group.nodes_with_dead & node_bits(local):
-                found[rows] = self._own(number).revive(keys[rows], ids[rows])
-        if self._copies and found.any():
-            self._mark(nodes[found], numbers)
-        return found
+                had_entry[rows] = self._own(number).revive(keys[rows], ids[rows])
+        if self._copies and had_entry.any():
+            self._mark(nodes[had_entry], numbers)
+        return had_entry
 
     def has_dead(self, number: int, node: int, relationship: int) -> bool:
         """Whether the list of ``node`` has a dead entry for a new relationship of a type id."""
@@ -195,6 +213,7 @@ class Adjacency:
         return any(entry[1] == relationship for entry in latest)
 
     def _buffer(self, parts: dict[int, bytes], size_bytes: int) -> None:
+        """Add a batch to the write buffer, and merge the buffer into the groups if it is full."""
         buffered = self.groups
         if not isinstance(buffered, BufferedGroups):
             buffered = BufferedGroups(buffered.copy())
@@ -218,6 +237,7 @@ class Adjacency:
         self._count_deleted(table, node >> CHUNK_BITS, 1, 1 << (node & CHUNK_MASK))
 
     def _count_deleted(self, table: RelationshipTable, number: int, count: int, nodes: int) -> None:
+        """Record ``count`` dead entries in the group ``number``. ``nodes`` is a bit set."""
         group = self._own(number)
         group.count_deleted(count, nodes, table)
         if not group.size:
@@ -244,16 +264,20 @@ class Adjacency:
     # reads of one node, as sequences of Python integers that the caller must not change
 
     def of_type(self, table: RelationshipTable, number: int, node: int) -> Incident:
-        """The relationships of one type that a node has, and the neighbours at their other ends."""
+        """The relationships of one type that a node has, and the neighbours at their other ends.
+
+        ``number`` is the type id. The result is ordered by relationship id.
+        """
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
             return _NOT_INCIDENT
         local = slot & CHUNK_MASK
-        bit = 1 << number % TYPE_CLASSES
+        # Each run has a small filter of its types, which lets most other runs be skipped unread.
+        type_bit = 1 << number % TYPE_CLASSES
         found = _NOT_INCIDENT
         for run in group.runs:
-            if not run.type_bits & bit:
+            if not run.type_bits & type_bit:
                 continue
             offsets, keys, relationships, neighbours, only_type = run.views or run.read()
             low = offsets[local]
@@ -263,6 +287,7 @@ class Adjacency:
             if only_type != number:
                 if only_type != ANY_TYPE:
                     continue
+                # The run has several types. Narrow the node's range to the entries with this key.
                 key = local << TYPE_BITS | number
                 if keys[low] != key:
                     low = bisect_left(keys, key, low, high - 1)
@@ -272,17 +297,19 @@ class Adjacency:
                     high = bisect_right(keys, key, low + 1, high - 1)
             if high - low > LISTED_MAX:
                 return self._viewed(table, (number,), node)
-            more = relationships[low:high], neighbours[low:high].tolist()
-            found = more if found is _NOT_INCIDENT else _joined(found, more)
+            of_run = relationships[low:high], neighbours[low:high].tolist()
+            found = of_run if found is _NOT_INCIDENT else _joined(found, of_run)
         if group.latest_count and local in (latest := group.latest or group.decode()):
             for key, relationship, neighbour in latest[local]:
                 if key & TYPE_MASK == number:
                     found = _joined(found, ((relationship,), (neighbour,)))
+        # Drop the deleted relationships. With one type, their ids serve as the sort keys.
         if group.dead and group.nodes_with_dead >> local & 1:
             return _sorted(found[0], *found, table)
         return found
 
     def _of_any_type(self, table: RelationshipTable, node: int) -> Incident:
+        """Return all relationships and neighbours of a node, ordered by type and id."""
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
@@ -322,6 +349,7 @@ class Adjacency:
         )
 
     def _viewed(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
+        """Return a node's list as memory views, which spares a long list the Python integers."""
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
@@ -339,11 +367,11 @@ class Adjacency:
             return self._viewed(table, types, node)
         relationships: list[int] = []
         neighbours: list[int] = []
-        for number in types:
-            found, ends = self.of_type(table, number, node)
-            if len(found) > LISTED_MAX:
+        for type_id in types:
+            of_type, ends = self.of_type(table, type_id, node)
+            if len(of_type) > LISTED_MAX:
                 return self._viewed(table, types, node)
-            relationships += found
+            relationships += of_type
             neighbours += ends
         return relationships, neighbours
 
@@ -376,7 +404,7 @@ class Adjacency:
             return 0
         local = slot & CHUNK_MASK
         total = 0
-        first = local << TYPE_BITS
+        lowest_key = local << TYPE_BITS
         for run in group.runs:
             offsets, keys, _, _, only_type = run.views or run.read()
             low = offsets[local]
@@ -385,31 +413,34 @@ class Adjacency:
                 total += high - low
                 continue
             if only_type == ANY_TYPE:
-                for number in types:
-                    start = bisect_left(keys, first + number, low, high)
-                    total += bisect_left(keys, first + number + 1, start, high) - start
+                for type_id in types:
+                    start = bisect_left(keys, lowest_key + type_id, low, high)
+                    total += bisect_left(keys, lowest_key + type_id + 1, start, high) - start
         if group.latest_count:
             for key, _, _ in (group.latest or group.decode()).get(local, ()):
-                total += types is None or key - first in types
+                total += types is None or key - lowest_key in types
         return total
 
     # Bulk reads. ``count`` is the total number of relationships of ``types`` in the graph.
 
     def flat(self, types: Selection) -> FlatAdjacency | None:
         """The flat copy of some types; None if there is none, or it is outdated."""
-        known = self._copies.get(types)
-        return known[0].lists if known is not None and known[1] else None
+        # The value is (flat copy, whether it is up to date).
+        cached = self._copies.get(types)
+        return cached[0].lists if cached is not None and cached[1] else None
 
     def _copied(
         self, types: Selection, ids: IntArray
     ) -> tuple[FlatAdjacency | None, IntArray | None]:
         """Return a flat copy worth using for ``ids``, if any, and the rows where it is stale."""
-        known = self._copies.get(types)
-        if known is None or (lists := known[0].lists) is None:
+        # The value is (flat copy, whether it is up to date).
+        cached = self._copies.get(types)
+        if cached is None or (lists := cached[0].lists) is None:
             return None, None
-        if known[1] or not len(rows := lists.marked(ids).nonzero()[0]):
+        if cached[1] or not len(stale_rows := lists.marked(ids).nonzero()[0]):
             return lists, None
-        return (None, None) if 2 * len(rows) > len(ids) else (lists, rows)
+        # A copy that is stale for most of the nodes is not worth using.
+        return (None, None) if 2 * len(stale_rows) > len(ids) else (lists, stale_rows)
 
     def expand(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
@@ -418,6 +449,7 @@ class Adjacency:
         lists, outdated = self._copied(types, ids)
         if lists is not None and outdated is None:
             return lists.expand(ids)
+        # Read the nodes that no flat copy serves from their groups: singly if few, else in bulk.
         nodes = ids if outdated is None else ids.take(outdated)
         slots = self.packing.slots(nodes)
         edges = self._expand_singly(table, types, nodes) if _are_few(slots) else None
@@ -487,6 +519,7 @@ class Adjacency:
     def _count(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> IntArray:
+        """Count each node's relationships in the groups, without a flat copy."""
         slots = self.packing.slots(ids)
         if _are_few(slots):
             return np.array([self.degree(table, types, node) for node in ids.tolist()], np.int64)
@@ -536,6 +569,7 @@ class Adjacency:
         if len(debts) >= _DEBTS_MAX:
             debts.clear()  # cachetools would need a lock between threads
         debt = debts[types] = debts.get(types, 0) + runs + 1
+        # The right side estimates the cost of a copy: a fixed part, the groups, and the entries.
         if debt <= 16 + 4 * len(self.groups) + table.count // _ENTRIES_PER_RUN or not self.groups:
             return
         debts[types] = 0
@@ -547,6 +581,7 @@ class Adjacency:
         if is_small or 2 * len(unread) <= len(groups):
             unread.clear()
         if (copy := flat_copy(groups, self.packing, unread, types, count, table)) is not None:
+            # Keep the newest ``_COPIES_MAX`` copies. One that leaves groups out is not up to date.
             others = [item for item in self._copies.copy().items() if item[0] != types]
             self._copies = dict([*others[1 - _COPIES_MAX :], (types, (copy, not unread))])
 
@@ -564,6 +599,7 @@ class Adjacency:
 
 
 def _are_few(ids: IntArray) -> bool:
+    """Whether these nodes are faster to read one by one than in bulk."""
     return len(ids) <= _FEW_NODES or is_scattered(ids, _NODES_PER_RUN)
 
 

@@ -8,6 +8,10 @@ A matrix is built from the relationship table in one pass and one sort, or from 
 other direction. A root records a few later changes to relationships of these types, and the next
 reader applies them to a copy of the matrix. After more than ``CHANGES_MAX`` changes, the matrix is
 dropped.
+
+For example, the relationships 5->8, 5->9 and 7->9 give the ``sources`` [5, 7], the ``targets`` [8,
+9], the ``starts`` [0, 2, 3] and the ``columns`` [0, 1, 1]. This is the compressed sparse row (CSR)
+form. A *root* is one version of the graph.
 """
 
 import threading
@@ -94,6 +98,7 @@ class MatrixCopy:
         older, changes = self._older or (self, ())
         if (matrix := older.matrix) is None:
             return None
+        # Sum up the changes for each (row node, column node). "both" counts a self-loop only once.
         sums = Counter[tuple[int, int]]()
         for source, target, sign in changes:
             ways = {"out": (source, target), "in": (target, source)}
@@ -102,6 +107,7 @@ class MatrixCopy:
         if not (net := {pair: number for pair, number in sums.items() if number}):
             return matrix
         counts = None if matrix.is_simple else matrix.counts
+        # This calls the function of ``matrix_patches.py``, with the first four fields.
         sources, targets, starts, columns, counts = patched(*matrix[:4], counts, net)
         ones = _ones(len(columns)) if counts is None else counts
         return AdjacencyMatrix(sources, targets, starts, columns, ones, counts is None, {})
@@ -129,6 +135,7 @@ class MatrixCopy:
 def matrix_between(sources: IntArray, targets: IntArray) -> AdjacencyMatrix:
     """Build the adjacency matrix of the edges from ``sources[i]`` to ``targets[i]``."""
     targets, columns = numbered(targets)
+    # Shortcut without a sort: the sources ascend, and so do the targets of each source.
     if len(sources) and (sources[1:] >= sources[:-1]).all():
         is_first = np.concatenate(([True], sources[1:] != sources[:-1], [True]))
         if (is_first[1:-1] | (columns[1:] > columns[:-1])).all():  # the entries are in order
@@ -157,6 +164,7 @@ def _sorted_matrix(
     bits = len(targets).bit_length()
     starts = np.zeros(len(sources) + 1, dtype=np.int64)
     np.bincount(rows).cumsum(out=starts[1:])
+    # Pack row and column into one integer, so that a plain sort orders the entries.
     rows <<= bits
     rows |= columns
     cells: Array = rows.astype(np.uint32) if len(sources) << bits < 2**32 else rows
@@ -165,10 +173,12 @@ def _sorted_matrix(
     if is_simple := bool(is_new.all()):
         counts = _ones(len(cells))
     else:
+        # Equal coordinates are parallel relationships. Keep one entry, with their count.
         firsts = np.flatnonzero(np.concatenate(([True], is_new)))
         counts = np.diff(firsts, append=len(cells)).astype(np.float64)
         cells = cells.take(firsts)
         starts = firsts.searchsorted(starts)
+    # Remove the row again, which leaves the column.
     cells &= (1 << bits) - 1
     starts = narrowed(starts)
     cells = narrowed(cells)
@@ -213,6 +223,8 @@ def _ends(table: RelationshipTable, types: Selection, total: int) -> tuple[IntAr
     for number in table.order():
         chunk = table.chunks[number]
         rows: slice | IntArray = slice(None)
+        # The table stores each type id plus 1. ``common`` is that value if the whole chunk has one
+        # type, and otherwise 0. Only a mixed chunk needs to be filtered.
         if not (common := chunk.common_cell()):
             cells = chunk.first_array
             if types is None:

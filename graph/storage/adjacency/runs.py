@@ -3,6 +3,10 @@
 An entry is a key, a relationship and a neighbour. The key has the node's place in its group (its
 *local* number) above the 16 bits of the type. A run is ordered by key and relationship, and has the
 offset of each node's first entry, as a CSR matrix does.
+
+For example, if the node at offset 3 of its group has the relationship 70 of type 2 to node 9, the
+entry is ``(3 << 16 | 2, 70, 9)``. All entries of that node lie from ``offsets[3]`` to before
+``offsets[4]``. ``groups.py`` keeps a few runs for each group, and decides when they are merged.
 """
 
 from collections.abc import Sequence
@@ -53,6 +57,7 @@ assert CATALOG_NAMES_MAX <= TYPE_MASK
 
 
 def concatenated(parts: Sequence[Entries]) -> Entries:
+    """Join entries field by field, without sorting them."""
     if len(parts) < 2:
         return parts[0] if parts else NO_EDGES
     keys, relationships, neighbours = zip(*parts, strict=True)
@@ -60,6 +65,7 @@ def concatenated(parts: Sequence[Entries]) -> Entries:
 
 
 def taken(entries: Entries, rows: Array | slice) -> Entries:
+    """Select the same ``rows`` from each of the three fields."""
     return entries[0][rows], entries[1][rows], entries[2][rows]
 
 
@@ -75,6 +81,7 @@ def ordered(entries: Entries, *, merges: bool = True) -> Entries:
     keys, relationships, _ = entries
     if len(keys) < 2:
         return entries
+    # Sort by one integer that holds both key and relationship, if they fit in 63 bits.
     bits = int(relationships.max()).bit_length()
     if int(keys.max()).bit_length() + bits > 63:
         return taken(entries, np.lexsort((relationships, keys)))
@@ -89,6 +96,7 @@ def ordered(entries: Entries, *, merges: bool = True) -> Entries:
 def merged(parts: Sequence[Entries]) -> Entries:
     """Merge several sorted sequences of adjacency entries into one."""
     parts = [part for part in parts if len(part[0])]
+    # Parts that already follow each other in order need no sort.
     if all(_last(before) <= _first(after) for before, after in pairwise(parts)):
         return concatenated(parts)
     size = sum([len(part[0]) for part in parts])
@@ -98,13 +106,14 @@ def merged(parts: Sequence[Entries]) -> Entries:
     # with high-degree nodes has millions of entries.
     step = max(_SORTED_AT_ONCE // len(parts), 1)
     keys = distinct(np.concatenate([part[0][step::step] for part in parts]))[:: len(parts)]
+    # ``keys`` are sampled boundaries of the ranges, and ``cuts`` their positions in each part.
     cuts = [[0, *part[0].searchsorted(keys).tolist(), len(part[0])] for part in parts]
     whole = [np.empty(size, np.result_type(*columns)) for columns in zip(*parts, strict=True)]
     done = 0
     for number in range(len(keys) + 1):
         pieces = [
-            taken(part, slice(*at[number : number + 2]))
-            for part, at in zip(parts, cuts, strict=True)
+            taken(part, slice(*part_cuts[number : number + 2]))
+            for part, part_cuts in zip(parts, cuts, strict=True)
         ]
         piece = ordered(concatenated(pieces))
         for column, values in zip(whole, piece, strict=True):
@@ -114,10 +123,12 @@ def merged(parts: Sequence[Entries]) -> Entries:
 
 
 def _first(entries: Entries) -> tuple[int, int]:
+    """Return the key and the relationship of the first entry."""
     return entries[0].item(0), entries[1].item(0)
 
 
 def _last(entries: Entries) -> tuple[int, int]:
+    """Return the key and the relationship of the last entry."""
     return entries[0].item(-1), entries[1].item(-1)
 
 
@@ -275,6 +286,7 @@ class AdjacencyRun:
         self._unsorted = unsorted
         self._arrays: RunArrays | None = None
         self.views: Views | None = None
+        # All bits are set until ``read`` computes the filter, so no reader skips the run too soon.
         self.type_bits = -1
         self.block: Block | None = None
         self.extent: Extent | None = None

@@ -2,6 +2,11 @@
 
 A direction is "out", "in" or "both". With "both", a node's outgoing relationships come before its
 incoming ones, and a loop (a relationship from a node to itself) counts once, as outgoing.
+
+A *root* is one version of the graph. An *adjacency* has the lists of all nodes for one direction
+(``lists.py``). ``number`` is the id of a relationship type, and ``types`` is a sorted tuple of such
+ids, or None for all types. The topology also caches adjacency matrices for statements that count
+(``matrices.py``).
 """
 
 import weakref
@@ -74,6 +79,7 @@ class Topology:
         return twin
 
     def sides(self, direction: str = "both") -> tuple[Adjacency, ...]:
+        """Return the adjacencies that a direction reads."""
         if direction == "both":
             return self.outgoing, self.incoming
         return (self.outgoing if direction == "out" else self.incoming,)
@@ -108,6 +114,7 @@ class Topology:
         self.loop_count = int(tallies[1].sum())
 
     def _tally(self, number: int, count: int, loops: int) -> None:
+        """Add to the counts of relationships and of self-loops of the type ``number``."""
         self.counts[number] = self.counts.get(number, 0) + count
         if loops:
             self.loops[number] = self.loops.get(number, 0) + loops
@@ -118,6 +125,7 @@ class Topology:
 
         The type ids ``numbers`` and the end nodes are single integers or arrays.
         """
+        # (type id, source, target) of each relationship; None if they are too many to record.
         changes: list[Any] | None = None
         if not isinstance(sources, np.ndarray):
             written = {numbers}
@@ -127,13 +135,21 @@ class Topology:
             written = {*distinct(np.atleast_1d(numbers)).tolist()}
             if len(sources) <= CHANGES_MAX:
                 changes = np.column_stack((types, sources, targets)).tolist()
+        # Each key is (direction, types). A matrix of other types is kept as it is. An affected one
+        # records the changes if it can, and is otherwise dropped.
         matrices = {}
         for key, copy in self._matrices.items():
-            own = written if key[1] is None else written.intersection(key[1])
-            if not own:
+            affected_types = written if key[1] is None else written.intersection(key[1])
+            if not affected_types:
                 matrices[key] = copy
             elif changes and (
-                later := copy.after([(a, b, sign) for n, a, b in changes if n in own])
+                later := copy.after(
+                    [
+                        (source, target, sign)
+                        for type_id, source, target in changes
+                        if type_id in affected_types
+                    ]
+                )
             ):
                 matrices[key] = later
         self._matrices = matrices
@@ -141,8 +157,10 @@ class Topology:
     def _tally_all(
         self, numbers: IntArray, sources: IntArray, targets: IntArray, sign: int
     ) -> None:
-        found, counts = np.unique(2 * numbers + (sources == targets), return_counts=True)
-        for code, count in zip(found.tolist(), (sign * counts).tolist(), strict=True):
+        """Count many relationships as created (``sign`` 1) or deleted (-1)."""
+        # Group by type and by being a self-loop. The lowest bit of each code marks the loops.
+        codes, counts = np.unique(2 * numbers + (sources == targets), return_counts=True)
+        for code, count in zip(codes.tolist(), (sign * counts).tolist(), strict=True):
             self._tally(code >> 1, count, count * (code & 1))
 
     # Writes, by the root that owns this epoch. The caller has already updated ``table``.
@@ -177,12 +195,13 @@ class Topology:
         if self._matrices:
             self._outdate(numbers, sources, targets, 1)
         sides = (self.outgoing, (sources, ids, targets)), (self.incoming, (targets, ids, sources))
+        # A relationship that comes back may still have its old entry. Only the others are added.
         for side, edges in sides:
-            if not may_have_existed or not (had := side.revive(numbers, edges[0], ids)).any():
+            if not may_have_existed or not (revived := side.revive(numbers, edges[0], ids)).any():
                 side.add(table, numbers, edges)
-            elif not had.all():
-                own = numbers if isinstance(numbers, int) else numbers[~had]
-                side.add(table, own, taken(edges, ~had))
+            elif not revived.all():
+                new_types = numbers if isinstance(numbers, int) else numbers[~revived]
+                side.add(table, new_types, taken(edges, ~revived))
 
     def has_dead(self, number: int, relationship: int, source: int, target: int) -> bool:
         """Whether a relationship that comes back still has an entry, which ``add_one`` ignores."""
@@ -226,6 +245,7 @@ class Topology:
         types: Selection,
         node: int,
     ) -> Incident:
+        """Join a node's outgoing and incoming lists, without listing a self-loop twice."""
         out = outgoing(node)
         found, ends = incoming(node)
         if not found or not out[0]:
@@ -268,6 +288,7 @@ class Topology:
             found, ends = self.expander(table, direction, types)(ids.item(0))
             release = charge_copy(len(found), _COPIED_BYTES)
             rows = np.zeros(len(found), dtype=np.int64)
+            # A hub's copy stays charged to the statement until the result is freed.
             if len(rows) > HUB_ENTRIES:
                 weakref.finalize(rows, release)
             return rows, np.asarray(found, np.int64), np.asarray(ends, np.int64)
@@ -279,6 +300,7 @@ class Topology:
         into = self.incoming.expand(table, types, count, ids)
         if direction == "in":
             return into
+        # A self-loop is among the outgoing edges already, so drop it from the incoming ones.
         if self.has_loops(types) and not (kept := ids.take(into[0]) != into[2]).all():
             into = taken(into, kept)
         return merged_rows(self.outgoing.expand(table, types, count, ids), into)
@@ -297,6 +319,7 @@ class Topology:
         out, into = [side.degrees(table, types, count, ids) for side in self.sides()]
         both = out + into
         if self.has_loops(types):
+            # Self-loops were counted twice. Look for them in the shorter list of each node.
             shorter = np.minimum(out, into)
             for side, fewer in ((self.outgoing, out <= into), (self.incoming, out > into)):
                 both[fewer] -= side.listed_counts(
@@ -310,6 +333,7 @@ class Topology:
         return self._holder(("version", types))
 
     def _holder(self, key: tuple[str, Selection]) -> MatrixCopy:
+        """Return the cache entry for ``key``. A new one evicts the oldest if the cache is full."""
         copy = self._matrices.get(key)
         if copy is None:
             copy = MatrixCopy()
@@ -334,6 +358,8 @@ class Topology:
         count = total * len(self.sides(direction))
         matrix = copy.matrix
         if matrix is None:
+            # Build the matrix once the work that readers did without it (the debt) reaches its
+            # price.
             price = count // _ENTERED + table.count // _PASSED
             price = count // _PATCHED if copy.can_be_patched else price
             copy.debt += price if share is None else round(share * count)

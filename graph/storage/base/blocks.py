@@ -8,6 +8,10 @@ A *directory* is a block that lists other blocks::
     u32 number of directories, u32 number of leaves, their names, a description
 
 A leaf lists nothing. So the blocks of a root can be found without knowing what they hold.
+
+A *root* is one version of the graph, which a checkpoint stores as a tree of blocks. An ``Extent``
+is a block's place in a file. ``DirectoryWriter`` and ``DirectoryReader`` must be called in the same
+order, since a description has no field names.
 """
 
 import hashlib
@@ -219,12 +223,14 @@ class DirectoryWriter:
         self._description = bytearray()
 
     def numbers(self, *numbers: int) -> None:
+        """Append integers to the description, in 64 bits each."""
         self._description += struct.pack(f"<{len(numbers)}q", *numbers)
 
     def replace_first_number(self, number: int) -> None:
         struct.pack_into("<q", self._description, 0, number)
 
     def data(self, data: bytes) -> None:
+        """Append a byte string to the description, after its length."""
         self._description += _LENGTH.pack(len(data))
         self._description += data
 

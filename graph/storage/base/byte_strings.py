@@ -81,6 +81,7 @@ class ByteStrings(Struct, frozen=True):
     def amid_zeros(self, present: BoolArray) -> Bytes:
         """Return the strings in the places that ``present`` marks, and a zero in the others."""
         gaps = np.flatnonzero(~present)
+        # Before the i-th gap lie ``gaps[i] - i`` strings and ``i`` zeros.
         places = self.offsets.take(gaps - np.arange(len(gaps))) + np.arange(len(gaps))
         return _inserted(self.data, places, np.zeros((len(gaps), 1), np.uint8))
 
@@ -100,8 +101,10 @@ def padded_rows(
     """
     zeros = np.zeros(width, np.uint8)
     padded = np.concatenate([zeros, data] if are_ends else [data, zeros])
+    # Item ``i`` of this overlapping view is the ``width`` bytes from position ``i`` on.
     windows = np.ndarray(len(data) + 1, f"V{width}", padded, strides=(1,))
     rows: Bytes = windows[bounds].view(np.uint8).reshape(len(bounds), width)
+    # Row ``n`` of ``masks`` keeps ``n`` bytes. It clears those that belong to other strings.
     masks = np.tri(width + 1, width, -1, np.uint8) * np.uint8(255)
     rows &= (masks[:, ::-1] if are_ends else masks).take(sizes, axis=0)
     return rows

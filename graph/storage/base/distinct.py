@@ -42,6 +42,7 @@ def numbered(ids: IntArray) -> tuple[IntArray, IntArray]:
     if span > _CELLS_PER_ID * len(ids):
         found = distinct(ids)
         return found, found.searchsorted(ids)
+    # The ids lie close together, so a table of their range replaces the sort.
     offsets = ids - low
     is_met = np.zeros(span, dtype=np.bool_)
     is_met[offsets] = True

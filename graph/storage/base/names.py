@@ -74,6 +74,7 @@ def _appended(names: Sequence[str], added: list[str]) -> Sequence[str]:
         (names.shared, names.latest) if type(names) is _Appended else (tuple(names), ())
     )
     latest += tuple(added)
+    # Keep the two parts apart only if the shared one is large and the newer one is still small.
     return _Appended(shared, latest) if len(shared) > COPIED_MAX > len(latest) else shared + latest
 
 

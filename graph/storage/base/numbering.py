@@ -3,6 +3,8 @@
 Ids are never reused, so the live ids of an old graph lie far apart, and an array that is indexed by
 id would grow with the graph's age. Ids that lie close together get such an array for their range.
 Others get a hash table with one id in each bucket, and a binary search resolves the collisions.
+
+For example, ``Numbering(np.array([7, 40, 900]))[np.array([900, 8, 7])]`` is ``[2, -1, 0]``.
 """
 
 import numpy as np
@@ -37,6 +39,7 @@ class Numbering:
         self._table[self._cells(ids)] = np.arange(len(ids), dtype=np.int32)
 
     def _cells(self, ids: IntArray) -> IntArray:
+        """Return each id's index in ``_table``: its distance from the origin, or its hash."""
         if not self._hash_bits:
             return ids - np.int64(self._origin)
         cells = ids >> self._hash_bits

@@ -52,8 +52,10 @@ def ranks_in_pieces(items: Sequence[Any], key: Key = None, check: Check = lambda
             run, places_in_run = _ranked(some if key is None else list(map(key, some)))
             runs.append(run)
             places.append(places_in_run)
+        # Map each item's place in its run to the rank of that key among all keys.
         return np.concatenate(list(map(np.take, _merged(runs, check), places)))
     finally:
+        # Free one run at a time, so that other threads can run in between.
         while runs:
             runs.pop()
 
@@ -71,6 +73,8 @@ def _merged(runs: list[list[Any]], check: Check) -> list[IntArray]:
     cuts = sorted_in_pieces(samples)[_SAMPLES::_SAMPLES]
     ranks = [np.empty(len(run), np.int64) for run in runs]
     starts = [0] * len(runs)
+    # Each round ranks the keys of all runs up to the next cut. ``smaller`` counts the distinct keys
+    # of the earlier rounds.
     smaller = 0
     for number in range(len(cuts) + 1):
         check()

@@ -168,6 +168,7 @@ def write_float_lists(out: bytearray, lists: FloatLists) -> None:
     records = np.empty(len(lists.matrix), _float_list_record(lists.width))
     with np.errstate(invalid="ignore"):  # converting a signalling NaN would warn
         records["tag"], records["count"], records["floats"] = _FLOATS, lists.width, lists.matrix
+    # The matrix has no rows for the nulls. Write the records up to each null, and then the null.
     done = 0
     for nulls_before, row in enumerate(np.flatnonzero(lists.null_mask()).tolist()):
         out += records[done : row - nulls_before].tobytes()
@@ -181,6 +182,7 @@ def read_float_lists(data: bytes, start: int, rows: int) -> tuple[FloatLists, in
 
     Returns None if the bytes hold any other values.
     """
+    # ``head`` is the tag and the count of the first list, which all other lists must repeat.
     head = b""
     width = 0
     end = start
@@ -202,6 +204,7 @@ def read_float_lists(data: bytes, start: int, rows: int) -> tuple[FloatLists, in
     if width not in MATRIX_WIDTHS or end > len(data):
         return None
     view = memoryview(data)
+    # Without the null bytes between them, the lists are an array of equal records.
     runs = [view[before + 1 : after] for before, after in pairwise([start - 1, *nulls, end])]
     records = np.frombuffer(b"".join(runs) if nulls else runs[0], _float_list_record(width))
     return FloatLists(records["floats"], present), end

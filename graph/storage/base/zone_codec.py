@@ -14,6 +14,10 @@ The local time and the offset give the instant, so the installed rules have no s
 means. They only choose the class of its zone. An old value takes its offset from the installed
 rules, or from those of ``reading_by``, and has that offset when it is encoded again. Only digests
 and backups keep it as it was (``Verbatim``).
+
+For example, an old value says only "12:00 on 2020-07-01 in Europe/Berlin". Its UTC offset must be
+looked up in time zone *rules*, which may differ between installations. A value with the tag 3 also
+says "+02:00". The context variable ``_reading`` selects how old values are decoded.
 """
 
 import re
@@ -157,12 +161,14 @@ def _zone_at(name: str, seconds: int, ordinal: int, ticks: int) -> tzinfo:
 
 
 def _offset_in(zone: Zone, ordinal: int, ticks: int) -> int:
+    """Return a zone's UTC offset in seconds, at the local day ``ordinal`` and time ``ticks``."""
     offset = zone.utcoffset(datetime.fromordinal(ordinal) + timedelta(0, ticks // NANOS_PER_SECOND))
     assert offset is not None
     return offset.days * 86_400 + offset.seconds
 
 
 def _offset_by_pytz(name: str, seconds: int, ordinal: int, ticks: int) -> int:
+    """Return the offset that ``pytz`` has for this instant; ``seconds`` if it cannot tell."""
     try:
         instant = datetime.fromordinal(ordinal) + timedelta(0, ticks // NANOS_PER_SECOND - seconds)
         return int(pytz.timezone(name).fromutc(instant).utcoffset().total_seconds())
@@ -171,6 +177,7 @@ def _offset_by_pytz(name: str, seconds: int, ordinal: int, ticks: int) -> int:
 
 
 def _old_zone(name: str, ordinal: int, ticks: int) -> tzinfo:
+    """Return the zone of a value that was stored without an offset, as ``_reading`` demands."""
     reading = None if name in RULELESS else _reading.get()
     day = ordinal or UNIX_EPOCH_ORDINAL
     if isinstance(reading, Mapping) and name in reading:
