@@ -98,6 +98,7 @@ class Canonicalizer(Struct):
     def junction(self, operator: str, operands: Iterable[s.Expression]) -> s.Expression:
         """Join canonical operands by AND, OR or XOR."""
         flat = [each for operand in operands for each in junction_operands(operand, operator)]
+        # Sort each run of operands that cannot fail. One that can fail stays in its place.
         ordered: list[s.Expression] = []
         for is_fallible, members in groupby(flat, lambda t: predicate_can_fail(t, self.types)):
             run = [*members]
@@ -108,8 +109,10 @@ class Canonicalizer(Struct):
 
     def negation(self, test: s.Expression) -> s.Expression:
         """The canonical form of ``NOT test``."""
-        if known := self._negations.get(id(test)):
-            return known[1]
+        if cached := self._negations.get(id(test)):
+            # An entry is (expression, negation). The expression is kept so that its id is not
+            # reused.
+            return cached[1]
         match test:
             case s.Unary("NOT", operand) if kind_of(operand, self.types) == BOOLEAN:
                 return operand
@@ -130,8 +133,8 @@ class Canonicalizer(Struct):
     def condition(self, where: s.Expression) -> s.Expression:
         """Simplify a canonical predicate further for a WHERE, which treats null like false."""
         tests = conjuncts(where)
-        found = [self._without_list(test) or test for test in tests]
-        return where if found == tests else self.junction("AND", found)
+        rewritten = [self._without_list(test) or test for test in tests]
+        return where if rewritten == tests else self.junction("AND", rewritten)
 
     def _negated_operand(self, test: s.Expression) -> s.Expression:
         """Negate an operand whose parent checks its type, so that a double NOT can be dropped."""
@@ -140,6 +143,7 @@ class Canonicalizer(Struct):
         return self.negation(test)
 
     def _is_total(self, value: s.Expression) -> bool:
+        """Whether no row can make an expression fail, so that it may be dropped."""
         return not can_fail(value, self.types, by_row=True)
 
     def _ordered(self, node: s.Binary) -> s.Binary:
@@ -162,6 +166,7 @@ class Canonicalizer(Struct):
         return node if is_random(left) and is_random(right) else s.Binary(mirrored, right, left)
 
     def _is_size(self, value: s.Expression) -> bool:
+        """Whether a value is known to be a small integer, whose sums cannot overflow."""
         return kind_of(value, self.types) == SIZE
 
     def _simplified(self, node: s.Binary) -> s.Expression | None:
@@ -174,14 +179,15 @@ class Canonicalizer(Struct):
                     size = self.of(s.FunctionCall("size", (listed,)))
                     return self.of(s.Binary(node.operator, size, s.Literal(0)))
             case s.FunctionCall("size", (s.ListComprehension(),)), operator, s.Literal(bound):
+                # Give all tests of emptiness one form: ``size([...]) >= 1`` becomes ``<> 0``.
                 if type(bound) is int and (operator, bound) in _EXISTENCE:
                     operator = "<>" if _EXISTENCE[operator, bound] else "="
                     return s.Binary(operator, node.left, s.Literal(0))
-            case s.Binary("+" | "-" as sign, base, s.Literal(int(one))), "+" | "-", s.Literal(
-                int(two)
-            ):
+            case s.Binary(
+                "+" | "-" as sign, base, s.Literal(int(first_offset))
+            ), "+" | "-", s.Literal(int(second_offset)):
                 if self._is_size(node):  # no sum of sizes can overflow
-                    offset = _SIGNS[sign] * one + _SIGNS[node.operator] * two
+                    offset = _SIGNS[sign] * first_offset + _SIGNS[node.operator] * second_offset
                     return s.Binary("-" if offset < 0 else "+", base, s.Literal(abs(offset)))
         return None
 
@@ -197,6 +203,7 @@ class Canonicalizer(Struct):
         return None
 
     def _as_pattern(self, node: s.CountSubquery | s.ExistsSubquery) -> s.Expression | None:
+        """Rewrite ``COUNT`` or ``EXISTS { MATCH ... RETURN ... }`` without its RETURN, if valid."""
         match [part.clauses for part in node.query.parts]:
             case [(s.Match(patterns, where, False), s.Return(shape))]:
                 if shape.distinct or shape.order_by or shape.skip or shape.limit:
@@ -212,21 +219,26 @@ class Canonicalizer(Struct):
     def _without_list(self, test: s.Expression) -> s.Expression | None:
         """Rewrite a conjunct that builds a list only to search it. Return None for any other."""
         match test:
+            # ``any(x IN [pattern | value] WHERE test)`` becomes an EXISTS.
             case s.Quantifier("any", name, s.PatternComprehension(pattern, where, value), passes):
                 is_plain = self._is_total(test) and not has_pattern(passes)
-                if is_plain and (own := inlined(passes, {name: value})):
-                    both = self.junction("AND", [*conjuncts(where), own])
+                if is_plain and (match_test := inlined(passes, {name: value})):
+                    both = self.junction("AND", [*conjuncts(where), match_test])
                     return s.PatternPredicate((pattern,), both, "subquery")
+            # So does ``$x IN [pattern | value]``.
             case s.Binary("IN", s.Literal() | s.Parameter(), s.PatternComprehension() as listed):
                 if self._is_total(listed) and not has_pattern(listed.projection):
                     equal = self.of(s.Binary("=", listed.projection, test.left))
                     both = self.junction("AND", [*conjuncts(listed.predicate), equal])
                     return s.PatternPredicate((listed.pattern,), both, "subquery")
-            case s.Binary("=", s.FunctionCall("size", (s.ListComprehension() as kept,)), zero):
-                is_plain = zero == s.Literal(0) and self._is_total(kept) and not has_pattern(kept)
-                if is_plain and (each := kept.predicate):
+            # ``size([x IN l WHERE p]) = 0`` becomes ``all(x IN l WHERE NOT p OR p IS NULL)``.
+            case s.Binary("=", s.FunctionCall("size", (s.ListComprehension() as filtered,)), zero):
+                is_plain = (
+                    zero == s.Literal(0) and self._is_total(filtered) and not has_pattern(filtered)
+                )
+                if is_plain and (each := filtered.predicate):
                     fails = self.junction("OR", [self.negation(each), s.IsNull(each, False)])
-                    return s.Quantifier("all", kept.variable, kept.source, fails)
+                    return s.Quantifier("all", filtered.variable, filtered.source, fails)
             case s.Unary(
                 "NOT", s.Binary("IN", s.Variable() | s.Literal() | s.Parameter() as item, listed)
             ):

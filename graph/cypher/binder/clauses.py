@@ -9,6 +9,9 @@ A bound query consists of the classes of the syntax tree, with these promises:
   A WITH that merges no rows need not list the variables that it hands on.
 * ORDER BY and WHERE read a projected expression through its variable (``projected.py``).
 * Expressions are canonical (``canonical.py``).
+
+For example, in ``MATCH (p) WITH p.name AS p RETURN size(p)`` the two variables called ``p`` get
+different identities. A ``NameScope`` maps each visible name to its identity.
 """
 
 from dataclasses import replace
@@ -75,6 +78,7 @@ def _with_result(clauses: tuple[s.Clause, ...], procedures: Procedures) -> tuple
 
 
 def _yields(call: s.CallProcedure, procedures: Procedures) -> tuple[tuple[str, str], ...]:
+    """Return the (column, variable) pairs that a call yields, with ``YIELD *`` expanded."""
     if call.yields is not None or not call.all_columns:
         return call.yields or ()
     procedure = find_procedure(procedures, call.name)
@@ -82,6 +86,7 @@ def _yields(call: s.CallProcedure, procedures: Procedures) -> tuple[tuple[str, s
 
 
 def _handed_on(name: str) -> s.ProjectionItem:
+    """Build the projection item that passes the variable ``name`` on unchanged."""
     return s.ProjectionItem(s.Variable(name), name, False)
 
 
@@ -131,6 +136,7 @@ class _QueryBinder(ExpressionBinder):
         return s.Query(tuple(parts), query.union_all), columns
 
     def _clause(self, clause: s.Clause) -> s.Clause:
+        """Bind one clause, and update ``self.scope`` to the variables that are visible after it."""
         match clause:
             case s.Match(patterns, where, optional):
                 for name, kind in self.new_in(patterns).items():
@@ -180,6 +186,7 @@ class _QueryBinder(ExpressionBinder):
         if may_delete(clause, self._procedures):
             self.variables.note_deletion()
         for inner in clause.clauses:
+            # A CREATE or MERGE in the body may declare a name that hides an outer variable, once.
             for name in declared_anew(inner) & not_hidden:
                 del self.scope[name]
                 not_hidden.remove(name)
@@ -218,6 +225,7 @@ class _QueryBinder(ExpressionBinder):
     # ----------------------------------------------------------------- WITH and RETURN
 
     def _projection(self, clause: s.With | s.Return) -> s.Clause:
+        """Bind a WITH or RETURN, and replace ``self.scope`` by the variables that it leaves."""
         shape = clause.projection
         before = self.scope
         written = (*self._starred(clause), *shape.items)
@@ -231,6 +239,7 @@ class _QueryBinder(ExpressionBinder):
         order = shape.order_by
         where = clause.where if isinstance(clause, s.With) else None
         if order or where:
+            # ORDER BY and WHERE see both the earlier variables and the new columns.
             self.scope = before | columns
             projected = ProjectedColumns(shape, before, columns, self._imported, self)
             self.find_column = projected.of_part
@@ -240,6 +249,7 @@ class _QueryBinder(ExpressionBinder):
             order = tuple(map(s.SortItem, keys, [item.descending for item in order]))
             where = where and (projected.of_whole(where) or self.condition(where))
             self.find_column = None
+        # SKIP and LIMIT see no variables.
         self.scope = {}
         skip, limit = self.within((shape.skip, shape.limit))
         bound = s.Projection(tuple(items), False, shape.distinct, order, skip, limit)
@@ -263,11 +273,11 @@ class _QueryBinder(ExpressionBinder):
             names = names or ([] if self._union_columns is None else visible)
             # Names that the parser has generated begin with a space.
             names = sorted(name for name in names if not name.startswith(" "))
-        listed = {item.name for item in shape.items}
-        items = [_handed_on(name) for name in names if name not in listed]
+        explicit_names = {item.name for item in shape.items}
+        items = [_handed_on(name) for name in names if name not in explicit_names]
         merges_rows = shape.distinct or any(aggregates(item.expression) for item in shape.items)
         covers_imports = isinstance(clause, s.With) or not names
-        if merges_rows and covers_imports and not items and self._imported.keys() - listed:
+        if merges_rows and covers_imports and not items and self._imported.keys() - explicit_names:
             # Here ``*`` stands only for imported variables, which stay visible anyway. They are the
             # same in all rows, so one constant can replace them as the grouping key.
             return [s.ProjectionItem(s.Literal(True), f"{HIDDEN}imported", True)]
@@ -282,6 +292,7 @@ class _QueryBinder(ExpressionBinder):
             if type(item.expression) is s.Variable and item.expression.name == name:
                 return self.scope[name]
             return variables.declare(name, self.kind_of(value))
+        # The branches of a UNION share one identity for each column, with a type that fits all.
         if name in shared:
             kind = common(variables.surviving_types[shared[name]], self.kind_of(value))
             variables.set_kind(shared[name], kind)

@@ -2,6 +2,9 @@
 
 The binder runs between semantic analysis and planning. It also brings each expression into
 canonical form (``canonical.py``). ``clauses.py`` extends this module to whole queries.
+
+An *identity* is a name that no other variable of the query has (``variables.py``). In
+``[x IN l | x] + [x IN m | x]``, each ``x`` gets its own.
 """
 
 from abc import ABC, abstractmethod
@@ -67,6 +70,7 @@ class ExpressionBinder(ABC):
         return where and self.canonical.condition(self.expression(where))
 
     def expression(self, node: s.Expression) -> s.Expression:
+        """Return an expression with identities in place of names, and in canonical form."""
         count_work(EXPRESSION_WORK)
         if self.find_column is not None and (column := self.find_column(node)):
             return column
@@ -99,19 +103,20 @@ class ExpressionBinder(ABC):
         self.scope.update(hidden)
 
     def _iteration(self, node: _Iteration) -> s.Expression:
+        """Bind an expression that declares loop variables, which only its body can see."""
         scope = self.scope
         if isinstance(node, s.Lambda):
             with self._locals(dict(zip(node.variables, _STEP_KINDS, strict=False))):
                 return s.Lambda(tuple(scope[n] for n in node.variables), self.expression(node.body))
         source = self.expression(node.source)
         name = node.variable
-        own = {name: element(self.kind_of(source))}
+        element_kind = {name: element(self.kind_of(source))}
         if isinstance(node, s.Reduce):
             initial = self.expression(node.initial)
-            with self._locals({node.accumulator: ANY} | own):
+            with self._locals({node.accumulator: ANY} | element_kind):
                 body = self.expression(node.body)
                 return s.Reduce(scope[node.accumulator], initial, scope[name], source, body)
-        with self._locals(own):
+        with self._locals(element_kind):
             if isinstance(node, s.Quantifier):
                 test = self.expression(node.predicate)
                 return s.Quantifier(node.quantifier, scope[name], source, test)
@@ -120,6 +125,7 @@ class ExpressionBinder(ABC):
             return s.ListComprehension(scope[name], source, predicate, projection)
 
     def _nested_query(self, node: s.Expression) -> s.Expression:
+        """Bind a subquery or a pattern within an expression. Its new variables are local to it."""
         if isinstance(node, (s.CollectSubquery, s.CountSubquery, s.ExistsSubquery)):
             return type(node)(self.subquery(node.query, self.scope)[0])
         if isinstance(node, s.PatternComprehension):
@@ -163,6 +169,8 @@ class ExpressionBinder(ABC):
                 names = [part.variable]
             else:
                 return self._child(part)
+            # Give the group variables their element types while this part is bound, then restore
+            # them.
             lists = {self.scope[name]: types[self.scope[name]] for name in names}
             types.update({identity: element(kind) for identity, kind in lists.items()})
             result = self._child(part)

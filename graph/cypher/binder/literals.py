@@ -35,15 +35,15 @@ _READERS = frozenset({s.Binary, s.Index, s.ListComprehension, s.Quantifier, s.Re
 
 def literal_reads(statement: object, literals: Mapping[str, Any]) -> LiteralReads:
     """Find the ``literals`` that the planner reads. Only their types are used here."""
-    found: dict[str, range | None] = {}
+    reads: dict[str, range | None] = {}
     if literals:
         for node in descendants(statement):
             if type(node) in _READERS:
                 for value, matters in _reads(node):
                     wanted = str if matters is None else int
                     if isinstance(value, s.Parameter) and type(literals.get(value.name)) is wanted:
-                        found[value.name] = matters
-    return tuple(found.items())
+                        reads[value.name] = matters
+    return tuple(reads.items())
 
 
 def values_read(reads: LiteralReads, literals: Mapping[str, Any]) -> dict[str, Any]:
@@ -111,6 +111,7 @@ def _offsets(*positions: s.Expression | None) -> Iterator[_Read]:
 
 
 def _is_count(value: s.Expression) -> bool:
+    """Whether a value is a COUNT, or the size of a list that a comprehension or COLLECT builds."""
     match value:
         case s.FunctionCall("size", (listed,)):
             return isinstance(listed, _BUILT_LISTS)

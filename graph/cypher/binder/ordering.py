@@ -35,7 +35,11 @@ _DETAILS: dict[type, tuple[str, ...]] = {
 
 
 def operand_key(value: s.Expression, numbers: Mapping[str, int]) -> tuple[bool, int, _Structure]:
-    """The sort key that puts the operands of a comparison, sum or product in canonical order."""
+    """The sort key that puts the operands of a comparison, sum or product in canonical order.
+
+    Operands that read the row come first, so that ``5 < n.k`` becomes ``n.k > 5``. ``numbers`` has
+    the position of each variable in the order of declarations.
+    """
     nodes = descendants(value)
     if isinstance(value, s.FunctionCall) and value.name == "elementid":
         # A comparison accepts the element ids of older versions only if this call is on its left.
@@ -53,6 +57,7 @@ def predicate_key(test: s.Expression, numbers: Mapping[str, int]) -> tuple[int, 
     """The sort key of an operand of AND or OR: constants first, and lists and patterns last."""
     nodes = descendants(test)
     classes = {*map(type, nodes)}
+    # The cost is 0 for a constant, 1 with variables, 2 with a loop, and 3 with a pattern.
     if not classes.isdisjoint(PATTERNS) or not classes.isdisjoint(_ITERATIONS):
         cost = 2 if classes.isdisjoint(PATTERNS) else 3
     else:
@@ -66,14 +71,14 @@ def predicate_key(test: s.Expression, numbers: Mapping[str, int]) -> tuple[int, 
 
 def _structure(nodes: list[object], numbers: Mapping[str, int]) -> _Structure:
     """Describe each node by its class, the number of its variable, and its details."""
-    found: _Structure = []
+    structure: _Structure = []
     # Local variables all get -1, since their numbers depend on the written order.
-    own: dict[str, int] = {}
+    local_numbers: dict[str, int] = {}
     for node in nodes:
         number = 0
         details = ""
         if type(node) is s.Variable:
-            number = own.get(node.name, numbers.get(node.name, 0))
+            number = local_numbers.get(node.name, numbers.get(node.name, 0))
         elif type(node) is s.Parameter and node.name.startswith(" "):
             # Ignore the name of a parameter that replaces a literal: it depends on the text order.
             pass
@@ -83,6 +88,6 @@ def _structure(nodes: list[object], numbers: Mapping[str, int]) -> _Structure:
             for field in _DETAILS.get(type(node), ()):
                 details += repr(getattr(node, field))
             if isinstance(node, (*_ITERATIONS, s.Reduce)):
-                own.update(dict.fromkeys(bound_variables(node), -1))
-        found.append((type(node).__name__, number, details))
-    return found
+                local_numbers.update(dict.fromkeys(bound_variables(node), -1))
+        structure.append((type(node).__name__, number, details))
+    return structure

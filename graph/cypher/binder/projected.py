@@ -24,6 +24,9 @@ class ProjectedColumns:
 
     All mappings lead from names to identities. The ``binder`` has the current scope, which
     changes inside a comprehension.
+
+    ``before`` is the scope before the projection ``shape``, ``columns`` are its results, and
+    ``imported`` are the outer variables of a subquery.
     """
 
     def __init__(

@@ -39,6 +39,7 @@ def unrolled(path: s.PathPattern) -> s.PathPattern:
             continue
         if free_variables(once) or match_can_fail((once,), None, {}):
             continue
+        # The repetitions need all of their nodes but the two ends, which the path has already.
         nodes = (*path.nodes[: at + 1], *(once.nodes[1:] * times)[:-1], *path.nodes[at + 1 :])
         before = path.relationships[:at]
         after = path.relationships[at + 1 :]
@@ -59,8 +60,8 @@ def each_length(path: s.PathPattern) -> list[s.PathPattern]:
     _, least, most = repetition(steps[at])
     if most is None or most > _HOPS_MAX:
         return []
-    found = []
+    paths = []
     for times in range(least, most + 1):
         fixed = replace(steps[at], hops=(times, times))
-        found.append(unrolled(replace(path, relationships=(*steps[:at], fixed, *steps[at + 1 :]))))
-    return [] if any(step.hops for each in found for step in each.relationships) else found
+        paths.append(unrolled(replace(path, relationships=(*steps[:at], fixed, *steps[at + 1 :]))))
+    return [] if any(step.hops for each in paths for step in each.relationships) else paths

@@ -29,7 +29,9 @@ class VariableTable:
         self.types: dict[str, str] = {}
         self.surviving_types: dict[str, str] = {}
         self._unsuffixed = unsuffixed
+        # The last suffix that each name has used.
         self._suffixes: dict[str, int] = {}
+        # The variables whose surviving kinds the next deletion makes unknown.
         self._entities: list[str] = []
 
     @property
@@ -41,6 +43,7 @@ class VariableTable:
         """Add a variable, and return its identity."""
         identity = name
         number = len(self.numbers)
+        # Add a suffix if the name is taken, or is reserved for another variable.
         while identity in self.numbers or self._unsuffixed.get(identity, number) != number:
             self._suffixes[name] = self._suffixes.get(name, 0) + 1
             identity = numbered_name(name, self._suffixes[name])

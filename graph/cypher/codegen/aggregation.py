@@ -2,6 +2,9 @@
 
 A group is a Python list: the values of its keys, then for each aggregate a counter or the list of
 its values. ``Aggregate.of_values`` makes the result of such a list.
+
+``g`` is the ``Generator`` to which code is appended. Code that a function generates inside
+``with g.rows(...)`` runs for each input row (``generator.py``).
 """
 
 from collections.abc import Iterator
@@ -38,6 +41,8 @@ def _aggregation(
 ) -> AbstractContextManager[Row]:
     plan = replace(plan, aggregates=tuple(map(_without_path_count, plan.aggregates)))
     if any(len(item.arguments) > 1 for item in plan.aggregates):
+        # An aggregate with a second argument, such as a percentile or a weight, runs in its
+        # operator.
         return embedded(g, plan, enclosing)
     return (_grouped if plan.keys else _total)(g, plan, enclosing)
 
@@ -57,6 +62,7 @@ def _without_path_count(item: p.AggregateItem) -> p.AggregateItem:
 
 @contextmanager
 def _total(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate an aggregation without grouping keys, which gives exactly one row."""
     states = [g.assign(_empty(item)) for item in plan.aggregates]
     with g.rows(plan.input, enclosing.to_the_end) as row:
         kinds = _add(g, plan, row, states)
@@ -65,26 +71,31 @@ def _total(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[
 
 @contextmanager
 def _grouped(g: Generator, plan: p.Aggregation, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate an aggregation with keys: fill a dictionary of groups, and then loop over it."""
     groups = g.assign("{}")
     with g.rows(plan.input, enclosing.to_the_end) as row:
         keys = {name: evaluate(g, key, row) for name, key in plan.keys}
         key = grouping_key(g, list(keys.values()))
         group = g.assign(f"{groups}.get({key})")
-        fresh = [value.code for value in keys.values()] + list(map(_empty, plan.aggregates))
-        g.line(f"if {group} is None: {group} = {groups}[{key}] = [{', '.join(fresh)}]")
-        kinds = _add(g, plan, row, [f"{group}[{place}]" for place in range(len(keys), len(fresh))])
-    found = {name: replace(value, code=g.local()) for name, value in keys.items()}
+        new_group = [value.code for value in keys.values()] + list(map(_empty, plan.aggregates))
+        g.line(f"if {group} is None: {group} = {groups}[{key}] = [{', '.join(new_group)}]")
+        kinds = _add(
+            g, plan, row, [f"{group}[{place}]" for place in range(len(keys), len(new_group))]
+        )
+    key_values = {name: replace(value, code=g.local()) for name, value in keys.items()}
     states = [g.local() for _ in plan.aggregates]
-    targets = tuple_of([*(value.code for value in found.values()), *states])
+    targets = tuple_of([*(value.code for value in key_values.values()), *states])
     with g.loop(targets, f"{groups}.values()", enclosing.stops):
-        yield {**found, **_results(g, plan, states, kinds)}
+        yield {**key_values, **_results(g, plan, states, kinds)}
 
 
 def _counts(item: p.AggregateItem) -> bool:
+    """Whether an aggregate's state is a counter, and not a list of its values."""
     return isinstance(make_aggregate(item.function, item.distinct), CountAggregate)
 
 
 def _empty(item: p.AggregateItem) -> str:
+    """Return the code for an aggregate's state before the first row."""
     return "0" if _counts(item) else "[]"
 
 
@@ -100,6 +111,7 @@ def _add(g: Generator, plan: p.Aggregation, row: Row, states: list[str]) -> list
 
 
 def _results(g: Generator, plan: p.Aggregation, states: list[str], kinds: list[Kind]) -> Row:
+    """Generate code that turns each aggregate's state into its result. Return those columns."""
     results: Row = {}
     for item, state, kind in zip(plan.aggregates, states, kinds, strict=True):
         aggregate = make_aggregate(item.function, item.distinct)

@@ -2,6 +2,8 @@
 
 The rows of the node's input are collected and passed to the operator as its argument. The generated
 code continues with the operator's output, so the rest of the plan still runs as generated code.
+
+A *producer* is the function that generates the code for one kind of plan node (``generator.py``).
 """
 
 from collections.abc import Iterator
@@ -39,26 +41,26 @@ def embedded(g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
     """Generate the code that runs a plan node's vectorized operator on its input rows."""
     if not isinstance(plan, p.Step):
         raise NotGeneratedError(f"{type(plan).__name__} has no input")
-    alone = replace(plan, input=p.Argument())
-    calls = [node.name for node in walk(alone) if isinstance(node, p.ProcedureCall)]
-    if writes(alone) or not all(name.startswith(_SMALL_PROCEDURES) for name in calls):
+    without_input = replace(plan, input=p.Argument())
+    calls = [node.name for node in walk(without_input) if isinstance(node, p.ProcedureCall)]
+    if writes(without_input) or not all(name.startswith(_SMALL_PROCEDURES) for name in calls):
         raise NotGeneratedError(f"{type(plan).__name__} is not safe to run again after a fallback")
     g.may_wait = g.may_wait or any(name.startswith(_WAITING) for name in calls)
     g.has_operators = True
-    held = g.assign("[]")
+    input_rows = g.assign("[]")
     with g.rows(plan.input, enclosing.to_the_end) as row:
-        g.line(f"{held}.append({tuple_of(value.code for value in row.values())})")
+        g.line(f"{input_rows}.append({tuple_of(value.code for value in row.values())})")
     kinds = {name: value.kind if value.kind in ENTITIES else None for name, value in row.items()}
-    operator, columns = compile_with_columns(alone, g.procedures, g.functions, kinds)
+    operator, columns = compile_with_columns(without_input, g.procedures, g.functions, kinds)
     if isinstance(plan, p.ProcedureCall):
         types = dict(find_procedure(g.procedures, plan.name).outputs)
         columns = {**columns, **{name: _KINDS.get(types[field]) for field, name in plan.yields}}
-    found = {name: Value(g.local()) for name in columns}
+    outputs = {name: Value(g.local()) for name in columns}
     constants = map(g.constant, (operator, kinds, tuple(columns), bool(enclosing.stops)))
-    items = g.call(_operator_rows, "run", held, *constants)
-    with g.loop(tuple_of(value.code for value in found.values()), items, enclosing.stops):
+    items = g.call(_operator_rows, "run", input_rows, *constants)
+    with g.loop(tuple_of(value.code for value in outputs.values()), items, enclosing.stops):
         yield {
-            name: g.entity(found[name], kind) if kind in ENTITIES else found[name]
+            name: g.entity(outputs[name], kind) if kind in ENTITIES else outputs[name]
             for name, kind in columns.items()
         }
 
@@ -71,6 +73,10 @@ def _operator_rows(
     names: tuple[str, ...],
     may_stop: bool,
 ) -> Iterator[tuple[Any, ...]]:
+    """Run an operator on the collected ``rows``, and yield its columns ``names`` as tuples.
+
+    Generated code calls this at run time. ``may_stop`` says that it may not need all rows.
+    """
     run.spend(_OPERATOR_STEPS)
     execution = Execution(
         run.context, run.budget, chunk_of(kinds, rows), CHUNK_ROWS, soon=int(may_stop)

@@ -4,6 +4,12 @@ The generated code calls the same scalar functions as the vectorized operators, 
 same semantics. If a value is invalid, the run falls back to the operators, which report the error.
 An expression for which no code is generated is evaluated in its vectorized form, on a chunk of one
 row.
+
+A function that takes the ``Generator`` ``g`` runs when code is generated. It appends lines to
+``g``, and returns a ``Value``: the name of the variable with the result. The other functions are
+called by the generated code, at run time. Nodes and relationships are bare ids in variables, and
+are *boxed* as ``NodeRef`` or ``RelationshipRef`` objects where any value may appear. A *piece* is a
+batch of rows of a large write (``pieces.py``).
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -46,6 +52,7 @@ from rayft.graph.values.vector import Kind
 
 _NULL = Value("None")
 _PYTHON_OPERATORS = {"=": "==", "<>": "!="}
+# The types whose values can be long.
 _GROWING = frozenset((str, list))
 # A longer string or list parameter makes the run fall back to the operators, because even one
 # function call on it would take too long for a small statement.
@@ -58,6 +65,7 @@ _LOOPS = (syntax.ListComprehension, syntax.Quantifier, syntax.Reduce)
 def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
     """Generate code that evaluates an expression for the current row, and return its ``Value``."""
     method = _METHODS.get(type(expression), _vectorized)
+    # Inside a loop, compute an expression without variables only once.
     if g.repeats and not isinstance(expression, _LEAVES) and _is_constant(g, expression):
         for part in walk(expression):
             if isinstance(part, syntax.Parameter):
@@ -65,6 +73,7 @@ def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
         return _once(g, lambda: method(g, expression, row))
     if not g.is_piece or not (operands := _shared_operands(g, expression, row)):
         return method(g, expression, row)
+    # Rows of a piece often hold the same list. Reuse the result while the operands stay the same.
     last = g.initial(g.call(LastResult))
     with g.where(f"not {last}.holds_for({', '.join(operands)})"):
         value = method(g, expression, row)
@@ -100,12 +109,14 @@ def condition(g: Generator, predicate: syntax.Expression, row: Row) -> str:
 
 
 def _holds(value: Any) -> bool:
+    """Whether a filter keeps a row for this value. A list counts as true unless it is empty."""
     if value is not None and type(value) is not bool and type(value) is not list:
         raise FallbackError
     return bool(value)
 
 
 def _is_constant(g: Generator, expression: syntax.Expression) -> bool:
+    """Whether an expression has the same value for all rows of a run."""
     for part in walk(expression):
         is_users = isinstance(part, syntax.FunctionCall) and part.name in g.functions
         if is_users or isinstance(part, (syntax.Variable, syntax.CaseSubject)):
@@ -139,6 +150,7 @@ def _held(g: Generator, code: str) -> Value:
 
 
 def _vectorized(g: Generator, expression: syntax.Expression, row: Row) -> Value:
+    """Generate a call of the expression's vectorized form, for a chunk of one row."""
     names = [name for name in (*sorted(variables_in(expression)), CASE_COLUMN) if name in row]
     kinds = {name: row[name].kind if row[name].kind in ENTITIES else None for name in names}
     compiled = compile_expression(expression, Scope(kinds, g.functions))
@@ -169,6 +181,7 @@ def _parameter(g: Generator, expression: syntax.Parameter, row: Row) -> Value:
 
 
 def _checked(value: Any) -> Any:
+    """Return a parameter's value, or fall back if generated code cannot handle it."""
     cls = type(value)
     if cls is int and not INT_MIN <= value <= INT_MAX:
         raise FallbackError
@@ -209,6 +222,7 @@ def _slice(g: Generator, expression: syntax.Slice, row: Row) -> Value:
 
 
 def _labelled(g: Generator, expression: syntax.HasLabels | syntax.MatchesLabels, row: Row) -> Value:
+    """Generate a test of a node's labels, or of a relationship's type."""
     term: syntax.LabelTerm
     if isinstance(expression, syntax.HasLabels):
         term = syntax.LabelJunction("&", tuple(map(syntax.LabelName, expression.labels)))
@@ -220,8 +234,8 @@ def _labelled(g: Generator, expression: syntax.HasLabels | syntax.MatchesLabels,
     if isinstance(term, syntax.DynamicLabels) and subject.kind in ENTITIES and not subject.nullable:
         names = g.call(given_names, evaluate_boxed(g, term.names, row))
         if subject.kind is Kind.RELATIONSHIP:
-            own = f"graph.relationship_entry({subject.code})[:1]"
-            test = f"{names} in ((), {own})" if term.every else f"{own}[0] in {names}"
+            type_tuple = f"graph.relationship_entry({subject.code})[:1]"
+            test = f"{names} in ((), {type_tuple})" if term.every else f"{type_tuple}[0] in {names}"
         else:
             tests = g.call(_label_tests, "graph", subject.code, names)
             test = g.call(all if term.every else any, tests)
@@ -242,6 +256,7 @@ def _label_tests(graph: GraphReads, node: int, labels: tuple[str, ...]) -> list[
 
 
 def _only_names(term: syntax.LabelTerm) -> bool:
+    """Whether a label expression has only fixed names, without ``%`` or computed labels."""
     if isinstance(term, syntax.LabelJunction):
         return all(map(_only_names, term.terms))
     if isinstance(term, syntax.NotLabel):
@@ -250,6 +265,7 @@ def _only_names(term: syntax.LabelTerm) -> bool:
 
 
 def _label_test(term: syntax.LabelTerm, has: Callable[[str], str]) -> str:
+    """Translate a label expression to Python. ``has`` gives the code that tests one label."""
     if isinstance(term, syntax.LabelJunction):
         joint = " and " if term.operator == "&" else " or "
         return f"({joint.join([_label_test(each, has) for each in term.terms])})"
@@ -349,9 +365,13 @@ def _boolean(value: Any) -> Any:
 
 
 def _junction(g: Generator, operands: Iterator[Callable[[], Value]], conjunction: bool) -> Value:
-    """Generate code for AND or OR, which skips operands once the result is decided."""
+    """Generate code for AND or OR, which skips operands once the result is decided.
+
+    ``conjunction`` is true for AND. Each of ``operands`` generates its own code when it is called.
+    """
     result = g.assign(next(operands)().code)
     for operand in operands:
+        # For AND: go on unless the result is False, and let any value but True replace it.
         with g.block(f"if {result} is not {not conjunction}"):
             value = operand().code
             g.line(f"if {value} is not {conjunction}: {result} = {value}")
@@ -451,6 +471,7 @@ def _arithmetic(g: Generator, expression: syntax.Arithmetic, row: Row) -> Value:
 
 
 def _compared(g: Generator, operator: str, left: Value, right: Value) -> Value:
+    """Generate a comparison. Two values of the same simple type use Python's own operator."""
     if operator in ("=", "<>") and left.kind is right.kind and left.kind in ENTITIES:
         same = f"{left.code} {'==' if operator == '=' else '!='} {right.code}"
         return Value(g.assign(g.unless_null(same, left, right)), Kind.BOOL)
@@ -464,6 +485,7 @@ def _compared(g: Generator, operator: str, left: Value, right: Value) -> Value:
 
 
 def _chain(g: Generator, expression: syntax.Comparison, row: Row) -> Value:
+    """Generate ``a < b < c`` as ``a < b AND b < c``, evaluating each operand once."""
     values = [evaluate(g, expression.operands[0], row)]
 
     def compared(operator: str, operand: syntax.Expression) -> Value:
@@ -477,6 +499,7 @@ def _chain(g: Generator, expression: syntax.Comparison, row: Row) -> Value:
 def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
     """Generate code for ``=``, ``<>`` or ``IN``. Element ids are compared as numbers."""
     sides = (expression.left, expression.right)
+    # For a side of the form ``elementId(n)``, the entity ``n``, and otherwise None.
     first, second = (_entity_of_element_id(side, row) for side in sides)
     if first is not None and second is None:
         left = Value(first.code)
@@ -497,6 +520,7 @@ def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
             last = g.initial(g.call(LastResult))
             test = g.call(_is_shared_member, "run", last, g.boxed(left), items)
         return Value(g.assign(test), Kind.BOOL)
+    # A constant list in a loop is hashed once.
     members = _once(g, lambda: Value(g.assign(g.call(_members, "run", items))))
     code = g.unless_null(f"{members.code}.contains({g.boxed(left)})", members)
     return Value(g.assign(code), Kind.BOOL)
@@ -519,6 +543,8 @@ def _entity_of_element_id(expression: syntax.Expression, row: Row) -> Value | No
 
 
 def _numbers(g: Generator, expression: syntax.Expression, kind: Kind, row: Row) -> Value:
+    """Generate code that converts an element id, or a list of them, to numeric ids."""
+
     def compute() -> Value:
         asked = evaluate_boxed(g, expression, row)
         return _held(g, g.call(numbers_asked, asked, g.constant(kind), "graph.database"))
@@ -548,6 +574,7 @@ def _call(g: Generator, expression: syntax.FunctionCall, row: Row) -> Value:
     function = g.functions.get(name) or find_function(name)
     assert function is not None, "the operators of the plan have been compiled"
     values = [evaluate(g, argument, row) for argument in expression.arguments]
+    # Unless the function handles nulls itself, it is called only if no argument is null.
     present = [Value(value.code, value.kind, function.nulls and value.nullable) for value in values]
     context = ["run.context"] if function.needs_context else []
     code = g.call(function.implementation, *context, *map(g.boxed, present))

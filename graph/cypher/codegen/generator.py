@@ -5,6 +5,14 @@ its node, yields the variables of the current row, and closes the loops again. T
 rows generates its own code in between (Neumann 2011, "Efficiently compiling efficient query plans
 for modern hardware"). A producer yields exactly once, so no code is generated twice: a node whose
 rows come from several places collects them in a ``Buffer`` first.
+
+For example, the producer of a filter is in essence:
+
+    with g.rows(plan.input, enclosing) as row, g.where(condition):
+        yield row
+
+Work is counted in *steps*, of which one loop iteration is one. A run with too many steps *falls
+back*: it is abandoned, and the vectorized operators run the statement (``run.py``).
 """
 
 from __future__ import annotations
@@ -62,6 +70,7 @@ class Enclosing:
         return Enclosing(self.argument)
 
     def until(self, stop: str) -> Enclosing:
+        """Return a copy with one more stop condition, given as Python code."""
         return Enclosing(self.argument, (*self.stops, stop))
 
 
@@ -87,6 +96,7 @@ class Generator(SourceCode):
         self.results_wait = False
         # Whether the function runs for many rows on one overlay (``pieces.py``).
         self.is_piece = is_piece
+        # The name of the variable that counts down the steps until the next check of the limits.
         self._steps = self.initial(str(FIRST_STEPS))
 
     def rows(self, plan: Plan, enclosing: Enclosing) -> AbstractContextManager[Row]:
@@ -139,6 +149,7 @@ class Generator(SourceCode):
         self.line(f"run.steps -= {self._steps}")
 
     def fall_back_if(self, condition: str) -> None:
+        """Generate code that abandons the run if the Python ``condition`` holds."""
         self.line(f"if {condition}: {self.call(fall_back)}")
 
     @contextmanager
@@ -187,8 +198,8 @@ def _bare_id(value: Any, expected: type[NodeRef | RelationshipRef]) -> int | Non
         return None
     if type(value) is not expected:
         raise FallbackError
-    found: int = value.id
-    return found
+    entity_id: int = value.id
+    return entity_id
 
 
 class Buffer:
@@ -198,6 +209,7 @@ class Buffer:
         self._generator = generator
         self._outer = {value.code for value in enclosing.argument.values()}
         self.name = generator.assign("[]")
+        # The row that was appended, and the names of the variables that each tuple stores.
         self._row: Row = {}
         self._held: list[str] = []
 

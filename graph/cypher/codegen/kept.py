@@ -3,6 +3,9 @@
 ``operators/writes/kept_subqueries.py`` caches those results, with a watch that detects writes to
 what they have read. Generated code writes to an overlay, which that watch cannot see. So this
 module reports the overlay's changes to the watch before a row takes a cached result.
+
+A cached result is called *kept*. A *piece* is the batch of rows for which the generated function
+runs (``pieces.py``). Costs are counted in *steps*, the loop iterations of generated code.
 """
 
 from collections.abc import Hashable, Iterator
@@ -46,21 +49,24 @@ class _Subquery(NamedTuple):
 @contextmanager
 def kept_subquery(plain: Producer, g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
     """Generate a subquery whose ``plain`` code runs only for the rows without a kept result."""
-    alone = replace(plan, input=p.Argument())
+    without_input = replace(plan, input=p.Argument())
     names = tuple(sorted(bound_by(plan)))
     with g.rows(plan.input, enclosing) as row, ExitStack() as loops:
-        given = {name: row[name] for name in sorted(read_for(plan, names)) if name in row}
-        kinds = {name: v.kind if v.kind in ENTITIES else None for name, v in given.items()}
-        operator, _ = compile_with_columns(alone, g.procedures, g.functions, kinds)
+        arguments = {name: row[name] for name in sorted(read_for(plan, names)) if name in row}
+        kinds = {name: v.kind if v.kind in ENTITIES else None for name, v in arguments.items()}
+        operator, _ = compile_with_columns(without_input, g.procedures, g.functions, kinds)
         lookup = g.initial(g.call(_Lookup, "run", g.constant(_Subquery(operator, kinds, names))))
-        rows = g.assign(f"{lookup}.rows({tuple_of(map(g.boxed, given.values()))}, {g.used_steps})")
+        rows = g.assign(
+            f"{lookup}.rows({tuple_of(map(g.boxed, arguments.values()))}, {g.used_steps})"
+        )
         with g.where(f"{rows} is None"):
             g.line(f"{rows} = []")
-            with plain(g, alone, Enclosing(row)) as inner:
+            with plain(g, without_input, Enclosing(row)) as inner:
                 g.line(f"{rows}.append({tuple_of(g.boxed(inner[name]) for name in names)})")
             g.line(g.call(_Lookup.note_run, lookup, g.used_steps))
         added = {name: replace(inner[name], code=g.local()) for name in names}
         targets = tuple_of(value.code for value in added.values())
+        # These steps give exactly one row, so they need no loop.
         if isinstance(plan, p.RollUp | p.CountStore):
             g.line(f"{targets} = {rows}[0]")
         else:
@@ -77,7 +83,10 @@ class _Lookup:
         self._overlay = cast(Overlay, run.graph)
         self._subquery = subquery
         self._kept = kept_results(subquery.operator, self._execution)
+        # The number of the overlay's changes that the watch knows already.
         self._told_changes = 0
+        # The cache key of the current row's arguments, and the step count up to which the cost of
+        # running its subquery has been recorded.
         self._key: Hashable = None
         self._counted_steps = 0
 
@@ -88,6 +97,7 @@ class _Lookup:
             return None
         rows = self._current(kept)
         more_steps = _CHANGE_STEPS * len(self._overlay.write_set.steps)
+        # Once runs for these arguments have cost enough, let the operators compute a kept result.
         if rows is None and kept.is_worth_keeping(key, more_steps) and self._are_stored(arguments):
             operator, kinds, names = self._subquery
             pairs = zip(arguments, kinds.values(), strict=True)
@@ -101,10 +111,12 @@ class _Lookup:
         return rows
 
     def note_run(self, used_steps: int) -> None:
+        """Record the steps that the subquery's own code has just taken for the current row."""
         if self._kept is not None and self._key is not None:
             self._kept.spend(self._key, used_steps - self._counted_steps)
 
     def _current(self, kept: kept_subqueries.KeptResults) -> _Rows | None:
+        """Report new changes to the watch, and return the current row's result if it is valid."""
         if kept.watch is None:
             return None
         changes = self._overlay.write_set.steps

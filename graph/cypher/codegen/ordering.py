@@ -41,14 +41,17 @@ class _Deferred:
 
 @contextmanager
 def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate a sort. The variables ``window``, ``wanted`` and ``done`` hold Python code."""
     window = wanted = ""
     if isinstance(plan, p.Top):
         skip = "0" if plan.skip is None else row_count(g, plan.skip)
         wanted = f"{skip} + {row_count(g, plan.limit)}"
         window = f"[{skip}:{wanted}]"
+    # If the input is sorted by the first keys, it can stop once they change after enough rows.
     presorted = plan.items[: plan.presorted] if isinstance(plan, p.Top) else ()
     done = g.assign("False") if presorted else ""
     inner = enclosing.to_the_end.until(done) if presorted else enclosing.to_the_end
+    # Under a LIMIT, generate the projections below the sort here, so that items can be deferred.
     projections: list[p.Extend | p.Project | p.Prune] = []
     source = plan.input
     while window and isinstance(source, (p.Extend, p.Project, p.Prune)):
@@ -60,20 +63,27 @@ def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterat
         _compute(g, [name for name, _ in plan.items], row, deferred)
         # Also buffer the values that the deferred items read. Their names begin with "@@", so they
         # cannot collide with the name of a column.
-        read = {f"@@{v.code}": v for item in deferred.values() for v in item.row.values()}
-        buffer.append({**row, **read})
+        deferred_inputs = {
+            f"@@{v.code}": v for item in deferred.values() for v in item.row.values()
+        }
+        buffer.append({**row, **deferred_inputs})
         if presorted:
-            first = g.constant(tuple({buffer.place_of(name) for name, _ in presorted} - {None}))
-            g.line(f"{done} = {g.call(_is_past, buffer.name, first, wanted)}")
+            presorted_places = g.constant(
+                tuple({buffer.place_of(name) for name, _ in presorted} - {None})
+            )
+            g.line(f"{done} = {g.call(_is_past, buffer.name, presorted_places, wanted)}")
+    # A key from the outer row has no place in the buffer. It is equal in all rows, so skip it.
     places = [(buffer.place_of(name), descending) for name, descending in plan.items]
     keys = tuple([key for key in reversed(places) if key[0] is not None])
     g.line(g.call(_sort, buffer.name, g.constant(keys), "run.work"))
-    with buffer.rows(enclosing.stops, buffer.name + window) as held:
-        found = {name: held[name] for name in row}
+    with buffer.rows(enclosing.stops, buffer.name + window) as sorted_row:
+        output_row = {name: sorted_row[name] for name in row}
         for name, item in deferred.items():
-            columns = {variable: held[f"@@{value.code}"] for variable, value in item.row.items()}
-            found[name] = evaluate(g, item.expression, columns)
-        yield found
+            columns = {
+                variable: sorted_row[f"@@{value.code}"] for variable, value in item.row.items()
+            }
+            output_row[name] = evaluate(g, item.expression, columns)
+        yield output_row
 
 
 def _projected(
@@ -87,26 +97,35 @@ def _projected(
             row = {name: value for name, value in row.items() if name in step.names}
             deferred = {name: item for name, item in deferred.items() if name in step.names}
             continue
-        now: Row = {}
-        later: dict[str, _Deferred] = {}
+        computed: Row = {}
+        still_deferred: dict[str, _Deferred] = {}
         for name, item in step.items:
             if isinstance(item, Variable) and item.name in deferred:
-                later[name] = deferred[item.name]
+                still_deferred[name] = deferred[item.name]
                 continue
             if (member := _member_of_deferred(item, deferred)) is not None:
-                later[name] = member
+                still_deferred[name] = member
                 continue
             names = sorted(variables_in(item))
             _compute(g, names, row, deferred)
             if not isinstance(item, Variable) and _may_defer(item, row):
-                later[name] = _Deferred(item, {variable: row[variable] for variable in names})
+                still_deferred[name] = _Deferred(
+                    item, {variable: row[variable] for variable in names}
+                )
             else:
-                now[name] = evaluate(g, item, row)
+                computed[name] = evaluate(g, item, row)
+        # An ``Extend`` also keeps the earlier columns, computed or deferred.
         if isinstance(step, p.Extend):
-            now = {**{name: value for name, value in row.items() if name not in later}, **now}
-            later = {**{name: item for name, item in deferred.items() if name not in now}, **later}
-        row = now
-        deferred = later
+            computed = {
+                **{name: value for name, value in row.items() if name not in still_deferred},
+                **computed,
+            }
+            still_deferred = {
+                **{name: item for name, item in deferred.items() if name not in computed},
+                **still_deferred,
+            }
+        row = computed
+        deferred = still_deferred
     return row, deferred
 
 
@@ -114,14 +133,15 @@ def _member_of_deferred(item: Expression, deferred: dict[str, _Deferred]) -> _De
     """Rewrite ``m.key`` of a deferred map projection ``m`` to read the property directly."""
     if not isinstance(item, Property) or not isinstance(item.subject, Variable):
         return None
-    whole = deferred.get(item.subject.name)
-    if whole is None or not isinstance(whole.expression, MapProjection):
+    deferred_map = deferred.get(item.subject.name)
+    if deferred_map is None or not isinstance(deferred_map.expression, MapProjection):
         return None
-    given = [value for key, value in whole.expression.items if key in (item.key, "*")]
-    if item.key == "*" or any(value is not None for value in given):
+    values = [value for key, value in deferred_map.expression.items if key in (item.key, "*")]
+    # The items ``.key`` and ``.*`` have the value None. Any other value is an expression.
+    if item.key == "*" or any(value is not None for value in values):
         return None
-    member = Property(whole.expression.subject, item.key) if given else Literal(None)
-    return _Deferred(member, whole.row)
+    member = Property(deferred_map.expression.subject, item.key) if values else Literal(None)
+    return _Deferred(member, deferred_map.row)
 
 
 def _compute(g: Generator, names: Iterable[str], row: Row, deferred: dict[str, _Deferred]) -> None:

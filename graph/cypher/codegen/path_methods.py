@@ -13,8 +13,11 @@ from rayft.graph.cypher.syntax import Expression, Literal, Variable
 
 
 def _listed(g: Generator, plan: p.PathMethod, enclosing: Enclosing) -> AbstractContextManager[Row]:
+    """Generate the plain expansion of a path method. Each row then stands for one path."""
     rows = stacked([plan.listing], plan.input)
     if isinstance(plan, p.PathSummary):
+        # Of a summary's columns, only the length and the count get values. Later steps compute the
+        # others from the path.
         items: dict[str, Expression] = dict.fromkeys(plan.added, Literal(None))
         length = Variable(str(plan.expansion.length))
         items |= {each.name: length for each in plan.measures if each.fold == p.PATH_LENGTH}

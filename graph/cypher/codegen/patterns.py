@@ -2,6 +2,11 @@
 
 For one input row, rows come in the same order as from the vectorized operators: relationships in
 storage order, and variable-length paths in order of length.
+
+A function that takes the ``Generator`` ``g`` appends code to it. Most are *producers*: context
+managers that open the loops of a plan node, and yield the variables of its row (``generator.py``).
+The other functions are called by the generated code. A *piece* is a batch of rows of a large write
+(``pieces.py``).
 """
 
 from collections.abc import Iterator, Sequence
@@ -134,6 +139,7 @@ def expand_by_value(
     if not isinstance(step, p.Expand) or is_random(tuple(tests)):
         return None
     new = bound_by(step)
+    # Maps (whether the property is of the neighbour and not the relationship, key) to its value.
     equal: dict[tuple[bool, str], Expression] = {}
     for side, value in chain(*map(equal_sides, tests)):
         match side:
@@ -160,10 +166,11 @@ def _by_value(
     tests: list[Expression],
     enclosing: Enclosing,
 ) -> Iterator[Row]:
+    """Generate the lookup for ``expand_by_value``. Its candidates must still pass all ``tests``."""
     shape = map(g.constant, (*_direction_and_types(plan), tuple(equal)))
     tables = g.initial(g.call(NeighbourTables, "graph", *shape, "run.take_time"))
-    link = g.local()
-    end = g.local()
+    relationship = g.local()
+    neighbour = g.local()
     with g.rows(plan.input, enclosing) as row, ExitStack() as blocks:
         known = (plan.source, plan.target) if plan.into else (plan.source,)
         nodes = [g.entity(row[name], Kind.NODE) for name in known if name is not None]
@@ -172,29 +179,32 @@ def _by_value(
         g.charge(_EXPAND_STEPS)
         find = NeighbourTables.candidates_between if plan.into else NeighbourTables.candidates
         pairs = g.assign(g.call(find, tables, *[node.code for node in nodes], values))
-        blocks.enter_context(g.loop(f"{link}, {end}", pairs, enclosing.stops, pairs))
-        blocks.enter_context(g.where(*_unused(g, link, plan.distinct_from, row)))
+        blocks.enter_context(g.loop(f"{relationship}, {neighbour}", pairs, enclosing.stops, pairs))
+        blocks.enter_context(g.where(*_unused(g, relationship, plan.distinct_from, row)))
         target = None if plan.into else plan.target
-        longer = _bound(row, (plan.relationship, _relationship(link)), (target, _node(end)))
+        extended_row = _bound(
+            row, (plan.relationship, _relationship(relationship)), (target, _node(neighbour))
+        )
         for test in tests:
-            blocks.enter_context(g.where(condition(g, test, longer)))
-        yield longer
+            blocks.enter_context(g.where(condition(g, test, extended_row)))
+        yield extended_row
 
 
 @contextmanager
 def _expand_into(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate a loop over the relationships between two bound nodes."""
     assert plan.target is not None
     with g.rows(plan.input, enclosing) as row:
         source, target = (g.entity(row[name], Kind.NODE) for name in (plan.source, plan.target))
         with g.where_present(source, target):
-            found = g.local()
+            relationships = g.local()
             looked_at = g.local()
             relationship = g.local()
             between = g.accessor("connector", *_direction_and_types(plan))
-            g.line(f"{found}, {looked_at} = {between}({source.code}, {target.code})")
+            g.line(f"{relationships}, {looked_at} = {between}({source.code}, {target.code})")
             g.charge(f"({looked_at} >> 4) + {_EXPAND_STEPS}")
             with (
-                g.loop(relationship, found, enclosing.stops),
+                g.loop(relationship, relationships, enclosing.stops),
                 g.where(*_unused(g, relationship, plan.distinct_from, row)),
             ):
                 yield _bound(row, (plan.relationship, _relationship(relationship)))
@@ -223,6 +233,7 @@ def _bound_relationship(
 def _ends_of_relationship(
     g: Generator, plan: p.BoundRelationship, enclosing: Enclosing
 ) -> Iterator[Row]:
+    """Generate code that binds the end nodes of a bound relationship, or checks bound ones."""
     with g.rows(plan.input, enclosing) as row:
         relationship = g.entity(row[plan.variable], Kind.RELATIONSHIP)
         pairs = g.call(
@@ -231,9 +242,11 @@ def _ends_of_relationship(
         source = g.local()
         target = g.local()
         ends = ((plan.source, plan.source_bound, source), (plan.target, plan.target_bound, target))
-        same = [f"{end} == {g.entity(row[n], Kind.NODE).code}" for n, bound, end in ends if bound]
-        same += [f"{source} == {target}"] if plan.source == plan.target else []
-        with g.loop(f"{source}, {target}", pairs, enclosing.stops), g.where(*same):
+        end_checks = [
+            f"{end} == {g.entity(row[n], Kind.NODE).code}" for n, bound, end in ends if bound
+        ]
+        end_checks += [f"{source} == {target}"] if plan.source == plan.target else []
+        with g.loop(f"{source}, {target}", pairs, enclosing.stops), g.where(*end_checks):
             yield {**row, **{name: _node(end) for name, bound, end in ends if not bound}}
 
 
@@ -256,10 +269,11 @@ def _ends(
 
 @contextmanager
 def _expand_ends(g: Generator, plan: p.ExpandEnds, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate nested loops that collect a chain's distinct end nodes, and a loop over those."""
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
         with g.where_present(source):
-            seen = g.assign("set()")
+            end_nodes = g.assign("set()")
             node = source.code
             walked: list[str] = []
             with ExitStack() as hops:
@@ -269,17 +283,17 @@ def _expand_ends(g: Generator, plan: p.ExpandEnds, enclosing: Enclosing) -> Iter
                         g.where(*[f"{relationship} != {walked[i]}" for i in hop.others])
                     )
                     walked.append(relationship)
-                g.line(f"{seen}.add({node})")
+                g.line(f"{end_nodes}.add({node})")
             end = g.local()
-            with g.loop(end, f"sorted({seen})", enclosing.stops):
+            with g.loop(end, f"sorted({end_nodes})", enclosing.stops):
                 yield {**row, plan.target: _node(end)}
 
 
 def _variable_expand(
     g: Generator, plan: p.VariableExpand, enclosing: Enclosing
 ) -> AbstractContextManager[Row]:
-    reads_way = plan.test is not None and {p.WALKED, p.WEIGHT} & variables_in(plan.test)
-    if reads_way or plan.mode is PathMode.ACYCLIC:
+    reads_path_so_far = plan.test is not None and {p.WALKED, p.WEIGHT} & variables_in(plan.test)
+    if reads_path_so_far or plan.mode is PathMode.ACYCLIC:
         return embedded(g, plan, enclosing)
     return _of_variable_length(g, plan, enclosing)
 
@@ -330,6 +344,7 @@ def _may_go_on(
     if plan.maximum is not None:
         conditions.append(f"{hops} < {g.constant(plan.maximum)}")
     if plan.longest is not None:
+        # ``longest`` is a pair of an upper bound on the length, and whether it is inclusive.
         bound = evaluate_boxed(g, plan.longest[0], {})
         g.fall_back_if(f"type({bound}) is not int")
         conditions.append(f"{hops} + 1 {'<=' if plan.longest[1] else '<'} {bound}")
@@ -341,6 +356,7 @@ def _trails(
     g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
 ) -> Iterator[tuple[str, Row]]:
     """Generate code that enumerates all trails from a node, breadth-first."""
+    # Each entry is a path's end node and its relationships. The loop appends to its own list.
     queue = g.assign(f"[({source}, ())]")
     node = g.local()
     trail = g.local()
@@ -377,15 +393,15 @@ def _reached(
     with g.block(f"while {level}"):
         with g.where(*([hops] if plan.minimum else [])), g.loop(node, level, stops):
             yield node, _bound({}, (plan.length, Value(hops, nullable=False)))
-        fresh = g.assign("set()")
+        next_level = g.assign("set()")
         here = g.local()
         with (
             g.where(*_may_go_on(g, plan, hops, stops)),
             g.plain_loop(here, level),
             _allowed_steps(g, plan, row, here) as (_, neighbour),
         ):
-            g.line(f"{fresh}.add({neighbour})")
-        g.line(f"{level} = sorted({fresh} - {seen})")
+            g.line(f"{next_level}.add({neighbour})")
+        g.line(f"{level} = sorted({next_level} - {seen})")
         g.line(f"{seen}.update({level})")
         g.line(f"{hops} += 1")
 
@@ -411,6 +427,7 @@ def _entry(graph: GraphReads, relationship: int) -> tuple[str, int, int]:
 
 
 def _path(run: FunctionRun, nodes: list[int | None], steps: list[Any]) -> PathRef | None:
+    """Build a path at run time. Each of ``steps`` is a relationship, or a list of them."""
     listed = [reference.id for step in steps if type(step) is list for reference in step]
     run.spend(2 + len(listed))
     ends = {each: _entry(run.graph, each)[1:] for each in listed}
@@ -420,9 +437,10 @@ def _path(run: FunctionRun, nodes: list[int | None], steps: list[Any]) -> PathRe
 def _shortest(
     g: Generator, plan: p.ShortestPath, enclosing: Enclosing
 ) -> AbstractContextManager[Row]:
+    """Generate the search for one shortest path between two nodes. Embed any other search."""
     plain = plan.test is None and plan.weight is None and not plan.distinct_from
-    one = not plan.every and all(plan.bound)
-    return (_one_shortest if plain and one and _may_be_one(plan.count) else embedded)(
+    wants_one_path = not plan.every and all(plan.bound)
+    return (_one_shortest if plain and wants_one_path and _may_be_one(plan.count) else embedded)(
         g, plan, enclosing
     )
 
@@ -452,11 +470,11 @@ def _one_shortest(g: Generator, plan: p.ShortestPath, enclosing: Enclosing) -> I
                 g.fall_back_if(f"type({count}) is not int or {count} != 1")
                 g.fall_back_if(f"{path} is not None and not {long_enough}")
             with g.where(f"{path} is not None", long_enough):
-                found = _bound(row, (plan.path, Value(path, nullable=False)))
+                output_row = _bound(row, (plan.path, Value(path, nullable=False)))
                 if plan.relationship is not None:
                     references = g.assign(g.call(_references, f"{path}.relationships"))
-                    found[plan.relationship] = Value(references, nullable=False)
-                yield found
+                    output_row[plan.relationship] = Value(references, nullable=False)
+                yield output_row
 
 
 PRODUCERS = {

@@ -55,12 +55,13 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
     """
     writer = writer_of(execution)
     context = execution.context
-    read = {name: rows.columns[name] for name in sorted(read_for(write.plan, ()))}
-    if writer.may_meet_deleted and not _are_alive(Chunk(read, rows.length), context):
+    read_columns = {name: rows.columns[name] for name in sorted(read_for(write.plan, ()))}
+    if writer.may_meet_deleted and not _are_alive(Chunk(read_columns, rows.length), context):
         return None  # only the operators notice an entity that an earlier step has deleted
+    # A function is generated once for each combination of column kinds. None records a failure.
     kinds = tuple(
         (name, vector.kind if vector.kind in ENTITIES else Kind.OBJECT)
-        for name, vector in read.items()
+        for name, vector in read_columns.items()
     )
     if kinds not in write.programs:
         try:
@@ -70,7 +71,7 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
     program: _PieceProgram | None = write.programs[kinds]
     if program is None or writer.root.dangling:
         return None
-    columns = [vector.to_list() for vector in read.values()]
+    columns = [vector.to_list() for vector in read_columns.values()]
     parameters = {**context.parameters, _ROWS: zip(range(rows.length), *columns, strict=True)}
     overlay = Overlay(
         writer.root, writer.allocator, execution.budget.nested_properties, allows_duplicates=True
@@ -92,6 +93,7 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
             return None
         finally:
             run.end()
+    # The function has finished. Make its changes a step of the statement.
     changes, counters = overlay.take_changes()
     if counters.relationships_deleted:
         if context.deleted_relationships is None:
@@ -144,15 +146,19 @@ def _holds_deleted(values: list[Any], context: Context) -> bool:
 
 
 def _generate(write: GeneratedRows, kinds: dict[str, Kind]) -> _PieceProgram:
+    """Generate the function that runs a write for input columns of these ``kinds``."""
     plan = replace(write.plan, input=p.Argument())
     g = new_generator(plan, write.procedures, write.functions, is_piece=True)
     origins = g.assign("[]")
     values = g.assign("[]")
     number = g.local()
-    given = {name: Value(g.local(), kind) for name, kind in kinds.items()}
-    targets = tuple_of([number, *(value.code for value in given.values())])
-    with g.loop(targets, f"parameters[{g.constant(_ROWS)}]"), g.rows(plan, Enclosing(given)) as row:
-        added = {name: value for name, value in row.items() if value != given.get(name)}
+    input_row = {name: Value(g.local(), kind) for name, kind in kinds.items()}
+    targets = tuple_of([number, *(value.code for value in input_row.values())])
+    with (
+        g.loop(targets, f"parameters[{g.constant(_ROWS)}]"),
+        g.rows(plan, Enclosing(input_row)) as row,
+    ):
+        added = {name: value for name, value in row.items() if value != input_row.get(name)}
         g.line(f"{origins}.append({number})")
         g.line(f"{values}.append({tuple_of(value.code for value in added.values())})")
     g.line(f"return {origins}, {values}")

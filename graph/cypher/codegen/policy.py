@@ -100,9 +100,12 @@ class Generated:
     ) -> None:
         self._plan = (plan, columns, procedures, functions)
         self._program: programs.Program | None = None
+        # Whether generating has been attempted. It is attempted only once.
         self._tried = False
         self._runs = 0
+        # The fixed cost of the plan's operators, in steps.
         self._break_even = 0
+        # The steps that the function has saved, minus those that it has wasted.
         self._balance = 0.0
 
     def program(self, policy: Policy) -> programs.Program | None:
@@ -165,6 +168,7 @@ class Generated:
             return None
         finally:
             run.end()
+        # Credit the saved steps unless the balance is at its cap. Always debit a loss.
         if self._balance < _BALANCE_RUNS * steps_max or run.steps > self._break_even:
             self._balance += self._break_even - run.steps
         return columns
@@ -193,9 +197,10 @@ def _most_rows(plan: p.Plan) -> float:
             may_stop = True
         elif isinstance(node, (p.Sort, p.Top, p.Aggregation, *_WRITES)):
             may_stop = False
-        tests = isinstance(node, p.SemiApply) or (
+        is_exists = isinstance(node, p.SemiApply) or (
             isinstance(node, p.RollUp) and node.mode == "exists"
         )
+        # The inner plan of an EXISTS, which follows its input, stops at the first match.
         for place, child in enumerate(p.children(node)):
-            stack.append((child, may_stop or (tests and place > 0)))
+            stack.append((child, may_stop or (is_exists and place > 0)))
     return most

@@ -174,6 +174,7 @@ def _without_recheck(
 
 
 def _producer_in_piece(plan: p.Plan) -> Producer:
+    """Like ``_producer_of``, for a batch of rows of a large write (``pieces.py``)."""
     if isinstance(plan, p.DynamicLabelScan) and plan.every:
         return scans.dynamic_label_scan
     producer = _producer_of(plan)
@@ -183,6 +184,7 @@ def _producer_in_piece(plan: p.Plan) -> Producer:
 
 
 def _producer_of(plan: p.Plan) -> Producer:
+    """Return a node's producer, or ``embedded`` if only its vectorized operator can run it."""
     if type(plan) not in _PRODUCERS:
         return embedded
     if is_recheck(plan):
@@ -190,8 +192,8 @@ def _producer_of(plan: p.Plan) -> Producer:
     known = ["rows", "input", "timing", *_KNOWN_FIELDS[type(plan)].split()]
     if not isinstance(plan, (p.ShortestPath, p.VariableExpand)):
         known.append("remainder")  # it matters only after an error, at which the run falls back
-    others = [field for field in fields(plan) if field.name not in known]
-    if any(getattr(plan, field.name) != field.default for field in others):
+    unknown_fields = [field for field in fields(plan) if field.name not in known]
+    if any(getattr(plan, field.name) != field.default for field in unknown_fields):
         return embedded
     producer: Producer = _PRODUCERS[type(plan)]
     return producer

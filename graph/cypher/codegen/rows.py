@@ -27,6 +27,7 @@ def _argument(g: Generator, plan: p.Argument, enclosing: Enclosing) -> Iterator[
 
 
 def _filter(g: Generator, plan: p.Filter, enclosing: Enclosing) -> AbstractContextManager[Row]:
+    """Generate a filter, or a lookup by value that also replaces the scan or expansion below."""
     by_value = scan_by_value(g, plan, enclosing) or expand_by_value(g, plan, enclosing)
     return by_value or _tested(g, plan, enclosing)
 
@@ -120,16 +121,20 @@ def _count(value: Any) -> int:
 
 @contextmanager
 def _limit(g: Generator, plan: p.Limit, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate SKIP and LIMIT as two counters that count down.
+
+    With ``plan.exhaust``, the input has writes, and so must run even for LIMIT 0.
+    """
     skip = None if plan.skip is None else row_count(g, plan.skip)
-    left = None if plan.limit is None else row_count(g, plan.limit)
-    wanted = [] if left is None else [left]
-    inner = enclosing if left is None else enclosing.until(f"not {left}")
+    remaining = None if plan.limit is None else row_count(g, plan.limit)
+    has_room = [] if remaining is None else [remaining]
+    inner = enclosing if remaining is None else enclosing.until(f"not {remaining}")
     # Stopping early loses no writes, because a write clause finishes before its first output row.
-    with g.where(*([] if plan.exhaust else wanted)), g.rows(plan.input, inner) as row:
+    with g.where(*([] if plan.exhaust else has_room)), g.rows(plan.input, inner) as row:
         skipped = [] if skip is None else [f"({skip} := {skip} - 1) < 0"]
-        with g.where(*skipped, *(wanted if plan.exhaust else [])):
-            if left is not None:
-                g.line(f"{left} -= 1")
+        with g.where(*skipped, *(has_room if plan.exhaust else [])):
+            if remaining is not None:
+                g.line(f"{remaining} -= 1")
             yield row
 
 

@@ -98,9 +98,11 @@ class FunctionRun(Struct, eq=False):
     steps: int = FIRST_STEPS  # used or granted so far
     granted_max: int = _STEPS_AT_ONCE_MAX
     execution: object = None  # in a piece, the ``Execution`` of its statement
+    # The size of the last grant by ``refill``, which doubles up to ``granted_max``.
     _granted: int = FIRST_STEPS
     _context: Context | None = None
     _work: Work | None = None
+    # The time of the first call of ``take_time``.
     _begun: float | None = None
 
     def __post_init__(self) -> None:
@@ -112,9 +114,10 @@ class FunctionRun(Struct, eq=False):
         return self._limits.read_dependencies
 
     def add_read_dependency(self, dependency: ReadDependency) -> None:
-        """Keep a read dependency.
+        """Record data that a write has relied on, such as the node that a MERGE matched.
 
-        If the transaction's do not fit, the operators raise the error.
+        If the transaction's read dependencies exceed its memory limit, the run falls back, and the
+        operators raise the error.
         """
         read_dependencies = cast(ReadDependencies, self._limits.read_dependencies)
         read_dependencies.add(dependency)
@@ -238,6 +241,7 @@ class FunctionRun(Struct, eq=False):
         return value
 
     def _nested(self, value: Any) -> Any:
+        """Convert the members of a list or map for the client."""
         work = self.work
         work.enter(len(value))
         is_map = type(value) is dict

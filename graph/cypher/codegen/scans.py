@@ -70,6 +70,8 @@ def scan_by_value(
     """In a piece, generate a scan with equalities on properties as a lookup in a hash table.
 
     Each row would otherwise scan the nodes again. Returns None for any other plan.
+
+    ``plan`` is a run of filters on a node scan, or a hash join whose right side is such a scan.
     """
     if not g.is_piece:
         return None
@@ -105,16 +107,17 @@ def _by_value(
     tests: list[Expression],
     enclosing: Enclosing,
 ) -> Iterator[Row]:
+    """Generate the lookup for ``scan_by_value``. Its candidates must still pass all ``tests``."""
     label = scan.label if isinstance(scan, p.NodeLabelScan) else None
     names = f"{g.constant(label)}, {g.constant(tuple(equal))}"
     with g.rows(scan.input, enclosing) as row, ExitStack() as blocks:
         values = tuple_of([evaluate_boxed(g, value, row) for value in equal.values()])
         ids = f"graph.nodes_with({names}, {values}, run.take_time)"
-        found = blocks.enter_context(_each(g, scan, row, ids, enclosing, sized=True))
+        candidate_row = blocks.enter_context(_each(g, scan, row, ids, enclosing, sized=True))
         g.charge(_OVERLAY_SCAN_STEPS)
         for test in tests:
-            blocks.enter_context(g.where(condition(g, test, found)))
-        yield found
+            blocks.enter_context(g.where(condition(g, test, candidate_row)))
+        yield candidate_row
 
 
 @contextmanager
@@ -146,6 +149,7 @@ def _labelled(
     index, seek, tests = finders[labels]
     first = labels[0] if labels else None
     if index is not None:
+        # ``index`` is a pair of a label and the keys of its index.
         ids = seek([values[key] for key in index[1]])
     elif values:
         ids = graph.nodes_with(first, tuple(values), [*values.values()], run.take_time)
@@ -180,13 +184,14 @@ def _index_in(g: Generator, plan: p.IndexIn, enclosing: Enclosing) -> Iterator[R
 
 
 def _sought(run: FunctionRun, seek: Any, values: Any) -> list[int]:
-    found: set[int] = set()
+    """Look each of ``values`` up in an index, and return the distinct ids in ascending order."""
+    all_ids: set[int] = set()
     run.expect(range(_SEEK_STEPS * len(as_list(values))))
     for value in as_list(values):
         ids = seek((value,))
         run.spend(_SEEK_STEPS + len(ids) // 2)
-        found.update(ids)
-    return sorted(found)
+        all_ids.update(ids)
+    return sorted(all_ids)
 
 
 @contextmanager
@@ -211,6 +216,7 @@ def _id_seek(g: Generator, plan: p.IdSeek, enclosing: Enclosing) -> Iterator[Row
 
 
 def _existing(run: FunctionRun, values: list[Any], of_nodes: bool) -> list[int]:
+    """Return the ids of the existing entities that ``values`` give as ids or element ids."""
     run.expect(values)
     graph = run.graph
     read = node_number if of_nodes else relationship_number

@@ -28,9 +28,10 @@ class _RunNetwork(Network):
         return self._incident
 
     def _incident(self, node: int) -> Incident:
-        steps = self._expander(node)
-        self._run.spend(2 + (len(steps[1]) >> 3))
-        return steps
+        incident = self._expander(node)
+        # ``incident`` is a pair of lists: the node's relationships, and its neighbours.
+        self._run.spend(2 + (len(incident[1]) >> 3))
+        return incident
 
     def count_narrow_step(self, nodes: int, entries: int) -> None:
         self._run.spend(2)

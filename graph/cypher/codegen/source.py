@@ -46,6 +46,7 @@ class SourceCode:
         self._globals = dict(_GLOBALS)
         self._constants: dict[Any, str] = {}
         self._hoisted: dict[str, str] = {}
+        # The lines that run once at the start of the function, and the lines after them.
         self._prologue: list[str] = []
         self._body: list[str] = []
         self._indents = 1
@@ -60,6 +61,7 @@ class SourceCode:
 
     def constant(self, value: Any) -> str:
         """Make a value available to the generated function, and return its name there."""
+        # Other values are told apart by identity, since 1, 1.0 and True are equal as keys.
         key = value if type(value) is str else id(value)
         name = self._constants.get(key)
         if name is None:

@@ -1,6 +1,9 @@
 """Generates the code for OPTIONAL MATCH, subqueries, joins and UNION.
 
 An inner plan's code is nested in the loops of the outer plan, so it can read the outer row.
+
+Most functions here are *producers*: context managers that append the loops of a plan node to the
+``Generator`` ``g``, and yield the variables of its row (``generator.py``).
 """
 
 from collections.abc import Iterable, Iterator
@@ -29,14 +32,16 @@ def _or_nulls(
 
     Only the columns ``names`` are kept.
     """
-    held = g.assign("[]")
+    inner_rows = g.assign("[]")
     with g.rows(inner, Enclosing(argument)) as row:
         added = {name: row[name] for name in names}
-        g.line(f"{held}.append({tuple_of(value.code for value in added.values())})")
-    found = {name: Value(g.local(), value.kind) for name, value in added.items()}
-    nulls = g.constant(((None,) * len(found),))
-    with g.loop(tuple_of(value.code for value in found.values()), f"{held} or {nulls}", stops):
-        yield found
+        g.line(f"{inner_rows}.append({tuple_of(value.code for value in added.values())})")
+    output_row = {name: Value(g.local(), value.kind) for name, value in added.items()}
+    nulls = g.constant(((None,) * len(output_row),))
+    with g.loop(
+        tuple_of(value.code for value in output_row.values()), f"{inner_rows} or {nulls}", stops
+    ):
+        yield output_row
 
 
 @contextmanager
@@ -50,6 +55,7 @@ def _optional(g: Generator, plan: p.Optional, enclosing: Enclosing) -> Iterator[
 
 
 def _exists(g: Generator, inner: p.Plan, argument: Row) -> str:
+    """Generate code that runs ``inner`` up to its first row. Return the boolean's variable."""
     found = g.assign("False")
     with g.rows(inner, Enclosing(argument, (found,))):
         g.line(f"{found} = True")
@@ -117,11 +123,11 @@ def _writing_apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> Iterato
     """Generate a subquery that writes, after all earlier clauses and before all later ones."""
     before = g.collected(plan.input, enclosing)
     after = Buffer(g, enclosing)
-    within = g.results_wait
+    was_waiting = g.results_wait
     g.results_wait = True
     with before.rows() as row, _applied(g, plan, row, ()) as found:
         after.append(found)
-    g.results_wait = within
+    g.results_wait = was_waiting
     with after.rows(enclosing.stops) as row:
         yield row
 
@@ -149,13 +155,13 @@ def _cartesian(g: Generator, plan: p.Cartesian, enclosing: Enclosing) -> Iterato
 
     The right side is computed when the first left row arrives, so it sees all earlier writes.
     """
-    known = g.assign("False")
+    is_collected = g.assign("False")
     with g.rows(plan.input, enclosing) as row:
-        with g.where(f"not {known}"):
+        with g.where(f"not {is_collected}"):
             right = g.collected(plan.right, Enclosing({}))
-            g.line(f"{known} = True")
-        with right.rows(enclosing.stops) as found:
-            yield {**row, **found}
+            g.line(f"{is_collected} = True")
+        with right.rows(enclosing.stops) as right_row:
+            yield {**row, **right_row}
 
 
 def _hash_join(g: Generator, plan: p.HashJoin, enclosing: Enclosing) -> AbstractContextManager[Row]:
@@ -167,19 +173,21 @@ def _hash_join(g: Generator, plan: p.HashJoin, enclosing: Enclosing) -> Abstract
 
 @contextmanager
 def _join_by_values(g: Generator, plan: p.HashJoin, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate a hash join. Its table is built when the first left row arrives."""
     table = g.assign("None")
     with g.rows(plan.input, enclosing) as row:
         with g.where(f"{table} is None"):
             g.line(f"{table} = {{}}")
             right = Buffer(g, Enclosing({}))
-            with g.rows(plan.right, Enclosing({})) as held:
-                right.append(held)
-                key = _join_key(g, plan.right_keys, held)
+            with g.rows(plan.right, Enclosing({})) as build_row:
+                right.append(build_row)
+                key = _join_key(g, plan.right_keys, build_row)
                 g.line(f"{table}.setdefault({key}, []).append({right.name}[-1])")
+            # The key None stands for values with null or NaN, which equal nothing.
             g.line(f"{table}.pop(None, None)")
         matches = f"{table}.get({_join_key(g, plan.left_keys, row)}, ())"
-        with right.rows(enclosing.stops, matches) as found:
-            yield {**row, **found}
+        with right.rows(enclosing.stops, matches) as right_row:
+            yield {**row, **right_row}
 
 
 def _join_key(g: Generator, keys: tuple[Expression, ...], row: Row) -> str:
@@ -198,13 +206,13 @@ def _union(g: Generator, plan: p.Union, enclosing: Enclosing) -> Iterator[Row]:
         raise NotGeneratedError(
             "a later part of this UNION could change the nodes that an earlier part returns"
         )
-    held = g.assign("[]")
+    all_rows = g.assign("[]")
     for part in plan.parts:
         with g.rows(part, enclosing.to_the_end) as row:
-            g.line(f"{held}.append({tuple_of(g.boxed(row[name]) for name in plan.names)})")
-    found = {name: Value(g.local()) for name in plan.names}
-    with g.loop(tuple_of(value.code for value in found.values()), held, enclosing.stops):
-        yield found
+            g.line(f"{all_rows}.append({tuple_of(g.boxed(row[name]) for name in plan.names)})")
+    output_row = {name: Value(g.local()) for name in plan.names}
+    with g.loop(tuple_of(value.code for value in output_row.values()), all_rows, enclosing.stops):
+        yield output_row
 
 
 PRODUCERS = {

@@ -3,6 +3,10 @@
 Each clause collects its input first, writes row after row, and only then gives its rows. So no
 clause sees a part of another one's effects. The writes go to an ``Overlay``, which is dropped if
 the run falls back.
+
+A function that takes the ``Generator`` ``g`` appends code to it (``generator.py``). The others are
+called by the generated code. To *fall back* is to abandon the run, so that the vectorized operators
+run the statement. That is how every invalid value gets its error.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -50,26 +54,27 @@ def _new_properties(g: Generator, plan: p.Create | p.Merge, row: Row) -> dict[st
 
     Returns the code for each map, keyed by the entity's Cypher variable.
     """
-    found: dict[str, str] = {}
+    maps: dict[str, str] = {}
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     for new in entities:
         if new.properties is None:
-            found[new.variable] = "{}"
+            maps[new.variable] = "{}"
         elif isinstance(new.properties, MapLiteral):
             g.charge(len(new.properties.items))
-            found[new.variable] = evaluate_boxed(g, new.properties, row)
+            maps[new.variable] = evaluate_boxed(g, new.properties, row)
         else:
             value = evaluate_boxed(g, new.properties, row)
-            found[new.variable] = g.assign(g.call(_properties, "run", value))
-    return found
+            maps[new.variable] = g.assign(g.call(_properties, "run", value))
+    return maps
 
 
 def _properties(run: FunctionRun, value: Any) -> Mapping[str, Any]:
-    found = value if type(value) is dict else map_of(value, run.graph)
-    if found is None:
+    """Return the properties that a map, node or relationship gives, or fall back."""
+    properties = value if type(value) is dict else map_of(value, run.graph)
+    if properties is None:
         raise FallbackError
-    run.spend(len(found))
-    return found
+    run.spend(len(properties))
+    return properties
 
 
 def _created(g: Generator, plan: p.Create | p.Merge, row: Row, maps: dict[str, str]) -> Row:
@@ -93,6 +98,7 @@ def _created(g: Generator, plan: p.Create | p.Merge, row: Row, maps: dict[str, s
 
 
 def _require(g: Generator, values: Sequence[Value]) -> None:
+    """Generate code that falls back if one of the values is null."""
     for value in values:
         if value.nullable:
             g.fall_back_if(f"{value.code} is None")
@@ -106,6 +112,10 @@ def _names(g: Generator, fixed: tuple[str, ...], given: Sequence[Expression], ro
 
 @contextmanager
 def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate a MERGE: for each row, collect the matches, and create the pattern if none exists.
+
+    ``plan.path`` is the variable of a named path, followed by those of its nodes and relationships.
+    """
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     types = [new.name for new in plan.relationships if new.name is not None]
     if any(node.names for node in plan.nodes) and not g.is_piece:
@@ -114,6 +124,7 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
     before = g.collected(plan.input, enclosing)
     after = Buffer(g, enclosing)
     with before.rows() as row:
+        # Fall back for the values that MERGE refuses, before anything is matched.
         _require(g, [row[name] for name in plan.bound])
         maps = _new_properties(g, plan, row)
         for each in entities:
@@ -121,11 +132,11 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
                 g.line(g.call(_refuse_unequal, maps[each.variable]))
         for given in types:
             g.line(g.call(one_type, _names(g, (), (given,), row)))
-        found = g.assign("[]")
+        result_rows = g.assign("[]")
         with g.rows(plan.match, Enclosing(row)) as match:
-            g.line(f"{found}.append({tuple_of(match[name].code for name in names)})")
-        matched = g.assign(f"len({found})")
-        with g.where(f"not {matched}"):
+            g.line(f"{result_rows}.append({tuple_of(match[name].code for name in names)})")
+        match_count = g.assign(f"len({result_rows})")
+        with g.where(f"not {match_count}"):
             new = _created(g, plan, row, maps)
             if plan.path is not None:
                 ids = [
@@ -134,13 +145,14 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
                 ]
                 new[plan.path[0]] = Value(g.assign(g.call(PathRef, *map(tuple_of, ids))))
             _update_row(g, plan.on_create, {**row, **new})
-            g.line(f"{found}.append({tuple_of(new[name].code for name in names)})")
+            g.line(f"{result_rows}.append({tuple_of(new[name].code for name in names)})")
         merged = {name: Value(g.local(), new[name].kind, nullable=False) for name in names}
         assert all(match[name].kind is value.kind for name, value in merged.items())
-        with g.plain_loop(tuple_of(value.code for value in merged.values()), found):
+        # Loop over the matches, or over the one created pattern.
+        with g.plain_loop(tuple_of(value.code for value in merged.values()), result_rows):
             with g.where(f"{g.hoisted('run.read_dependencies')} is not None"):
-                _add_read_dependencies(g, plan, {**row, **merged}, maps, matched)
-            with g.where(matched):
+                _add_read_dependencies(g, plan, {**row, **merged}, maps, match_count)
+            with g.where(match_count):
                 _update_row(g, plan.on_match, {**row, **merged})
             after.append({**row, **merged})
     with after.rows(enclosing.stops) as row:
@@ -150,10 +162,15 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
 def _add_read_dependencies(
     g: Generator, plan: p.Merge, row: Row, maps: dict[str, str], matched: str
 ) -> None:
-    """Generate code that does for one row what ``MergeOperator._read_dependencies`` does."""
+    """Generate code that does for one row what ``MergeOperator._read_dependencies`` does.
+
+    ``matched`` is the variable with the number of matches. A match records the entities that were
+    found. A creation records which entities must not be duplicated.
+    """
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     for each in entities:
         keys = g.call(tuple, maps[each.variable])
+        # ``pattern`` is the code for: whether the entity is a node, its labels, and its keys.
         if isinstance(each, p.CreateNode):
             pattern = "True", _names(g, each.labels, each.names, row), keys
             identity = None if plan.relationships else g.call(Identity, *pattern)
@@ -168,6 +185,7 @@ def _add_read_dependencies(
 
 
 def _refuse_unequal(properties: Mapping[str, Any]) -> None:
+    """Fall back if a property of a MERGE is or contains null, or is NaN, and so matches nothing."""
     for value in properties.values():
         if (kind := type(value)) is int or kind is str:
             continue
@@ -210,6 +228,7 @@ def _update_row(g: Generator, items: tuple[p.UpdateItem, ...], row: Row) -> None
                     )
                 maps = [g.call(_replacing, "graph", of_node, owner, maps[0])]
             elif _keys_differ(group):
+                # Join the code of the one-entry maps, without their braces, into a single map.
                 maps = [f"{{{', '.join([values[1:-1] for values in maps])}}}"]
             for values in maps:
                 g.line(f"graph.set_values({of_node}, {owner}, {values})")
@@ -278,6 +297,7 @@ def _delete(g: Generator, plan: p.Delete, enclosing: Enclosing) -> Iterator[Row]
 
 
 def _delete_all(run: FunctionRun, values: list[Any], detach: bool) -> None:
+    """Delete the entities and paths among ``values``: first relationships, and then nodes."""
     graph = run.graph
     assert isinstance(graph, Overlay)
     if len(values) == 1 and type(only := values[0]) is RelationshipRef:

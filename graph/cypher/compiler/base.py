@@ -24,6 +24,7 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.supervision import count_work
 from rayft.graph.values.vector import Kind
 
+# The columns of some rows, each with the kind of its vector, or None if that is not known.
 Columns = dict[str, Kind | None]
 
 
@@ -40,6 +41,7 @@ class Compiler:
         self.previous: Columns = {}
         # While the inner plan of a write is compiled: what each of its operators is passed through.
         self.in_write: Callable[[p.Plan, Operator], Operator] | None = None
+        # Each plan node's position in preorder, by which PROFILE finds its measurements.
         self.numbers = {id(node): number for number, node in enumerate(walk(plan))}
 
     def compile(self, plan: p.Plan, outer: Columns) -> tuple[Operator, Columns]:
@@ -64,6 +66,7 @@ class Compiler:
         return operator, columns
 
     def inner(self, plan: p.Plan, columns: Columns, row: str) -> tuple[Operator, Columns]:
+        """Compile an inner plan, whose argument has ``columns`` and the row numbers ``row``."""
         return self.compile(plan, {**columns, row: Kind.INT})
 
     def expression(self, expression: Expression, columns: Columns) -> Compiled:
@@ -76,6 +79,7 @@ class Compiler:
         )
 
     def generated(self, plan: p.Step) -> GeneratedRows:
+        """Create the fallback that runs a write row by row, in generated code."""
         return GeneratedRows(plan, self.procedures, self.functions)
 
     def equated(

@@ -10,6 +10,7 @@ from rayft.graph.cypher.algebra.effects import is_write, keys_read, steps
 from rayft.graph.cypher.syntax.variables import descendants
 from rayft.graph.values.vector import CHUNK_ROWS
 
+# The plan nodes and expressions that may make a large value for each row.
 _HEAVY = (
     p.BuildPath,
     p.PreviousStage,
@@ -37,12 +38,12 @@ def bulk_keys(plan: p.Plan) -> tuple[str, ...] | None:
         return None
     if any(map(_is_heavy, descendants(plan))):
         return None
-    found: set[str] = set()
+    all_keys: set[str] = set()
     for keys in map(keys_read, steps(plan)):
         if keys is None:
             return None
-        found.update(keys)
-    return tuple(found)
+        all_keys.update(keys)
+    return tuple(all_keys)
 
 
 def _is_heavy(node: object) -> bool:

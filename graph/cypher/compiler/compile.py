@@ -38,6 +38,8 @@ _NODES = {
 
 
 class _LazyMethods(Methods):
+    """The table of compiling functions. It imports a module when one of its nodes is looked up."""
+
     def __missing__(self, node: type) -> Any:
         (name,) = [name for name, nodes in _NODES.items() if node in nodes]
         self.update(LazyModule(f"{__package__}.{name}").METHODS)

@@ -21,19 +21,27 @@ def _count_matches(
     kinds |= {link.relationship: Kind.RELATIONSHIP for link in links}
     tests = [[compiler.expression(test, kinds) for test in link.tests] for link in links]
     values = [compiler.expression(measure.value, kinds) for measure in plan.measures]
-    read = (*(test for link in links for test in link.tests), *(m.value for m in plan.measures))
+    expressions = (
+        *(test for link in links for test in link.tests),
+        *(m.value for m in plan.measures),
+    )
     parts = [
         (tested, compiler.compile(part, {tested.node: Kind.NODE, tested.row: Kind.INT})[0])
         for tested, part in zip(plan.tested, plan.parts, strict=True)
     ]
+    # The inclusion-exclusion terms for graphs without and with self-loops.
     terms = terms_of(plan.pattern, loops=False), terms_of(plan.pattern)
-    keys = keys_read(p.Filter(p.Argument(), ListLiteral(read)))
+    # ``keys_read`` takes a plan node, so wrap the expressions in a filter that never runs.
+    keys = keys_read(p.Filter(p.Argument(), ListLiteral(expressions)))
     compiled = CompiledPattern(plan.pattern, terms, tests, values, keys, parts)
-    given = {name: columns[name] for name in plan.kept if name in columns}
-    operator = CountMatchesOperator(source, inner, plan, compiled, tuple(given))
-    given |= dict.fromkeys(plan.outputs, Kind.NODE)
-    given |= dict.fromkeys(measure.name for measure in plan.measures)
-    return operator, given if plan.weight is None else {**given, plan.weight: Kind.INT}
+    output_columns = {name: columns[name] for name in plan.kept if name in columns}
+    operator = CountMatchesOperator(source, inner, plan, compiled, tuple(output_columns))
+    output_columns |= dict.fromkeys(plan.outputs, Kind.NODE)
+    output_columns |= dict.fromkeys(measure.name for measure in plan.measures)
+    return operator, output_columns if plan.weight is None else {
+        **output_columns,
+        plan.weight: Kind.INT,
+    }
 
 
 METHODS: Methods = {p.CountMatches: _count_matches}

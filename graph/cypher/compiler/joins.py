@@ -1,4 +1,8 @@
-"""Compiles the plan nodes that have more than one input."""
+"""Compiles the plan nodes that have more than one input.
+
+Each function takes the compiler, the node, and the columns ``outer`` of the plan's argument. It
+returns the operator and its output columns (``base.py``).
+"""
 
 from dataclasses import replace
 
@@ -55,8 +59,8 @@ def _memoize(compiler: Compiler, plan: p.Memoize, outer: Columns) -> tuple[Opera
         source, columns = compiler.compile(plan.input, outer)
     # Undefined keys are left out here. Compiling the inner plan raises the error for them.
     keys = {key: columns[key] for key in plan.keys if key in columns}
-    inner, found = compiler.inner(plan.inner, keys, plan.row)
-    added = {name: found[name] for name in plan.names}
+    inner, inner_columns = compiler.inner(plan.inner, keys, plan.row)
+    added = {name: inner_columns[name] for name in plan.names}
     equal = None if plan.equal is None else compiler.equated(*plan.equal, columns, added)
     shape = MemoShape(
         plan.row, plan.keys, plan.names, equal, is_single(plan.inner), keeps_order(plan)

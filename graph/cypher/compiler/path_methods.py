@@ -60,12 +60,18 @@ def _common_ends(
 def _parts(
     compiler: Compiler, plan: p.PathMethod, folds: Sequence[p.PathFold], given: Columns
 ) -> tuple[MethodParts, Columns]:
+    """Compile what all path methods share. Also return the output columns of the expansion.
+
+    That is the plain expansion (``listing``), which is the fallback, the test of the end nodes, and
+    the ``folds``: values that are accumulated along a path. ``given`` are the input columns.
+    """
     listing, columns = compiler.compile(plan.listing, given)
     assert isinstance(listing, (ReachOperator, ShortestPathOperator, VariableExpandOperator))
     step = plan.expansion
     ends = _test(compiler, plan.ends, given | {step.target: Kind.NODE}, plan.row)
     compiled = tuple(_fold(compiler, fold, step, given) for fold in folds)
     values = [value for fold in compiled for value in (fold.first, fold.term, fold.last)]
+    # The input columns on which the result for a row depends.
     context = {name for value in (listing.steps.test, *values) if value for name in value.columns}
     context |= {*step.distinct_from}
     if step.only_shortest:  # each pair of ends has a subgraph of its own
@@ -76,6 +82,7 @@ def _parts(
 
 
 def _test(compiler: Compiler, plan: p.Plan | None, columns: Columns, row: str) -> RowTest | None:
+    """Compile a plan that tests rows: a row passes if the plan gives a result for it."""
     if plan is None:
         return None
     operator, _ = compiler.inner(plan, columns, row)
@@ -85,7 +92,10 @@ def _test(compiler: Compiler, plan: p.Plan | None, columns: Columns, row: str) -
 def _fold(
     compiler: Compiler, fold: p.PathFold, step: p.VariableExpand, columns: Columns
 ) -> CompiledFold:
+    """Compile a value that is accumulated along a path, such as its cost."""
+
     def at_node(operands: tuple[s.Expression, ...], node: str) -> s.Expression | None:
+        """Combine the operands for one end node into an expression that reads it as ``STEP``."""
         if not operands:
             return None
         value = reduce(partial(_combined, fold.operator), operands)
@@ -124,6 +134,7 @@ def _fold(
 
 
 def _combined(operator: str, left: s.Expression, right: s.Expression) -> s.Expression:
+    """Build the sum, product, minimum or maximum of two expressions."""
     if operator in ("+", "*"):
         return s.Binary(operator, left, right)
     less, more = (left, right) if operator == "min" else (right, left)

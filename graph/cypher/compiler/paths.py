@@ -16,10 +16,10 @@ from rayft.graph.values.vector import Kind
 
 def _repeat(compiler: Compiler, plan: p.Repeat, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    inner, found = compiler.inner(plan.inner, {**columns, plan.begin: Kind.NODE}, plan.row)
+    inner, inner_columns = compiler.inner(plan.inner, {**columns, plan.begin: Kind.NODE}, plan.row)
     lists = []
     for name in plan.lists:
-        kind = found[name]
+        kind = inner_columns[name]
         assert kind is Kind.NODE or kind is Kind.RELATIONSHIP
         lists.append((name, kind))
     repeated = RepeatPlan(
@@ -66,7 +66,7 @@ def _select_paths(
     compiler: Compiler, plan: p.SelectPaths, outer: Columns
 ) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    inner, found = compiler.inner(plan.inner, columns, plan.row)
+    inner, inner_columns = compiler.inner(plan.inner, columns, plan.row)
     quick = None if plan.quick is None else compiler.inner(plan.quick, columns, plan.row)[0]
     operator = SelectPathsOperator(
         source,
@@ -84,7 +84,7 @@ def _select_paths(
         ),
         quick=quick,
     )
-    return operator, {**columns, **{name: found[name] for name in plan.names}}
+    return operator, {**columns, **{name: inner_columns[name] for name in plan.names}}
 
 
 def _steps(compiler: Compiler, transition: p.Transition, columns: Columns) -> Steps:

@@ -1,4 +1,8 @@
-"""Compiles an ordered index scan that has semi-join reducers."""
+"""Compiles an ordered index scan that has semi-join reducers.
+
+A *reducer* searches from a known node of a later pattern, so that the scan can skip the nodes that
+cannot match (``rules/semi_join_reducers.py``).
+"""
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler.base import Columns, Compiler
@@ -36,6 +40,7 @@ def _chain(compiler: Compiler, chain: p.ReducerChain, columns: Columns) -> Compi
     start = chain.start
     hops = tuple(_hop(compiler, hop, columns) for hop in chain.hops)
     if not isinstance(start, p.NodeLookup):
+        # ``start`` is the predicate ``STEP IN list``, so its right side gives the start nodes.
         return CompiledChain(None, (compiler.expression(start.right, columns),), hops)
     values = tuple(compiler.expression(value, columns) for value in start.values)
     return CompiledChain(IndexTarget(p.STEP, NODE, start.label, start.keys), values, hops)

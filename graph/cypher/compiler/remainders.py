@@ -39,17 +39,20 @@ def remainder_check(compiler: Compiler, step: p.FallibleStep) -> RemainderCheck 
     operators: dict[Hashable, Operator] = {}  # no lock: at worst, two threads compile the same plan
 
     def prepare(query: RemainderQuery, execution: Execution, rows: Chunk) -> tuple[Operator, Chunk]:
+        """Return the operator for ``query``, and the columns of ``rows`` that it takes."""
         names = remainder.unmatched.names | free_variables(rejecting_test(step))
-        given = {n: v for n, v in rows.columns.items() if n in names or n == p.REMAINDER_RESULT}
-        columns = {name: v.kind if v.kind in _ENTITIES else None for name, v in given.items()}
+        vectors = {n: v for n, v in rows.columns.items() if n in names or n == p.REMAINDER_RESULT}
+        columns = {name: v.kind if v.kind in _ENTITIES else None for name, v in vectors.items()}
         key = query, rows.length.bit_length() // _SIZE_BITS, *columns.items()
         if key not in operators:
             statistics = statistics_of(execution.context.root)
             plan = _PLANS[query](RemainderPlanner(remainder, statistics, columns, rows.length))
             plan = rewrite_plan(plan, (p.REMAINDER_RESULT,), statistics, one_row=False)
-            own = Compiler(plan, compiler.procedures, compiler.functions, compiler.methods)
-            operators[key] = own.compile(plan, columns)[0]
-        return operators[key], Chunk(given, rows.length)
+            remainder_compiler = Compiler(
+                plan, compiler.procedures, compiler.functions, compiler.methods
+            )
+            operators[key] = remainder_compiler.compile(plan, columns)[0]
+        return operators[key], Chunk(vectors, rows.length)
 
     reads_path = remainder.steps is not None and remainder.steps.reads_path
     return RemainderCheck(prepare, can_check_paths=not reads_path)

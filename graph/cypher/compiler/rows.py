@@ -1,4 +1,8 @@
-"""Compiles the relational plan nodes: filters, projections, aggregation, sorting and limits."""
+"""Compiles the relational plan nodes: filters, projections, aggregation, sorting and limits.
+
+Each function takes the compiler, the node, and the columns ``outer`` of the plan's argument. It
+returns the operator and its output columns (``base.py``).
+"""
 
 from collections.abc import Collection
 from typing import TYPE_CHECKING
@@ -67,6 +71,7 @@ def _hidden(name: str) -> bool:
 
 
 def _prune(compiler: Compiler, plan: p.Prune, outer: Columns) -> tuple[Operator, Columns]:
+    """Compile a ``Prune``. It needs no operator if nothing is dropped, or its input drops it."""
     source, columns = compiler.compile(plan.input, outer)
     dropped = columns.keys() - plan.names
     if all(map(_hidden, dropped)):
@@ -89,14 +94,14 @@ def _aggregation(
     compiler: Compiler, plan: p.Aggregation, outer: Columns
 ) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    known: dict[tuple[Expression, ...], tuple[Compiled, ...]] = {}
+    compiled_arguments: dict[tuple[Expression, ...], tuple[Compiled, ...]] = {}
 
     def arguments(given: tuple[Expression, ...]) -> tuple[Compiled, ...]:
         made = tuple(compiler.expression(argument, columns) for argument in given)
         # Aggregates of one property, as in min(n.age), max(n.age), share the compiled argument, so
         # that the property is read once.
         plain = all(isinstance(a, Property) and isinstance(a.subject, Variable) for a in given)
-        return known.setdefault(given, made) if plain else made
+        return compiled_arguments.setdefault(given, made) if plain else made
 
     aggregates = tuple(
         aggregate.AggregateColumn(

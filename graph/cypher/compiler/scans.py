@@ -1,4 +1,8 @@
-"""Compiles the plan nodes for scans, index lookups and the parallel execution of scans."""
+"""Compiles the plan nodes for scans, index lookups and the parallel execution of scans.
+
+Each function takes the compiler, the node, and the columns ``outer`` of the plan's argument. It
+returns the operator and its output columns (``base.py``).
+"""
 
 from typing import TYPE_CHECKING
 
@@ -67,6 +71,7 @@ def _dynamic_type(
 
 
 def _members(compiler: Compiler, plan: IndexScan, *keys: str, kind: str = RANGE) -> IndexTarget:
+    """Describe the index that a lookup reads, and how the lookup handles errors in its keys."""
     return IndexTarget(
         plan.variable,
         plan.entity,

@@ -20,6 +20,7 @@ from rayft.graph.cypher.syntax import Case, Expression, Literal
 from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
 
+# The columns that a search supplies to the test or weight of each hop.
 _STEP_KINDS: Columns = {
     p.EDGE: Kind.RELATIONSHIP,
     p.PREVIOUS: Kind.RELATIONSHIP,
@@ -56,6 +57,7 @@ def _steps(compiler: Compiler, plan: p.ShortestPath | p.VariableExpand, columns:
 
 
 def _recovery(compiler: Compiler, plan: p.FallibleStep, columns: Columns) -> StepRecovery | None:
+    """Prepare what a search needs after an error in a hop's test; None if no test can fail."""
     if (check := remainder_check(compiler, plan)) is None:
         return None
     return StepRecovery(check, cache(lambda: step_value(compiler, rejecting_test(plan), columns)))
@@ -77,6 +79,7 @@ def step_value(
 def _variable_expand(
     compiler: Compiler, plan: p.VariableExpand, outer: Columns
 ) -> tuple[Operator, Columns]:
+    """Compile an expansion as a search for shortest paths, reachable nodes, or all paths."""
     source, columns = compiler.compile(plan.input, outer)
     pair_test = step_value(compiler, plan.pair_test, columns)
     steps = replace(_steps(compiler, plan, columns), pair_test=pair_test)
@@ -130,10 +133,12 @@ def _variable_expand(
 
 
 def _goal(compiler: Compiler, plan: p.VariableExpand) -> Goal | None:
+    """Compile what is known of the paths' ends and costs, by which the expansion can prune."""
     if not (plan.into or plan.end_test or plan.cost_limit) or plan.is_short or is_random(plan.test):
         return None
     passes = plan.end_test and Case(None, ((plan.end_test, Literal(1)),), Literal(0))
     limit = None
+    # ``cost_limit`` is (the term for each relationship, the initial value, the upper bound).
     if plan.cost_limit is not None and (term := step_value(compiler, plan.cost_limit[0], {})):
         initial, bound = (compiler.expression(value, {}) for value in plan.cost_limit[1:])
         limit = CostLimit(term, initial, bound)

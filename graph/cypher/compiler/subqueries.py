@@ -18,11 +18,11 @@ _NODE_MERGES = ("apoc.refactor.mergenodes", "rayft.refactor.mergenodes")
 
 def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    hidden = {n: k for n, k in columns.items() if n.startswith("@row")}
+    row_numbers = {n: k for n, k in columns.items() if n.startswith("@row")}
     imported = {name: columns[name] for name in plan.imports}
     enclosing = compiler.in_write
     compiler.in_write = _with_kept_results if plan.writes else enclosing
-    inner, given = compiler.inner(plan.inner, {**hidden, **imported}, plan.row)
+    inner, inner_columns = compiler.inner(plan.inner, {**row_numbers, **imported}, plan.row)
     compiler.in_write = enclosing
     shape = subquery.ApplyShape(
         plan.row,
@@ -32,7 +32,9 @@ def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator,
         plan.optional,
         not plan.imports and not plan.writes and not is_random(plan.inner),
     )
-    kinds: Columns = {name: None if plan.optional else given.get(name) for name, _ in plan.names}
+    kinds: Columns = {
+        name: None if plan.optional else inner_columns.get(name) for name, _ in plan.names
+    }
     operator: Operator = subquery.ApplyOperator(source, inner, shape)
     if plan.writes:
         generated = compiler.generated(plan)
@@ -49,7 +51,7 @@ def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator,
 
 def _survivors(plan: p.Apply) -> set[str]:
     """The columns of a subquery's result that hold what a merge of nodes has yielded."""
-    found: set[str] = set()
+    survivors: set[str] = set()
     for step in chain_of(plan.inner):
         new: set[str] = set()
         if isinstance(step, p.WritingCall) and step.name.lower() in _NODE_MERGES:
@@ -57,12 +59,15 @@ def _survivors(plan: p.Apply) -> set[str]:
         elif isinstance(step, p.Apply) and step.writes:
             new = _survivors(step)
         elif isinstance(step, p.Project | p.Extend):
-            new = {name for name, v in step.items if isinstance(v, Variable) and v.name in found}
-        found = (found - assigned_by(step)) | new
-    return found & {name for name, _ in plan.names}
+            new = {
+                name for name, v in step.items if isinstance(v, Variable) and v.name in survivors
+            }
+        survivors = (survivors - assigned_by(step)) | new
+    return survivors & {name for name, _ in plan.names}
 
 
 def _with_kept_results(plan: p.Plan, operator: Operator) -> Operator:
+    """Wrap the operator of a subquery inside a write, so that rows can reuse its results."""
     if not is_repeatable_subquery(plan):
         return operator
     names = tuple(sorted(bound_by(plan)))
@@ -76,8 +81,8 @@ def _row_order(compiler: Compiler, plan: p.RowOrder, outer: Columns) -> tuple[Op
 
 def _keep_order(compiler: Compiler, plan: p.KeepOrder, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    inner, given = compiler.inner(plan.inner, columns, plan.row)
-    kept = dict(given)
+    inner, inner_columns = compiler.inner(plan.inner, columns, plan.row)
+    kept = dict(inner_columns)
     kept.pop(plan.row, None)
     return apply.KeepOrderOperator(source, inner, plan.row), kept
 

@@ -40,6 +40,7 @@ def _properties(
 def _blueprint(
     compiler: Compiler, plan: p.Create | p.Merge, columns: Columns
 ) -> create.CreationTemplate:
+    """Compile the nodes and relationships that a CREATE or MERGE makes for each row."""
     nodes = tuple(
         create.NodeTemplate(
             n.variable,
@@ -73,6 +74,7 @@ def _create(compiler: Compiler, plan: p.Create, outer: Columns) -> tuple[Operato
 def _update_operator(
     compiler: Compiler, source: Operator, plan: p.Update, columns: Columns
 ) -> update.UpdateOperator:
+    """Compile SET or REMOVE items as groups, each of which computes all values before it writes."""
     runs = plan.simultaneous()
     # An item that reads nothing need not wait for those before it, which saves a step.
     for place in reversed(range(1, len(runs))):
@@ -96,20 +98,30 @@ def _update_operator(
 
 
 def _accumulated(items: tuple[p.UpdateItem, ...]) -> str | None:
-    """The variable of items that assign different properties, and read one of them."""
+    """Return ``n`` for items such as ``n.a = n.a + 1, n.b = 2``, or else None.
+
+    The items must assign different properties of one variable, and read one of those properties.
+    """
     subject = items[0].subject
-    setting = [item for item in items if item.value is not None]
-    own = {s.Property(subject, item.key) for item in setting if item.action == "property"}
-    if not isinstance(subject, s.Variable) or len(own) < len(setting):
+    assignments = [item for item in items if item.value is not None]
+    assigned = {s.Property(subject, item.key) for item in assignments if item.action == "property"}
+    if not isinstance(subject, s.Variable) or len(assigned) < len(assignments):
         return None
-    parts = descendants(tuple(item.value for item in setting))
-    return subject.name if any(type(part) is s.Property and part in own for part in parts) else None
+    parts = descendants(tuple(item.value for item in assignments))
+    return (
+        subject.name
+        if any(type(part) is s.Property and part in assigned for part in parts)
+        else None
+    )
 
 
 def _from_old_value(
     compiler: Compiler, items: tuple[p.UpdateItem, ...], columns: Columns
 ) -> Compiled | None:
-    """Compile ``UpdateGroup.from_old_value``, if the items have that form."""
+    """For ``SET n[key] = n[key] + 1``, compile the value with ``OLD_VALUE`` for ``n[key]``.
+
+    Returns None unless the only assignment has a computed key, and reads its own old value.
+    """
     first, *others = items
     is_lone = first.action == "dynamic_property" and all(item.value is None for item in others)
     if not is_lone or not isinstance(first.subject, s.Variable) or is_random(first.names):
@@ -150,11 +162,14 @@ def _delete(compiler: Compiler, plan: p.Delete, outer: Columns) -> tuple[Operato
 def _merge(compiler: Compiler, plan: p.Merge, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
     blueprint = _blueprint(compiler, plan, columns)
-    given: Columns = {**columns, **blueprint.kinds}
+    output_columns: Columns = {**columns, **blueprint.kinds}
     if plan.path is not None:
-        given[plan.path[0]] = Kind.OBJECT
+        # The first item of ``path`` is its variable.
+        output_columns[plan.path[0]] = Kind.OBJECT
     on_create, on_match = (
-        _update_operator(compiler, ArgumentOperator(), p.Update(p.Argument(), items), given)
+        _update_operator(
+            compiler, ArgumentOperator(), p.Update(p.Argument(), items), output_columns
+        )
         if items
         else None
         for items in (plan.on_create, plan.on_match)
@@ -169,7 +184,7 @@ def _merge(compiler: Compiler, plan: p.Merge, outer: Columns) -> tuple[Operator,
         blueprint=blueprint,
         actions=(on_create, on_match),
     )
-    return operator, given
+    return operator, output_columns
 
 
 METHODS: Methods = {

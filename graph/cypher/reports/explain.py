@@ -107,6 +107,7 @@ def outline(plan: p.Plan) -> str:
 
 
 def _outlined(node: p.Plan) -> dict[str, Any]:
+    """Describe one operator for ``outline``: a line with its name, and its labels or types."""
     names = ""
     if isinstance(node, (p.Expand, p.VariableExpand, p.ShortestPath)):
         names = plan_details.arrow(node.types, node.direction)
@@ -141,6 +142,8 @@ def _operators(
             if isinstance(node, p.Prune):
                 node = node.input
             else:
+                # ``Stages`` stands for its last stage, and ``PreviousStage`` for the one before its
+                # own.
                 stages = node.parts if isinstance(node, p.Stages) else earlier
                 node, earlier = stages[-1], stages[:-1]
         has_run |= _add(measured, profile, numbers[id(node)])
@@ -193,13 +196,13 @@ def _rounded(rows: float) -> float:
 
 def _add(measured: Measured, profile: Profile | None, number: int) -> bool:
     """Add the measurements of operator ``number`` to ``measured``. Return whether it has run."""
-    found = profile.operators.get(number) if profile is not None else None
-    if found is not None:
-        measured.rows = found.rows
-        measured.seconds += found.seconds
-        measured.peak_bytes += found.peak_bytes
-        measured.spilled_bytes += found.spilled_bytes
-    return found is not None
+    own_measurements = profile.operators.get(number) if profile is not None else None
+    if own_measurements is not None:
+        measured.rows = own_measurements.rows
+        measured.seconds += own_measurements.seconds
+        measured.peak_bytes += own_measurements.peak_bytes
+        measured.spilled_bytes += own_measurements.spilled_bytes
+    return own_measurements is not None
 
 
 def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -> None:
@@ -224,6 +227,7 @@ def _show_morsels(arguments: dict[str, Any], seconds: dict[str, list[float]]) ->
 
 
 def _name(node: p.Plan) -> str:
+    """Return an operator's name in EXPLAIN, which may depend on the node's fields."""
     if is_recheck(node):
         return "Recheck"
     if isinstance(node, p.Expand) and node.into:

@@ -104,6 +104,7 @@ def _entries(items: Iterable[tuple[str, s.Expression | None]]) -> str:
 
 def _binary(e: s.Binary) -> str:
     sides = [_operand(e.left), _operand(e.right)]
+    # Under AND or OR, only a different logical operator needs parentheses.
     if e.operator in ("AND", "OR"):
         for place, side in enumerate((e.left, e.right)):
             other = side.operator if isinstance(side, s.Binary) else None

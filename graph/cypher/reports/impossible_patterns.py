@@ -38,17 +38,17 @@ def impossible_patterns(shape: Shape, root: GraphReads) -> list[Remark]:
     key = hash((shape.text, root.restrictions))
     if key in cleared or not (shape.text and isinstance(shape.statement, s.Query)):
         return []
-    found = [
+    remarks = [
         Remark("impossible", reason, hop[0].position)
         for part in shape.statement.parts
         for hop in _hops_of(part)
         if (reason := _reason(root, hop))
     ]
-    if not found:
+    if not remarks:
         if len(cleared) >= _REMEMBERED_MAX:
             cleared.clear()  # cachetools would need a lock between threads
         cleared.add(key)
-    return found[:REMARKS_MAX]
+    return remarks[:REMARKS_MAX]
 
 
 def _hops_of(query: s.SingleQuery) -> Iterator[_Hop]:
@@ -82,6 +82,7 @@ def _reason(root: GraphReads, hop: _Hop) -> str:
     """Why a pattern cannot match; empty if it can."""
     step, source, target = hop
     is_directed = step.direction is not s.Direction.BOTH
+    # A repeated step is judged only if it is directed, has one type, and has at least one hop.
     if step.hops and not (is_directed and step.hops[0] != 0 and len(step.types) == 1):
         return ""
     if step.direction is s.Direction.IN:
@@ -90,6 +91,7 @@ def _reason(root: GraphReads, hop: _Hop) -> str:
     is_reversed = False
     for name in step.types:
         ends = {rule.kind: rule.type for rule in root.constraints_on(RELATIONSHIP, name)}
+        # The labels that the graph type requires at the two ends, or "" if it requires none.
         start = ends.get(SOURCE, "")
         end = ends.get(TARGET, "")
         if _may_have(root, source, start) and _may_have(root, target, end):
@@ -113,6 +115,7 @@ def _may_have(root: GraphReads, labels: set[str], required: str) -> bool:
 
 
 def _go_together(root: GraphReads, label: str, other: str) -> bool:
+    """Whether the schema implies both labels for some nodes, or a scan finds a node with both."""
     if _implying(root.schema, label) & _implying(root.schema, other):
         return True
     rare, common = sorted((label, other), key=root.label_count)

@@ -83,6 +83,7 @@ def advised_indexes(shape: Shape, root: GraphReads) -> tuple[AdvisedIndex, ...]:
         return ()
     actual = statistics_of(root)
     tokens = tokenize(shape.text)
+    # The property keys are the names after a dot, as in ``n.key``, or before a colon in a map.
     names = [
         value
         for at, (kind, value) in enumerate(zip(tokens.kinds, tokens.values, strict=True))
@@ -102,6 +103,7 @@ def advised_indexes(shape: Shape, root: GraphReads) -> tuple[AdvisedIndex, ...]:
     planned = plan_query(shape.statement, statistics, shape.procedures)
     plan = rewrite_plan(planned.plan, planned.fields, statistics)
     used = {index: step.rows for step in walk(plan) if (index := _index_of(step))}
+    # If each selected row costs a similarity of vectors, advise only a very selective index.
     calls = (node for node in descendants(shape.statement) if isinstance(node, FunctionCall))
     if any(call.name.startswith(_SIMILARITIES) for call in calls):
         used = {
@@ -144,12 +146,16 @@ def _imagined(
         read = root.relationship_property
     for key in keys:
         counts = value_counts(read(ids, key))
-        different = len(counts)
-        held = sum(counts)
-        if different >= _DISTINCT_MIN:
-            size = count * held / len(ids)
+        sampled_distinct = len(counts)
+        sampled_values = sum(counts)
+        if sampled_distinct >= _DISTINCT_MIN:
+            size = count * sampled_values / len(ids)
             # If most sampled values repeat, assume that the sample has seen all distinct values.
-            distinct = different if 2 * different < held else count * different / len(ids)
+            distinct = (
+                sampled_distinct
+                if 2 * sampled_distinct < sampled_values
+                else count * sampled_distinct / len(ids)
+            )
             for kind in kinds:
                 yield IndexUse((key,), kind, False, size, distinct)
 

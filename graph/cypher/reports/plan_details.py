@@ -37,6 +37,7 @@ def arrow(
 
 
 def _words(*parts: str) -> str:
+    """Join the parts that are not empty with spaces."""
     return " ".join(filter(None, parts))
 
 
@@ -65,11 +66,11 @@ def _index(node: _Indexed) -> str:
     if isinstance(node, p.IndexSearch):
         kind = node.kind.upper()
     entity = name(node.variable) + labels_text([node.label])
-    found = f"{kind} INDEX {entity}({', '.join(_index_tests(node))})"
+    description = f"{kind} INDEX {entity}({', '.join(_index_tests(node))})"
     if isinstance(node, p.IndexRange) and node.ordered:
-        found += " DESC" if node.descending else " ASC"
-        found += ", reduced by a semi-join" if node.reducers else ""
-    return found
+        description += " DESC" if node.descending else " ASC"
+        description += ", reduced by a semi-join" if node.reducers else ""
+    return description
 
 
 def _index_tests(node: _Indexed) -> list[str]:
@@ -143,9 +144,9 @@ def _fold(fold: p.PathFold) -> str:
 
 
 def _summary(node: p.PathSummary) -> str:
-    found = [f"{measure.wanted.value}({_fold(measure.fold)})" for measure in node.measures]
-    found += ["count(*)"] if node.count else []
-    return ", ".join(found) or ("distinct steps" if node.step_lists else "distinct ends")
+    aggregates = [f"{measure.wanted.value}({_fold(measure.fold)})" for measure in node.measures]
+    aggregates += ["count(*)"] if node.count else []
+    return ", ".join(aggregates) or ("distinct steps" if node.step_lists else "distinct ends")
 
 
 def _counted(node: p.CountMatches) -> str:
@@ -156,17 +157,19 @@ def _counted(node: p.CountMatches) -> str:
     tests += [f"{name(one)} <> {name(other)}" for one, other in pattern.unequal]
     for link in pattern.links:
         path = _step(link, link.relationship if link.tests else None)
-        own = " AND ".join(map(text, link.tests))
+        link_tests = " AND ".join(map(text, link.tests))
         if link.role == "each":
             paths.append(path)
-            tests += [own] if own else []
+            tests += [link_tests] if link_tests else []
         else:
             negation = "NOT" if link.role == "none" else ""
-            tests.append(_words(negation, "EXISTS {", path, own and f"WHERE {own}", "}"))
+            tests.append(
+                _words(negation, "EXISTS {", path, link_tests and f"WHERE {link_tests}", "}")
+            )
     where = " AND ".join(tests)
-    given = [] if node.weight is None else [f"count(*) AS {name(node.weight)}"]
-    given += [f"{m.function}({text(m.value)}) AS {name(m.name)}" for m in node.measures]
-    kept = ", ".join(filter(None, [_names(node.outputs), *given]))
+    aggregates = [] if node.weight is None else [f"count(*) AS {name(node.weight)}"]
+    aggregates += [f"{m.function}({text(m.value)}) AS {name(m.name)}" for m in node.measures]
+    kept = ", ".join(filter(None, [_names(node.outputs), *aggregates]))
     return _words(", ".join(paths), where and f"WHERE {where}", kept and f"WITH {kept}")
 
 

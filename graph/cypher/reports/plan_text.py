@@ -42,6 +42,7 @@ def _lines(node: dict[str, Any], depth: int) -> Iterator[tuple[str, dict[str, An
     while stack:
         node, depth = stack.pop()
         yield "| " * depth + "+" + node["operatorType"], node
+        # The first input is pushed first, so that it is printed after the indented ones.
         stack.extend((first, depth) for first in node["children"][:1])
         stack.extend((other, depth + 1) for other in reversed(node["children"][1:]))
 

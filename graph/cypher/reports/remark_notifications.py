@@ -20,6 +20,7 @@ from rayft.graph.notifications import Notification, Position
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo
 
+# For the remarks about a name: the function that gives its id, or None if the graph lacks it.
 _IS_KNOWN: Final[dict[str, Callable[[GraphReads, str], int | None]]] = {
     "label": lambda root, name: root.label_id(name),
     "type": lambda root, name: root.type_id(name),
@@ -36,7 +37,7 @@ def notifications_of(
     If the graph ``was_empty``, as in a program's first run, an unknown name suggests no mistake.
     """
     shape = prepared.shape
-    found: list[Notification] = []
+    notifications: list[Notification] = []
     for remark in shape.remarks:
         is_known = _IS_KNOWN.get(remark.kind)
         if is_known is not None and is_known(root, remark.subject) is not None:
@@ -47,14 +48,16 @@ def notifications_of(
             continue
         if remark.kind == "hint" and _has_index(root, remark.subject):
             continue
-        meant = nearest_name(root, remark.kind, remark.subject) if is_known else None
-        if is_known and was_empty and meant is None and prepared.mode is not Mode.EXPLAIN:
+        suggestion = nearest_name(root, remark.kind, remark.subject) if is_known else None
+        if is_known and was_empty and suggestion is None and prepared.mode is not Mode.EXPLAIN:
             continue
-        found.append(_notification(remark, shape.text, prepared.text, meant))
+        notifications.append(_notification(remark, shape.text, prepared.text, suggestion))
     if root.schema.enforcing:
         impossible = impossible_patterns(shape, root)
-        found += [_notification(remark, shape.text, prepared.text, None) for remark in impossible]
-    return tuple(found)
+        notifications += [
+            _notification(remark, shape.text, prepared.text, None) for remark in impossible
+        ]
+    return tuple(notifications)
 
 
 def is_empty(root: GraphReads) -> bool:
@@ -70,25 +73,30 @@ def _described(info: IndexInfo) -> str:
     return hinted(RANGE if info.kind == UNIQUE else info.kind, info.label, info.properties)
 
 
+# The tokens that can precede a label, a relationship type or a property key.
 _BEFORE_NAMES: Final = frozenset(":|&!.{,(") | {"IS"}
 
 
 def _place(remark: Remark, key: str, text: str) -> Position:
     """Map the position of a remark in the normalised ``key`` to the client's ``text``."""
-    number = None
-    before = ""
+    # Find the remark's token in ``key``. For a remark about a name, that is the name's first use at
+    # or after the position.
+    token_number = None
+    previous = ""
     for at, (start, token) in enumerate(placed_tokens(key)):
         if start >= remark.position:
             if remark.kind not in _IS_KNOWN:
-                number = at
+                token_number = at
                 break
-            if token.strip("`") == remark.subject and before.upper() in _BEFORE_NAMES:
-                number = at
+            if token.strip("`") == remark.subject and previous.upper() in _BEFORE_NAMES:
+                token_number = at
                 # After "(", the token may be a variable of the same name, so keep searching.
-                if before != "(":
+                if previous != "(":
                     break
-        before = token
-    offset = next((start for at, (start, _) in enumerate(placed_tokens(text)) if at == number), 0)
+        previous = token
+    offset = next(
+        (start for at, (start, _) in enumerate(placed_tokens(text)) if at == token_number), 0
+    )
     return Position(offset, text.count("\n", 0, offset) + 1, offset - text.rfind("\n", 0, offset))
 
 
@@ -214,17 +222,21 @@ _WORDS: Final[dict[str, _Wording]] = {
 
 @lru_cache(maxsize=1_024)
 def _notification(remark: Remark, key: str, text: str, meant: str | None) -> Notification:
+    """Build a remark's notification. ``meant`` is a similar name to suggest, if there is one.
+
+    ``key`` is the statement's normalised text, and ``text`` is the client's.
+    """
     words = _WORDS[remark.kind]
-    said = words.text.format(remark.subject)
+    description = words.text.format(remark.subject)
     if meant is not None:
-        said += f" Did you mean {quoted_name(meant)}?"
-    kind = "warn" if words.gql_status.startswith("01") else "info"
+        description += f" Did you mean {quoted_name(meant)}?"
+    severity = "warn" if words.gql_status.startswith("01") else "info"
     return Notification(
         words.code,
         words.title,
-        said,
+        description,
         words.category,
         words.gql_status,
-        f"{kind}: {words.condition}. {said}",
+        f"{severity}: {words.condition}. {description}",
         _place(remark, key, text),
     )

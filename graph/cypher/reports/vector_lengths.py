@@ -44,23 +44,29 @@ def length_warnings(
 
     ``graph`` must already include these writes.
     """
-    found: dict[str, Notification] = {}
+    warnings: dict[str, Notification] = {}
     if schema.vectors:
         for step in steps:
             for index in _indexes(graph, schema, step):
                 info = index.info
-                if not isinstance(index, VectorIndex) or not index.dimensions or info.name in found:
+                if (
+                    not isinstance(index, VectorIndex)
+                    or not index.dimensions
+                    or info.name in warnings
+                ):
                     continue
                 key = info.properties[0]
-                wanted = int(index.dimensions)
-                for owner in _suspects(step, key, wanted):
+                dimensions = int(index.dimensions)
+                for owner in _suspects(step, key, dimensions):
                     if set(info.labels).isdisjoint(_names(graph, info.entity, owner)):
                         continue
                     reader = graph.node_reader if info.entity == NODE else graph.relationship_reader
-                    if _is_wrong(value := reader(key)(owner), wanted):
-                        found[info.name] = wrong_dimensions(info.name, key, wanted, len(value))
+                    if _is_wrong(value := reader(key)(owner), dimensions):
+                        warnings[info.name] = wrong_dimensions(
+                            info.name, key, dimensions, len(value)
+                        )
                         break
-    return [*found.values()]
+    return [*warnings.values()]
 
 
 def _is_wrong(value: Any, dimensions: int) -> bool:
@@ -112,6 +118,7 @@ def _suspects(step: Step, key: str, dimensions: int) -> Iterator[int]:
 
 
 def _with_wrong(ids: IntArray, values: Vector, dimensions: int) -> Iterator[int]:
+    """Yield the ids whose value is a list with another length than ``dimensions``."""
     if isinstance(values, FloatLists):
         yield from ids[~values.null_mask()].tolist() if values.width != dimensions else ()
         return

@@ -624,7 +624,8 @@ class PatternSolver:
         scope |= {row: None, begin: Kind.NODE}
         group = edge.group
         remainder = self.rechecks.search(edge, self._unmatched)
-        # The inner plan drops a step whose condition fails. The remainder decides on the error.
+        # The inner plan drops a repetition whose condition raises an error. The remainder then
+        # decides whether the error matters.
         if remainder and remainder.steps:
             group = remainder.steps.applied(failure_passes=False).group or group
         inner, _ = plan_pattern(context, p.Argument(), (group,), None, scope)
