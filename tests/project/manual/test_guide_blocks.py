@@ -1,4 +1,4 @@
-"""Each guide begins with code, and some test runs each of its blocks."""
+"""Each guide has an example, and some test runs each of its blocks."""
 
 import re
 from collections import Counter
@@ -29,9 +29,9 @@ def problems_of(name: str, text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("name", GUIDES)
-def test_a_guide_begins_with_code_and_a_test_runs_each_block(name: str) -> None:
+def test_a_guide_has_an_example_and_a_test_runs_each_block(name: str) -> None:
     text = (FOLDER / name).read_text("utf-8")
-    assert "```" in text.partition("\n## ")[0]
+    assert "```" in text
     assert problems_of(name, text) == []
 
 

@@ -265,11 +265,15 @@ def test_an_invoker_gains_no_right_by_a_trigger(db: Tenant) -> None:
 def test_the_examples_of_the_guide(db: Tenant) -> None:
     page = (Path(__file__).parents[5] / "docs/reference/triggers.md").read_text()
     blocks = "".join(re.findall(r"```cypher\n(.*?)```", page, re.DOTALL))
-    stamp, audit, show, drop, install, _ = blocks.replace("'neo4j'", f"'{db.name}'").split(";")
+    statements = blocks.replace("'neo4j'", f"'{db.name}'").split(";")
+    stamp, audit, show, drop, prices, install, _ = statements
     db.run(stamp, audit, install, "CREATE (:P {a: 1})", "MATCH (p:P) SET p.a = 2")
     assert len(db.run(show)) == 3
     found = "MATCH (p:P), (a:Audit) RETURN p.created IS NOT NULL, p.source, a.old, a.new"
     assert db.run(drop, found) == [[True, "web", 1, 2]]
+    db.run(prices, "CREATE (:Product {price: 1}), (:Offer {price: 5})")
+    db.run("MATCH (n:Product|Offer) SET n.price = 2, n.stock = 3")
+    assert db.run("MATCH (c:PriceChange) RETURN c.old, c.new") == [[1, 2]]
 
 
 @pytest.mark.parametrize("phase", ["BEFORE", "AFTER"])
