@@ -6,6 +6,9 @@ terms of a sample of them.
 
 Each step is complete in itself, and may get a newer root than the step before. So a long check
 keeps no old state of the graph alive.
+
+A *root* is one version of the graph. A *search index* is a text, point, full-text or vector index.
+An index that is marked as wrong is built again.
 """
 
 from contextlib import suppress
@@ -57,9 +60,11 @@ class IndexCheck:
             self.is_done = True
 
     def _search_step(self, root: Root, index: SearchIndex) -> None:
+        """Compare the next range of ids of a search index with the graph."""
         start = self._next_id or 0
         scan = root.scan_nodes if index.info.entity == NODE else root.scan_relationships
         scans = [scan(label, start, _STEP_ROWS) for label in index.info.labels]
+        # With several labels, the step ends where the first of their scans does.
         stop = min([end for _, end in scans if end is not None], default=_NO_ID)
         ids = _indexable(root, index, joined_ids(ids[ids < stop] for ids, _ in scans))
         live_segments = root.search_segments(index)
@@ -72,6 +77,7 @@ class IndexCheck:
         self.is_done = index.is_wrong or stop == _NO_ID
 
     def _range_step(self, root: Root, index: Index) -> None:
+        """Do one step of the first pass over a range index, or else of the second."""
         if self._next_id is None:
             agrees = self._entries_have_entities(root, index)
         else:
@@ -83,6 +89,10 @@ class IndexCheck:
             self.is_done = True
 
     def _entries_have_entities(self, root: Root, index: Index) -> bool:
+        """Whether the next page of entries equals the entries that their entities should have.
+
+        This advances the second pass, and records the duplicate keys of a unique index.
+        """
         entries = root.exact_entries(self._name)
         page = list(islice(entries.items(self._next_entry, END), _STEP_ROWS))
         self.is_done = len(page) < _STEP_ROWS
@@ -97,6 +107,7 @@ class IndexCheck:
         if index.unique:
             for key, following in pairwise(keys):
                 if key == following and complete(key):
+                    # A unique lookup stops at the first run with the key, and must still find all.
                     if entries.ids_with(key, unique=True) != entries.ids_with(key):
                         return False
                     note_duplicate(entries, key)

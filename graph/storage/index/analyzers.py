@@ -72,9 +72,12 @@ TERMS_MAX: Final = 1_000_000
 # An ASCII text is split at blanks, after all characters outside of words have become blanks. That
 # is several times as fast as matching each word.
 _ASCII_BLANKED = re.sub(rb"[^\w:.',;]", b" ", bytes(range(256)))
+# Punctuation that is not inside a word or a number, as it is in "can't" or "3.14".
 _OUTER_PUNCTUATION = re.compile(r"[:.',;](?!(?<=[A-Za-z][:.'])[A-Za-z]|(?<=[0-9][,;.'])[0-9])")
 _LETTER = r"[\p{Alphabetic}\p{M}--[\p{Han}\p{Hiragana}\p{Katakana}]]"
 _PART = r"[\p{Alphabetic}\p{M}\p{Nd}_--[\p{Han}\p{Hiragana}\p{Katakana}]]+"
+# A word of a text beyond ASCII: a Han or Hiragana character, a run of Katakana, letters and digits
+# with inner punctuation, or an emoji.
 _WORDS = regex.compile(
     rf"[\p{{Han}}\p{{Hiragana}}]|[\p{{Katakana}}ー]+|{_PART}"
     rf"(?:(?:(?<={_LETTER})[:·.'\u2018\u2019\u2024](?={_LETTER})|(?<=\p{{Nd}})[,;.'\u2018\u2019](?=\p{{Nd}})){_PART})*"
@@ -137,7 +140,10 @@ def _addresses(text: str) -> list[str]:
 
 
 def _identifiers(text: str) -> list[str]:
-    """Split identifiers into their words. One of several words is also a term as a whole."""
+    """Split identifiers into their words, and also keep each compound as one term.
+
+    For example, ``getUserName`` gives ``get``, ``user``, ``name`` and ``getusername``.
+    """
     terms: list[str] = []
     for identifier in _IDENTIFIERS.findall(text):
         parts = _IDENTIFIER_PARTS.findall(identifier)
@@ -148,6 +154,7 @@ def _identifiers(text: str) -> list[str]:
 
 
 def _joined(identifier: str) -> str:
+    """Return an identifier as one term: in lower case and without underscores."""
     return lower(identifier).replace("_", "")
 
 
@@ -170,6 +177,7 @@ def _folded(text: str) -> list[str]:
 
 
 def _stemmed(language: str, algorithm: str, stop_words: frozenset[str]) -> Split:
+    """Build the tokenizer of a language, which folds case, strips clitics and stems words."""
     stem = Stemmer.Stemmer(algorithm).stemWords
     fold = _FOLDINGS.get(language, lower)
     clitics = _CLITICS.get(language)
@@ -198,6 +206,7 @@ class Analyzer:
 
 
 def _plain(split: Split) -> Callable[[], Split]:
+    """Wrap a tokenizer that needs no setup as the ``make`` function of an ``Analyzer``."""
     return lambda: split
 
 

@@ -40,6 +40,7 @@ _SIGNS_OF_BYTE: Final = 2 * _BITS_OF_BYTE.astype(np.float32) - 1
 def code_words(dimensions: int) -> int:
     """The number of 64-bit words in the code of a vector."""
     bits = max(dimensions, _BITS_MIN, min(2 * dimensions, _DOUBLED_BITS_MAX))
+    # ``-(-a // b)`` is ``a / b`` rounded up.
     return -(-bits // 64)
 
 
@@ -77,6 +78,7 @@ def codes_of(directions: Floats) -> Codes:
 
 @lru_cache(maxsize=64)
 def _cosine_by_differing_bits(bits: int, margin: float) -> Floats:
+    """Return a table from the number of differing bits to an upper bound of the cosine."""
     share = np.arange(bits + 1) / bits
     # The rotation's axes are orthogonal. That lowers the binomial variance, most at right angles.
     variance = share * (1 - share) - (np.sin(np.pi * share) ** 2 / np.pi) ** 2

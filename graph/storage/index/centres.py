@@ -4,6 +4,10 @@ The error of a code grows with its vector's distance from the centre. In a tight
 the centre, as embeddings of templated texts form, the error exceeds all differences between the
 members, and a search would have to score every one of them. So each large and tight cluster gets a
 centre of its own, also inside another cluster. Most segments have no such cluster, and one centre.
+
+A *segment* is an immutable part of a vector index. It stores a short binary *code* of each vector's
+difference from a centre (``bit_codes.py``). ``choose_centres`` starts with the median of a sample,
+and adds the mean of each cluster that it finds.
 """
 
 from typing import Final
@@ -35,6 +39,7 @@ def choose_centres(sample: Floats) -> Floats:
             if not means:
                 break
             centres = np.vstack([centres, *means])
+        # Drop the centres that are not the nearest one of any sampled vector.
         return centres[np.flatnonzero(np.bincount(nearest_centres(sample, centres)))]
 
 
@@ -51,12 +56,15 @@ def nearest_centres(vectors: Floats, centres: Floats) -> npt.NDArray[np.uint16]:
 
 def _cluster_means(sample: Floats, centres: Floats, count_max: int) -> list[Floats]:
     """Find clusters among the vectors that share a centre, the largest first."""
-    owners = nearest_centres(sample, centres)
-    offsets = sample - centres[owners]
+    centre_numbers = nearest_centres(sample, centres)
+    offsets = sample - centres[centre_numbers]
     squares = np.einsum("ij,ij->i", offsets, offsets)
     squares[squares <= _NEGLIGIBLE * np.einsum("ij,ij->i", sample, sample)] = np.inf
     directions = offsets / np.sqrt(squares)[:, np.newaxis]
-    are_close = (directions @ directions.T >= _COSINE_MIN) & (owners[:, np.newaxis] == owners)
+    are_close = (directions @ directions.T >= _COSINE_MIN) & (
+        centre_numbers[:, np.newaxis] == centre_numbers
+    )
+    # Greedily take the vector with the most close ones as a cluster, and remove its members.
     sizes = are_close.sum(axis=1)
     means: list[Floats] = []
     while len(means) < count_max and sizes.max() >= _MEMBERS_MIN:

@@ -8,6 +8,11 @@ Many segments share one page of centroids::
     i64 checksums of its vectors; f32 the origin; f32 the directions
 
 The checksums reveal when the data has drifted, and when an erasure concerns the centroids.
+
+A search then reads only the lists whose directions are near its query. A *segment* is an immutable
+part of the index. The *members* are the entities with the index's label or type, and the
+*population* is the number of those that have a vector. An *erasure* removes all traces of deleted
+data from the files.
 """
 
 import math
@@ -89,6 +94,7 @@ class Centroids(NamedTuple):
         return any(self._changed_share(read, slice(at, at + _BATCH_ROWS)) for at in starts)
 
     def _changed_share(self, read: ReadVectors, rows: slice) -> float:
+        """Return the fraction of the sample's ``rows`` whose vectors are deleted or changed."""
         ids = self.sample[rows]
         owners, vectors = read(ids)
         is_same = self.checksums[rows][ids.searchsorted(owners)] == row_checksums(vectors)
@@ -96,6 +102,7 @@ class Centroids(NamedTuple):
 
 
 def _draw(ids: IntArray, count: int) -> IntArray:
+    """Choose up to ``count`` of ``ids`` at random, with a fixed seed."""
     return np.random.default_rng(0).choice(ids, min(count, len(ids)), replace=False)
 
 
@@ -119,10 +126,12 @@ def train_centroids(read: ReadVectors, members: IntArray, population: int) -> Ce
         return None
     all_owners = [owners]
     checksums = [row_checksums(vectors)]
+    # The first batch gives the origin, which is its median, and the initial directions.
     origin = np.sort(vectors, axis=0)[len(vectors) // 2]
     seeds = _draw(np.arange(len(vectors)), min(lists, _NUMBERS_MAX // len(origin)))
     with np.errstate(all="ignore"):
         sums = _directions(vectors[seeds] - origin)
+        # Each later batch adds each vector's direction to the sum of the nearest centroid.
         for owners, vectors in batches:
             all_owners.append(owners)
             checksums.append(row_checksums(vectors))

@@ -6,6 +6,8 @@ root: see ``ranges.py`` for range indexes and ``search_entries.py`` for search i
 *Filling.* An index over many texts or vectors is populated by a background thread
 (``index_maintenance.py``), since that takes seconds and must not block writes. A search waits until
 the index is complete (``wait``).
+
+A *root* is one version of the graph. A *search index* is a text, point, full-text or vector index.
 """
 
 import threading

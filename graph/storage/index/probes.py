@@ -3,6 +3,11 @@
 They are sorted first. Each run, and each segment of a stored run, then gets only the slice that
 lies between its first and last entry, and consecutive searches touch nearby memory, which suits the
 CPU cache. So the cost of a lookup depends on its keys, not on the size of the index.
+
+A *run* is a sorted array of index entries (``runs.py``), and an *entry* is an encoded key followed
+by an entity's id. ``END`` is a byte above all others, so the entries with a key lie from ``key`` to
+before ``key + END``. Keys and runs are grouped by length into *width classes*. ``probes_of``
+prepares the keys, and ``Probes.found_in`` searches one run.
 """
 
 from bisect import bisect_right
@@ -46,6 +51,7 @@ class Probes(NamedTuple):
     bits: npt.NDArray[np.uint64] | None
 
     def taken(self, places: slice | BoolArray) -> Probes:
+        """Select some of the keys."""
         bits = None if self.bits is None else self.bits[places]
         return Probes(self.rows[places], self.keys[places], self.ends[places], bits)
 
@@ -70,17 +76,20 @@ class Probes(NamedTuple):
 
         No key may be above the run's last entry.
         """
+        # The run has consecutive integers, so a key's position is its distance from the first.
         if self.bits is not None and (least := _sequence_start(run)) >= 0:
             offsets = self.bits.view(np.float64) - least
             positions = offsets.astype(np.int64)
             places = np.flatnonzero((positions == offsets) & (positions >= 0))
             return places, positions[places]
+        # Both sides have only numbers, which are compared faster as integers than as bytes.
         if self.bits is not None and _has_plain_numbers(run):
             low = run.position(self.keys.item(0))
             high = run.position(self.ends.item(-1))
             if high - low <= _ENTRIES_A_PROBE_MAX * len(self.bits):
                 places, positions = _equal_integers(_bits_of(run, low, high), self.bits)
                 return places, positions + low
+        # The general case: a binary search of the bytes.
         entries = run.entries
         firsts = places_of_sorted(entries, self.keys)
         found = entries.take(firsts, mode="clip")
@@ -88,6 +97,7 @@ class Probes(NamedTuple):
         places = np.flatnonzero((found < self.ends) & (found >= self.keys))
         firsts = firsts[places]
         ends = self.ends[places]
+        # If no key has a second entry, the ends of the matches need no search.
         if not (entries.take(firsts + 1, mode="clip") < ends).any():
             return places, firsts
         counts = places_of(entries, ends) - firsts
@@ -104,12 +114,14 @@ def _counts(keys: ByteArray, bounds: Sequence[bytes]) -> list[int]:
 
 
 def _has_plain_numbers(run: IndexRun) -> bool:
+    """Whether each key of the run is a single number from 0 to below 2^53."""
     low, high = PLAIN_NUMBERS
     return run.width == len(low) + ID_BYTES and low <= run.first and run.last < high
 
 
 def _bits_of(run: IndexRun, start: int, stop: int) -> npt.NDArray[np.uint64]:
     """Return the float64 bits of a slice of numeric keys, as integers with the same order."""
+    # Each entry has its float after a tag of one byte, in big-endian order.
     return np.ndarray(run.size, ">u8", run.entries, 1, (run.width,))[start:stop].astype(np.uint64)
 
 
@@ -173,6 +185,7 @@ def _ends(keys: ByteArray) -> ByteArray:
     """Return a copy of ``keys`` with ``END`` appended to each, in the space reserved for an id."""
     ends = keys.copy()
     cells = ends.view(np.uint8).reshape(len(keys), -1)
+    # If all keys have the full length, ``END`` goes into the same column for each.
     if cells[:, -ID_BYTES - 1].all():
         cells[:, -ID_BYTES] = END[0]
     else:

@@ -1,9 +1,12 @@
 """Builds the entries of a range index from a graph: at first, and again if they prove wrong.
 
-Whoever finds that entries disagree with their graph marks their ``Lineage`` as wrong. That reaches
-all roots whose entries have the same origin: views, open transactions and branches. None of them
-uses those entries again. Each builds its own at its next lookup (``IndexReads.exact_entries``).
-Entries that may be wrong have a ``Doubt``, and are compared with the graph at their first lookup.
+A *root* is one version of the graph, and has its own entries. All entries that descend from one
+build share a ``Lineage``. Code that finds that entries disagree with their graph marks this lineage
+as wrong, which reaches all its roots: views, open transactions and branches. None of them uses
+those entries again. Each builds its own at its next lookup (``IndexReads.exact_entries``).
+
+A ``Doubt`` on a lineage means that its entries are unverified. They are compared with the graph
+before their first lookup (``doubt_steps``). That either clears the doubt or marks them as wrong.
 """
 
 import operator
@@ -91,6 +94,8 @@ def doubt_steps(root: IndexedGraph, index: Index, entries: SortedEntries) -> Ite
     lineage = entries.lineage
     if (doubt := lineage.doubt) is None:
         return
+    # The entries are right if each entity has its entry, and there are no further entries. A count
+    # of -1 never equals their size.
     count = 0
     if not doubt.is_cleared:
         for keys, ids in entry_batches(root, index, _COMPARED_ROWS):
@@ -115,6 +120,7 @@ def rebuilt_entries(
     ``pieces`` are the immutable structures of ``root`` that determine the entries.
     """
     with _rebuilding:
+        # Another root with the very same pieces may have rebuilt these entries already.
         if wrong.replacement is not None:
             earlier_pieces, entries = wrong.replacement
             if all(map(operator.is_, earlier_pieces, pieces)) and not entries.lineage.is_wrong:

@@ -4,6 +4,12 @@ The ``RangeIndex`` in a schema only makes keys. Each root has its own entries (`
 ``sorted_entries.py``). An entity has an entry if it has the first property. Its key is the sort
 keys of all properties end to end, with that of null for a missing one, so entries are in the order
 of ``ORDER BY`` over the properties.
+
+A *root* is one version of the graph. A *sort key* is a value as bytes that compare like the values
+(``sort_keys.py``). ``END`` is a byte above all others, so ``key + END`` is an exclusive upper bound
+of everything that starts with ``key``. For an index on ``(city, age)``, the predicate
+``city = 'Rome' AND age > 30`` has ``RangeShape(equal=1, low=True)`` and the values
+``['Rome', 30]``.
 """
 
 from __future__ import annotations
@@ -74,17 +80,24 @@ class RangeIndex(Index):
         return equality_key(values) or _Incomplete(b"".join(map(sort_key, values)))
 
     def keys(self, columns: Sequence[Vector]) -> list[Any]:
+        # The keys of each property's column, with None for a value that equals nothing, like null.
         parts: list[list[Any]] = [equality_keys([column]) for column in columns]
         if all(map(all, parts)):
             return parts[0] if self.single else list(map(b"".join, zip(*parts, strict=True)))
-        whole = [
+        # Fill those gaps with sort keys. A row with a gap is then incomplete, or has no entry at
+        # all if its first property is null.
+        filled_parts = [
             [key or sort_key(value) for key, value in zip(part, column.to_list(), strict=True)]
             for part, column in zip(parts, columns, strict=True)
         ]
-        rows = zip(map(all, zip(*parts, strict=True)), zip(*whole, strict=True), strict=True)
+        rows = zip(map(all, zip(*parts, strict=True)), zip(*filled_parts, strict=True), strict=True)
         return [
-            b"".join(row) if equals else None if row[0] == _NULL else _Incomplete(b"".join(row))
-            for equals, row in rows
+            b"".join(row)
+            if is_complete
+            else None
+            if row[0] == _NULL
+            else _Incomplete(b"".join(row))
+            for is_complete, row in rows
         ]
 
     def set_distinct_keys(self, entries: SortedEntries, distinct: int) -> None:
@@ -156,7 +169,8 @@ class RangeShape:
         return (low, high) if low < high else (END, END)
 
     def _own_bounds(self, values: Iterator[Any]) -> tuple[bytes, bytes]:
-        begin = equality_key(list(islice(values, self.equal)))
+        """Compute the bounds without the branches, consuming this shape's ``values``."""
+        equal_prefix = equality_key(list(islice(values, self.equal)))
         low = b""
         high = END
         if self.ranks is not None:
@@ -174,7 +188,11 @@ class RangeShape:
             high = low + END if low != END else END
         if self.guard and ((holds := next(values)) is None or holds is False):
             return _NOTHING
-        return _NOTHING if begin is None or low >= high else (begin + low, begin + high)
+        return (
+            _NOTHING
+            if equal_prefix is None or low >= high
+            else (equal_prefix + low, equal_prefix + high)
+        )
 
 
 def _side(value: Any, inclusive: bool, upper: bool) -> tuple[bytes, bytes]:

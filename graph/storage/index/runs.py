@@ -11,6 +11,11 @@ without looking at the dead ones between.
 
 Single entries are found without NumPy, whose calls cost more and release the interpreter lock: by
 bisecting a list of every 16th entry, and then searching the block of 16.
+
+For example, node 7 with ``age`` 30 has the entry ``sort_key(30) + (2 * 7 + 1).to_bytes(8)``. In the
+code, ``owner`` is the id of an entity, a *probe* is a byte string that is searched for, and the
+*fences* are the list of every 16th entry. ``END`` is a byte above all others, so the entries with a
+key lie from ``key`` to before ``key + END``.
 """
 
 import struct
@@ -124,6 +129,7 @@ class Liveness:
     def spans(self, start: int, stop: int) -> Iterator[range]:
         """Yield the ranges of live positions within ``range(start, stop)``, in ascending order."""
         while start < stop:
+            # Skip to the next page with a live entry, and then yield each stretch of ones in it.
             number = self.occupied.find(1, start >> _PAGE_BITS)
             if number < 0:
                 return
@@ -285,11 +291,13 @@ class IndexRun:
         # Read one entry beyond the block, to see whether its last key continues.
         block = self._bytes[start * width : (start + _BLOCK_ENTRIES + 1) * width].tobytes()
         offset = block.find(key)
+        # The key's bytes were found in the middle of an entry, which is no match.
         if offset > 0 and offset % width:
             offset = _find_aligned(block, key, width)
         if offset < 0:
             return []
         start += offset // width
+        # The next entry has another key, so there is exactly one match.
         if not block.startswith(key, offset + width):
             return [self._ids[start]] if live is None or live.has(start) else []
         stop = self.position(key + END)
@@ -347,6 +355,8 @@ class IndexRun:
         for start in range(0, self.size, _COMPARED_ENTRIES):
             entries = self.entries[start : start + _COMPARED_ENTRIES + 1]
             cells = entries.view(np.uint8).reshape(len(entries), -1)
+            # The length of the common prefix of neighbours. Their keys are equal if it reaches the
+            # id.
             shared = (cells[1:] != cells[:-1]).argmax(axis=1)
             for row in np.flatnonzero(shared >= np.char.str_len(entries[1:]) - ID_BYTES).tolist():
                 if (key := entries.item(row)[:-ID_BYTES]) != last:
@@ -361,6 +371,7 @@ class IndexRun:
         entries, owners = self.between(0, self.size, live)
         added, added_owners = other.between(0, other.size, None)
         size = len(entries) + other.size
+        # An added entry comes after the smaller entries of both runs. The old ones fill the rest.
         places = places_of_sorted(entries, added) + np.arange(other.size)
         own = np.ones(size, dtype=np.bool_)
         own[places] = False
@@ -400,12 +411,13 @@ def places_of_sorted(entries: ByteArray, probes: ByteArray) -> IntArray:
     is_dense = 0 < len(entries) <= _ENTRIES_PER_PROBE_MAX * len(probes)
     if len(probes) < _INTEGER_PROBES_MIN or not is_dense:
         return places_of(entries, probes)
+    # Both arrays are sorted, so a prefix of their first and last items is a prefix of all.
     ends = zip(*[one.item(end) for one in (entries, probes) for end in (0, -1)], strict=False)
-    shared = len(list(takewhile(lambda column: len(set(column)) == 1, ends)))
-    start = min(shared, entries.itemsize - 8, probes.itemsize - 8)
-    held, wanted = (_words(one, start) for one in (entries, probes))
-    places = held.searchsorted(wanted)
-    ties = np.flatnonzero(held.take(places, mode="clip") == wanted)
+    prefix_length = len(list(takewhile(lambda column: len(set(column)) == 1, ends)))
+    start = min(prefix_length, entries.itemsize - 8, probes.itemsize - 8)
+    entry_words, probe_words = (_words(one, start) for one in (entries, probes))
+    places = entry_words.searchsorted(probe_words)
+    ties = np.flatnonzero(entry_words.take(places, mode="clip") == probe_words)
     ties = ties[entries.take(places.take(ties)) < probes.take(ties)]
     places[ties] = places_of(entries, probes.take(ties))
     return places
@@ -463,11 +475,13 @@ def merged_ids(parts: list[tuple[ByteArray, IntArray]]) -> IntArray:
     parts = sorted(parts, key=lambda part: len(part[1]))
     ids = np.empty(sum([len(owners) for _, owners in parts]), dtype=np.int64)
     left = np.ones(len(ids), dtype=np.bool_)
+    # An entry's position is the number of smaller entries in all parts. The largest part is not
+    # searched for: it fills the positions that are left.
     for entries, owners in parts[:-1]:
         places = np.arange(len(owners))
-        for others, _ in parts:
-            if others is not entries:
-                places += places_of(others, entries)
+        for other_entries, _ in parts:
+            if other_entries is not entries:
+                places += places_of(other_entries, entries)
         ids[places], left[places] = owners, False
     ids[left] = parts[-1][1]
     return ids

@@ -13,6 +13,15 @@ written meanwhile indexes only its own changes, and adds the thread's segments o
 finished.
 
 Threads: roots that share a ``SearchEntries`` have the same keys, so any may refresh it for all.
+
+Terms in this file:
+
+* A *root* is one version of the graph.
+* A *segment* is an immutable inverted index of some entities, which are its *documents*. A
+  document's *place* is its position in the segment's sorted ids.
+* An entity's *key* is its indexed value. The *members* are the entities with the index's label or
+  type.
+* ``before_long_step`` is a callback before slow work. It may raise to make the caller give up.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -117,6 +126,7 @@ LiveSegments = tuple[LiveSegment, ...]
 
 
 def _sums(lengths: Any) -> list[int]:
+    """Return the ``sums`` of a ``LiveSegment``, from term counts with a row for each property."""
     return [int(number) for row in lengths for number in (np.count_nonzero(row), row.sum())]
 
 
@@ -230,6 +240,7 @@ class Filling:
         if not keys:
             return
         size = _DOCUMENT_BYTES * len(keys) + index.key_bytes(keys)
+        # Split a large batch, so that no segment gets far larger than the limit.
         if size > _WAITING_BYTES_MAX // 2 and (half := len(ids) // 2):
             self.add(index, keys[:half], ids[:half])
             self.add(index, keys[half:], ids[half:])
@@ -241,15 +252,17 @@ class Filling:
             self._flush(index)
 
     def _flush(self, index: SearchIndex) -> None:
+        """Build a segment from the buffered keys, and merge the segments that are due."""
         if not self._keys:
             return
-        given = np.concatenate(self._ids)
+        buffered_ids = np.concatenate(self._ids)
         keys = self._keys
         self._ids = []
         self._keys = []
         self._waiting_bytes = 0
-        if (ids := distinct(given)) is not given:
-            ids, rows = np.unique(given, return_index=True)
+        # A segment needs ascending ids. ``distinct`` returns its argument if they are.
+        if (ids := distinct(buffered_ids)) is not buffered_ids:
+            ids, rows = np.unique(buffered_ids, return_index=True)
             keys = [*map(keys.__getitem__, rows.tolist())]
         self.live_segments = (*self.live_segments, LiveSegment.of(index.segment(ids, keys)))
         if len(self.live_segments) > 1:
@@ -304,6 +317,7 @@ class SearchEntries:
         return self._pending + more >= _PENDING_MAX or self._pending_bytes >= _PENDING_BYTES_MAX
 
     def _since_refresh(self) -> tuple[Tree, list[int | IntArray]]:
+        """Follow the earlier states back to a tree. Return it, and the ids changed since."""
         state = self._state
         changes = []
         while not isinstance(state, Tree):
@@ -340,11 +354,11 @@ class SearchEntries:
             or any(live_segment.segment.is_damaged for live_segment in tree.live_segments)
         ):
             ids = joined_ids(map(np.atleast_1d, changes))
-            found = None
-            while found is None:
+            new_tree = None
+            while new_tree is None:
                 with suppress(DamagedSegmentError):  # the retry rebuilds the damaged segment
-                    found = _refreshed(tree, ids, root, index, before_long_step)
-            self._state = tree = found
+                    new_tree = _refreshed(tree, ids, root, index, before_long_step)
+            self._state = tree = new_tree
             self._pending = self._pending_bytes = 0
         return tree
 
@@ -356,7 +370,10 @@ def _refreshed(
     index: SearchIndex,
     before_long_step: Callable[[], None],
 ) -> Tree:
+    """Return ``tree`` with the changed entities ``ids`` indexed anew from ``root``."""
     live_segments, filling, changed = tree
+    # The background build has finished. Take over its segments, without the entities that were
+    # changed since it began.
     if filling is not None and filling.is_complete:
         before_long_step()
         dead = joined_ids(changed)
@@ -367,6 +384,7 @@ def _refreshed(
         live_segments = (*filled, *live_segments)
         filling = None
         changed = ()
+    # Mark the old documents of ``ids`` as dead, and set the damaged segments aside.
     sound = []
     damaged = []
     for live_segment in live_segments:
@@ -376,16 +394,20 @@ def _refreshed(
             sound.append(live_segment.without(ids))
     if damaged:
         before_long_step()
-        lost = joined_ids(root.members_between(index.info, one.first, one.last) for one in damaged)
-        held = joined_ids(
-            live_segment.ids(found)
-            for live_segment in sound
-            if len(found := live_segment.places(lost))
+        # Also index the members in a damaged segment's id range that no sound segment has.
+        lost = joined_ids(
+            root.members_between(index.info, segment.first, segment.last) for segment in damaged
         )
-        ids = joined_ids([ids, lost[~among(lost, held)]])
+        still_indexed = joined_ids(
+            live_segment.ids(places)
+            for live_segment in sound
+            if len(places := live_segment.places(lost))
+        )
+        ids = joined_ids([ids, lost[~among(lost, still_indexed)]])
     fresh = Filling(Tree(tuple(sound), filling).all_segments())
     for start in range(0, len(ids), index.batch_rows):
         index.enter(root, ids[start : start + index.batch_rows], fresh)
+    # Remember the ids for when the background build finishes.
     if filling is not None and len(ids):
         changed = (*changed, ids) if len(changed) < _PENDING_MAX else (joined_ids([*changed, ids]),)
     live_segments = index.balanced(root, [*sound, *fresh.finish(index)], before_long_step)
@@ -400,28 +422,34 @@ def _balanced(
     One call does a bounded amount of work, newest segments first. Otherwise scattered deletions
     could make it rewrite all segments at once.
     """
-    found = list[LiveSegment]()
-    spent = 0
+    newest_first = list[LiveSegment]()
+    merged_bytes = 0
     for group in reversed(
         _groups(live_segment for live_segment in live_segments if live_segment.size)
     ):
         is_due = len(group) > 1 or 2 * group[0].size < group[0].segment.size
-        if not found and 1 < len(group) <= _UNMERGED_MAX:
+        # The newest group comes first. Its merge is put off while its later segments are tiny.
+        if not newest_first and 1 < len(group) <= _UNMERGED_MAX:
             is_due = (
                 sum([live_segment.segment.size_bytes for live_segment in group[1:]])
                 >= _SEGMENT_BYTES_MIN
             )
-        if is_due and spent < _SEGMENT_BYTES_MAX:
-            spent += sum([live_segment.segment.size_bytes for live_segment in group])
-            if spent > _BRIEF_MERGE_BYTES_MAX:
+        if is_due and merged_bytes < _SEGMENT_BYTES_MAX:
+            merged_bytes += sum([live_segment.segment.size_bytes for live_segment in group])
+            if merged_bytes > _BRIEF_MERGE_BYTES_MAX:
                 before_long_step()
-            found.append(_merged_segment(group))
+            newest_first.append(_merged_segment(group))
         else:
-            found += reversed(group)
-    return tuple(reversed(found))
+            newest_first += reversed(group)
+    return tuple(reversed(newest_first))
 
 
 def _groups(live_segments: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
+    """Group adjacent segments, oldest first, so that each group should become one segment.
+
+    A group absorbs the one before it, unless that is much larger or the result would exceed
+    ``_SEGMENT_BYTES_MAX``. The stack has (size in bytes, segments) for each group so far.
+    """
     stack: list[tuple[int, list[LiveSegment]]] = []
     for live_segment in live_segments:
         size = max(live_segment.size_bytes, live_segment.segment.size_bytes // 2)

@@ -12,6 +12,10 @@ A segment consists of *pages*, which lie in memory as they do in blocks::
 
 A dictionary has a *fence* (a lower bound of the terms) for each of its pages, so a lookup reads one
 page. The hashes of a page are sorted, and each has the number of its term in its low bits.
+
+For example, take the documents 10 ("red fox") and 14 ("fox fox"), which have the *places* 0 and 1.
+The term ``fox`` has the postings ``0 << 8 | 1`` and ``1 << 8 | 2``, and ``red`` has ``0 << 8 | 1``.
+``field`` is the position of a property in the index's definition.
 """
 
 from bisect import bisect_left, bisect_right
@@ -97,6 +101,7 @@ class TermPage:
         return self.text[self.begins[number] + 1 : self.begins[number + 1]].tobytes()
 
     def postings_of(self, term: bytes) -> Packed | None:
+        """Look up a term by its hash, and return its postings; None if the page lacks it."""
         hashes = self.hashes
         least = crc32(term) & ~_NUMBER_MASK
         place = bisect_left(hashes, least)
@@ -170,6 +175,7 @@ class Segment:
         return DamagedSegmentError(f"a segment of an index cannot be read: {cause}")
 
     def _view[T](self, page: SegmentPage, parse: Callable[[memoryview], T]) -> T:
+        """Return a page as parsed by ``parse``, and cache that. A failure marks the segment."""
         source = page.held or page.block
         assert source is not None, "a page has its bytes or their block"
         view: T | None = source.parsed
@@ -219,15 +225,18 @@ def built[T](
     lengths = []
     dictionaries = []
     for documents in map(iter, fields):
-        known = defaultdict[T, int](count().__next__)
-        number_of = known.__getitem__
+        # Number the terms in the order of their first appearance.
+        term_numbers = defaultdict[T, int](count().__next__)
+        number_of = term_numbers.__getitem__
         numbers = list[int]()
         sizes = list[int]()
         while batch := list(islice(documents, _ANALYZED_ROWS)):
             numbers += map(number_of, chain.from_iterable(batch))
             sizes += map(len, batch)
-        terms, ranks = _ranked([*map(encode, known)])
+        terms, ranks = _ranked([*map(encode, term_numbers)])
         places = np.arange(len(ids)).repeat(sizes)
+        # One integer for each occurrence: the term's rank, and then the document's place. After
+        # sorting, each stretch of equal integers is one posting, and its length is the frequency.
         keys = ranks[np.fromiter(numbers, np.int64)] << _TERM_SHIFT | places << FREQUENCY_BITS
         keys.sort()
         bounds = _bounds(keys)
@@ -266,21 +275,24 @@ def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) ->
 
     ``places`` maps the documents of all ``segments`` to their new positions, or to -1 if dead.
     """
-    known = defaultdict[bytes, int](count().__next__)
+    # First pass: number the terms of all pages, so that they can be ranked together.
+    term_numbers = defaultdict[bytes, int](count().__next__)
     pieces = []
     first = 0
     for segment in segments:
         for page, start, stop in segment.between(field):
-            numbers = np.fromiter(map(known.__getitem__, page.terms(start, stop)), np.int64)
+            numbers = np.fromiter(map(term_numbers.__getitem__, page.terms(start, stop)), np.int64)
             pieces.append((page, numbers, places[first:]))
         first += segment.size
-    terms, ranks = _ranked([*known])
+    terms, ranks = _ranked([*term_numbers])
+    # Second pass: give each posting its new place and its term's rank. The place -1 of a dead
+    # document makes the posting negative, and it is dropped.
     keys: list[IntArray] = [np.empty(0, np.int64)]
-    for page, numbers, moved in pieces:
+    for page, numbers, new_places in pieces:
         packed = page.postings.astype(np.int64)
-        found = moved[packed >> FREQUENCY_BITS] << FREQUENCY_BITS | packed & FREQUENCY_MAX
-        found |= np.repeat(ranks[numbers] << _TERM_SHIFT, page.starts[1:] - page.starts[:-1])
-        keys.append(found[found >= 0])
+        rewritten = new_places[packed >> FREQUENCY_BITS] << FREQUENCY_BITS | packed & FREQUENCY_MAX
+        rewritten |= np.repeat(ranks[numbers] << _TERM_SHIFT, page.starts[1:] - page.starts[:-1])
+        keys.append(rewritten[rewritten >= 0])
     postings = np.sort(np.concatenate(keys), kind="stable")
     starts = _bounds(postings >> _TERM_SHIFT)
     if len(starts) <= len(terms):  # drop the terms that only dead documents had
@@ -309,19 +321,23 @@ def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> Ter
     numbers = np.arange(len(starts))
     begins = np.fromiter(chain((0,), map(len, terms)), np.int64, len(starts)).cumsum() + numbers
     cuts = [0, len(terms)] if terms else []
+    # A page needs the bytes of its terms, 4 for each posting, and 12 more for each term.
     if begins.item(-1) + 4 * len(postings) + 12 * len(terms) > _PAGE_BYTES:
         cuts = _bounds((begins + 4 * starts + 12 * numbers)[:-1] // _PAGE_BYTES).tolist()
     fences = []
     pages = []
     for start, stop in pairwise(cuts):
-        own = terms[start:stop]
+        page_terms = terms[start:stop]
         rows = slice(start, stop + 1)
-        table = np.fromiter(map(crc32, own), np.int64) & ~_NUMBER_MASK | numbers[: len(own)]
-        table.sort()
+        hashes = (
+            np.fromiter(map(crc32, page_terms), np.int64) & ~_NUMBER_MASK
+            | numbers[: len(page_terms)]
+        )
+        hashes.sort()
         bounds = begins[rows] - begins[start], starts[rows] - starts[start]
-        arrays = [len(own)], *bounds, table, postings[starts[start] : starts[stop]]
+        arrays = [len(page_terms)], *bounds, hashes, postings[starts[start] : starts[stop]]
         head = np.concatenate(arrays).astype(np.uint32).tobytes()
-        pages.append(SegmentPage(SEPARATOR.join([head, *own, b""])))
+        pages.append(SegmentPage(SEPARATOR.join([head, *page_terms, b""])))
         fences.append(_fence(terms[start - 1], terms[start]) if start else b"")
     return TermDictionary(len(terms), fences, pages)
 

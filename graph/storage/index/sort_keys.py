@@ -8,6 +8,10 @@ properties. A key begins with a tag for the rank of its type in Cypher's total o
 * No key is the beginning of another. So the key of several values is their keys end to end.
 * No key begins with ``END`` or ends with a zero byte. So ``key + END`` is greater than all that
   begins with ``key``, and NumPy may pad keys with zeros.
+
+A *rank* is the position of a type in that order. An *equality key* is the same as the sort key, but
+is None for a value that equals nothing, such as null or NaN. ``sort_key`` encodes one value. The
+other functions give the same bytes for whole columns, faster.
 """
 
 import struct
@@ -90,12 +94,15 @@ def _number_key(value: float) -> bytes:
     if value != value:
         return _NAN_KEY
     nearest = float(value)
+    # ``rest`` orders the large integers that round to one float. It is odd, so that the key never
+    # ends with a zero byte.
     rest = _NO_REST
     if isinstance(value, int):
         rest += 2 * max(-_REST_MAX, min(value - int(nearest), _REST_MAX))
     if nearest >= 0:
         return _pack_float(_POSITIVE, abs(nearest), rest)
     key = _pack_float(_NEGATIVE, nearest, rest)
+    # Invert the float's bytes, so that a negative number of greater magnitude sorts first.
     return key[:1] + key[1:9].translate(_INVERTED) + key[9:]
 
 
@@ -128,6 +135,7 @@ def _body(rank: int, value: Any) -> bytes:
 
 
 def _integer(value: int, size: int) -> bytes:
+    """Encode a signed integer in ``size`` bytes, with a bias that makes the bytes sort."""
     return (value + (1 << (8 * size - 1))).to_bytes(size)
 
 
@@ -238,6 +246,8 @@ def _number_keys(vector: Vector) -> list[bytes | None]:
 def _string_keys(texts: list[Any]) -> list[bytes | None]:
     """The ``equality_key`` of each string or null, made for all at once where possible."""
     if len(texts) >= _VECTOR_ROWS_MIN and None not in texts:
+        # Encode all strings in one call, joined by zeros. Then put an end and a tag around each
+        # separator, and split there. That works only if no string contains a zero itself.
         joined = "\0".join(texts)
         if joined.count("\0") == len(texts) - 1:
             separator = _SHIFTED[:1]
@@ -255,6 +265,7 @@ def equality_keys(columns: Sequence[Vector]) -> list[bytes | None]:
 
 
 def _tightened(vector: Vector) -> Vector:
+    """Convert a long vector of objects to a typed vector, if its values allow that."""
     if vector.kind is Kind.OBJECT and len(vector) >= _VECTOR_ROWS_MIN:
         with suppress(OverflowError):
             return Vector.from_values(vector.data.tolist())
@@ -290,6 +301,7 @@ def _date_time_keys(vector: TemporalVector) -> list[bytes | None] | None:
 
 
 def _equality_column(vector: Vector) -> list[bytes | None]:
+    """Return the ``equality_key`` of each row, by the fastest way for the vector's kind."""
     if isinstance(vector, TemporalVector) and (keys := _date_time_keys(vector)) is not None:
         return keys
     vector = _tightened(vector)

@@ -8,6 +8,11 @@ New entries go to ``recent``, a short sorted list. When the list is full it beco
 (``runs.py``), as a large write does at once. Runs of one width class are merged by their sizes
 (``base/merge_ratios.py``), so a million entries lie in at most five. A merge leaves out removed
 entries, and so does the rewrite of a run of which half is dead.
+
+A *root* is one version of the graph. An *entry* is an encoded key followed by the id of the entity
+(``owner``) that has it. A *run* is a sorted array of entries of similar length, which form a *width
+class*. Removed entries stay in their run, and its ``Liveness`` marks them as dead; None means that
+all are live. ``key + END`` is greater than all entries with that key.
 """
 
 import heapq
@@ -123,6 +128,8 @@ class SortedEntries:
     def _successor(
         self, live_runs: tuple[LiveRun, ...], recent: list[bytes], added: int
     ) -> SortedEntries:
+        """Make the next version, with ``added`` more entries (fewer if negative)."""
+        # All indexes start from the shared ``NO_ENTRIES``, and must not share its lineage.
         lineage = None if self is NO_ENTRIES else self.lineage
         return SortedEntries(
             live_runs, recent, self.size + added, self.changes + abs(added), lineage
@@ -161,9 +168,9 @@ class SortedEntries:
         for number, (run, live) in enumerate(live_runs):
             position = run.position_of(entry)
             if position is not None and (live is None or live.has(position)):
-                left = (live or Liveness.full(run.size)).without_one(position)
-                live_runs = (*live_runs[:number], (run, left), *live_runs[number + 1 :])
-                if 2 * left.count < run.size:
+                still_live = (live or Liveness.full(run.size)).without_one(position)
+                live_runs = (*live_runs[:number], (run, still_live), *live_runs[number + 1 :])
+                if 2 * still_live.count < run.size:
                     live_runs = _compacted(live_runs)
                 return self._successor(live_runs, recent, -1)
         raise MissingEntryError
@@ -246,21 +253,23 @@ class SortedEntries:
         return self.lookup(equality_keys(columns) if keys is None else keys, unique)
 
     def _probed(self, classes: Iterable[Probes], unique: bool) -> tuple[IntArray, IntArray]:
+        """Search all runs for the probes, and return (key positions, ids) as ``lookup`` does."""
         rows = [_NO_IDS]
         ids = [_NO_IDS]
-        for asked in classes:
-            probes = asked
-            width = width_class(asked.keys.itemsize)
+        for class_probes in classes:
+            probes = class_probes
+            width = width_class(class_probes.keys.itemsize)
             for run, live in (*self.live_runs, *self._recent_from(probes.keys.item(0))):
                 if run.width_class != width or not len(probes.rows):
                     continue
-                left = np.ones(len(probes.rows), dtype=np.bool_)
+                is_unmatched = np.ones(len(probes.rows), dtype=np.bool_)
                 for places, owners in probes.found_in(run, live):
                     rows.append(probes.rows[places])
                     ids.append(owners)
-                    left[places] = False
-                if unique and not left.all():
-                    probes = probes.taken(left)
+                    is_unmatched[places] = False
+                # A unique key that was found needs no search in the other runs.
+                if unique and not is_unmatched.all():
+                    probes = probes.taken(is_unmatched)
         return _ascending(np.concatenate(rows), np.concatenate(ids))
 
     def _recent_from(self, key: bytes) -> list[LiveRun]:
@@ -307,6 +316,8 @@ class SortedEntries:
     ) -> Iterator[IntArray]:
         """Yield the entity ids of a key range in batches. ``sizes`` gives their rough lengths."""
         size = next(sizes)
+        # Small batches are merged entry by entry. Once they grow, the range is narrowed to the
+        # unread rest, and the bulk merge below takes over.
         if size <= 2 * _FEW_ENTRIES or self.count(low, high) <= 2 * _FEW_ENTRIES:
             items = self.items(low, high, descending)
             while True:
@@ -325,6 +336,7 @@ class SortedEntries:
             *[(run, None) for run in _runs_of(self._recent_between(low, high))],
         ]
         cursors = [_RangeCursor(run, live, low, high, descending) for run, live in live_runs]
+        # Each round advances all runs to the nearest key at which one of them has a full batch.
         while cursors := [cursor for cursor in cursors if cursor.skip_dead()]:
             bounds = [bound for cursor in cursors if (bound := cursor.bound(size)) is not None]
             nearest = (max if descending else min)(bounds, default=None)
@@ -412,6 +424,7 @@ def _ascending(rows: IntArray, ids: IntArray) -> tuple[IntArray, IntArray]:
     """Sort pairs by row and id."""
     if (rows[1:] > rows[:-1]).all():
         return rows, ids
+    # If each row occurs only once, placing the ids by row replaces the sort.
     by_row = np.full(rows.max() + 1, -1)
     by_row[rows] = ids
     if len(found := np.flatnonzero(by_row >= 0)) == len(rows):
@@ -454,8 +467,12 @@ def _with_runs(live_runs: Iterable[LiveRun], runs: Iterable[IndexRun]) -> tuple[
 
 def _compacted(live_runs: Sequence[LiveRun]) -> tuple[LiveRun, ...]:
     """Rewrite those of an index's runs in which more than half of the entries are dead."""
-    sparse = [live_run for live_run in live_runs if 2 * _live_count(live_run) < live_run[0].size]
-    runs = [
-        IndexRun(*run.between(0, run.size, live)) for run, live in sparse if live and live.count
+    mostly_dead = [
+        live_run for live_run in live_runs if 2 * _live_count(live_run) < live_run[0].size
     ]
-    return _with_runs([live_run for live_run in live_runs if live_run not in sparse], runs)
+    runs = [
+        IndexRun(*run.between(0, run.size, live))
+        for run, live in mostly_dead
+        if live and live.count
+    ]
+    return _with_runs([live_run for live_run in live_runs if live_run not in mostly_dead], runs)

@@ -2,6 +2,8 @@
 
 The terms are sorted, which supports prefix search. A page concatenates its terms with separators,
 so one search of its bytes finds substrings or suffixes.
+
+A *segment* is an immutable inverted index, which maps byte strings (*terms*) to entities.
 """
 
 from collections.abc import Iterator, Sequence
@@ -42,20 +44,21 @@ def find_strings(
 
     ``comparison`` is ``CONTAINS``, ``STARTS WITH`` or ``ENDS WITH``.
     """
+    # A prefix selects a range of the sorted terms. The empty text matches all of them.
     is_range = comparison == "STARTS WITH" or not text
     sought = encoded(text) + (SEPARATOR if comparison == "ENDS WITH" else b"")
     prefix = encoded(text) if is_range else b""
     found = []
-    wanted = next(sizes)
+    missing_terms = next(sizes)
     for live_segment in live_segments:
         for page, start, stop in live_segment.segment.between(0, prefix, prefix + SEPARATOR):
             numbers = iter(range(start, stop)) if is_range else page.containing(sought)
-            while some := list(islice(numbers, wanted)):
-                found.append(live_segment.ids(page.places(some)))
-                wanted -= len(some)
-                if not wanted:
+            while term_numbers := list(islice(numbers, missing_terms)):
+                found.append(live_segment.ids(page.places(term_numbers)))
+                missing_terms -= len(term_numbers)
+                if not missing_terms:
                     yield joined_ids(found)
                     found = []
-                    wanted = next(sizes)
+                    missing_terms = next(sizes)
     if found:
         yield joined_ids(found)

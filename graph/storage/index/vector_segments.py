@@ -18,6 +18,10 @@ The *rows* of a body have the order of the ids, unless the segment has centroids
 Its rows are then sorted into inverted lists, and the body goes on::
 
     u16 the place of each row's id; u16 the row of each id; u16 where each list begins, and the end
+
+A *code* has the sign bits of a rotated vector. Its *radius* is the vector's distance from its
+centre, and its *alignment* is a factor that corrects estimates from the code. An *inverted list*
+has the vectors that are nearest to one centroid. A *place* is a position in the ascending ids.
 """
 
 from dataclasses import dataclass

@@ -11,6 +11,14 @@ The large segments of a large index also have inverted lists. A new segment shar
 another while those are current, and trains new ones otherwise. Old segments keep their centroids.
 
 An index without ``vector.dimensions`` takes vectors of any length, in separate segments.
+
+Terms in this file:
+
+* A *segment* is an immutable part of the index. A *plain* one has the vectors themselves, and a
+  *coded* one has a short binary code of each, relative to a *centre* of that segment.
+* *Centroids* divide vectors into *inverted lists*, of which a search reads only the nearest.
+* A *root* is one version of the graph, and ``length`` is a vector's number of dimensions.
+* A *trace* is anything that still depends on a deleted vector, which an erasure must remove.
 """
 
 import math
@@ -104,6 +112,7 @@ class VectorIndex(SearchIndex):
         options = dict(info.options)
         self.dimensions = options.get("vector.dimensions")
         self.cosine = options.get("vector.similarity_function", COSINE) == COSINE
+        # There is no HNSW graph here. Values above 16 and 100 make searches more thorough instead.
         effort = max(int(options.get("vector.hnsw.m", 0)) / 16, 1)
         effort *= max(int(options.get("vector.hnsw.ef_construction", 0)) / 100, 1)
         self._margin = _DEFAULT_MARGIN + _MARGIN_PER_DOUBLING * math.log2(effort)
@@ -169,6 +178,7 @@ class VectorIndex(SearchIndex):
         return sum([live_segment.size for live_segment in live_segments])
 
     def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
+        # Caches, for each page of centroids, whether a vector of its training sample has changed.
         checked: dict[SegmentPage | None, bool] = {None: False}
 
         def has_traces(live_segment: LiveSegment) -> bool:
@@ -250,6 +260,8 @@ class VectorIndex(SearchIndex):
         centres = {}
         for _, vectors, _ in self.read(root, sample):
             count, length = vectors.shape
+            # Use codes only if the sample suggests at least ``_CODED_ROWS_MIN`` vectors of this
+            # length.
             if count * len(ids) >= _CODED_ROWS_MIN * size and self._uses_codes(root, length):
                 centres[length] = choose_centres(vectors)
         return centres
@@ -269,6 +281,7 @@ class VectorIndex(SearchIndex):
         others: LiveSegments,
         before_long_step: Callable[[], None],
     ) -> LiveSegments:
+        """Do at most one merge for each vector length, and return all resulting segments."""
         by_length = defaultdict[int, list[LiveSegment]](list)
         for live_segment in sorted(live_segments, key=lambda live_segment: live_segment.size):
             if live_segment.size:
@@ -323,6 +336,8 @@ def _due_segments(ascending: list[LiveSegment], *, uses_codes: bool) -> list[Liv
             total <= rows_max for total in accumulate(live_segment.size for live_segment in stale)
         )
         return stale[: max(fitting, 1)]
+    # Slide a window that fits one segment over the sizes. Choose the last window whose total is at
+    # least ``_MERGE_RATIO`` times its largest member.
     due: list[LiveSegment] = []
     start = total = 0
     for stop, live_segment in enumerate(ascending, 1):

@@ -11,6 +11,11 @@ positions are kept.
 *All properties.* An index on ``*`` has a single field with the texts of all properties, each
 prefixed by its property's name. A query on one property searches all of them first, and then
 rechecks that property's texts.
+
+A *root* is one version of the graph. A *document* is an indexed entity, a *field* is an indexed
+property, and a *posting* says how often a term occurs in one document. Postings lie in immutable
+*segments* (``segments.py``), packed as ``place << FREQUENCY_BITS | frequency``, where the place is
+the document's position in its segment. ``info.whole`` means that the index is on ``*``.
 """
 
 import math
@@ -52,8 +57,10 @@ else:
 Text = str | tuple[str, ...] | None
 Scores = npt.NDArray[np.float64]
 
+# The parameters of BM25: the saturation of term frequencies, and the weight of a text's length.
 _K1: Final = 1.2
 _B: Final = 0.75
+# In an index on all properties, this separates a property's name from its text.
 _BEHIND_NAME: Final = "\0"
 # The maximum number of terms whose match result a pattern caches. Terms recur in each segment.
 _VERDICTS_MAX: Final = 65_536  # randomized: 1..16
@@ -123,6 +130,7 @@ class Field:
             if among is not None:
                 if not len(wanted := live_segment.places(among).astype(np.uint32)):
                     continue
+                # Search the postings for each wanted document, and keep the exact hits.
                 near = packed.take(packed.searchsorted(wanted << FREQUENCY_BITS), mode="clip")
                 kept = near[near >> FREQUENCY_BITS == wanted]
             elif live_segment.live is not None:
@@ -136,6 +144,8 @@ class Field:
         if len(found) < 2:
             return Postings(*found[0]) if found else Postings(_EMPTY, _EMPTY, _EMPTY)
         joined = Postings(*map(np.concatenate, zip(*found, strict=True)))
+        # Each part is (ids, frequencies, lengths). No sort is needed if their ids follow each
+        # other.
         if all(before[0][-1] < after[0][0] for before, after in pairwise(found)):
             return joined
         return joined.take(np.argsort(joined.ids, kind="stable"))
@@ -182,6 +192,7 @@ class Field:
 
 
 def _decoded(terms: list[bytes]) -> list[str]:
+    """Decode terms from UTF-8, all in one call unless one contains a zero byte."""
     found = b"\0".join(terms).decode("utf-8", "surrogatepass").split("\0")
     if len(found) == len(terms):
         return found
@@ -291,6 +302,7 @@ def all_texts(columns: Iterable[tuple[str, Sequence[Any]]], rows: int) -> Vector
 
 
 def _text(value: Any) -> Text:
+    """Return a string, or a list of strings as a tuple; None for a value that is not indexed."""
     if isinstance(value, str):
         return value
     if isinstance(value, (list, tuple)) and value and all(type(one) is str for one in value):

@@ -3,6 +3,11 @@
 A *distance* is the squared Euclidean distance. Quantized (coded) segments give a coarse bound and a
 fine one (``index/bit_codes.py``). For plain segments, both bounds are the exact distance, rounded
 down.
+
+A *segment* is an immutable part of a vector index. A coded one stores, for each vector, a binary
+code of its direction from a *centre*, and its *radius*, the distance from that centre. The codes
+bound the angle between a vector and the query, and the law of cosines turns that into a distance.
+``margin`` is the safety margin of these statistical bounds, in standard deviations.
 """
 
 from collections.abc import Callable, Iterator
@@ -81,16 +86,17 @@ class QueriedSegments:
         return (2 - 2 * _ROUNDING - 2 * cosines).astype(np.float32, copy=False)
 
     def _coded_bounds(self, number: int, rows: IntArray | None, margin: float) -> Floats:
+        """Return the coarse bounds for the ``rows`` (None: all) of a coded segment."""
         body = self.bodies[number]
-        own = slice(*self._first_centres[number : number + 2])
+        own_centres = slice(*self._first_centres[number : number + 2])
         records = body.records if rows is None else body.records.take(rows, axis=1, mode="clip")
         codes, radii, _, _ = record_fields(records)
         owners = None
-        query_radii = self._radii[own.start]
+        query_radii = self._radii[own_centres.start]
         if len(body.owners):
             owners = (body.owners if rows is None else body.owners[rows]).astype(np.int64)
-            query_radii = self._radii[own].take(owners, mode="clip")
-        cosines = coarse_cosines(codes, self._codes[:, own], margin, owners)
+            query_radii = self._radii[own_centres].take(owners, mode="clip")
+        cosines = coarse_cosines(codes, self._codes[:, own_centres], margin, owners)
         return _distances_by_angle(radii.copy(), query_radii, cosines)
 
     def _owners(self, number: int, rows: IntArray) -> IntArray:

@@ -3,6 +3,12 @@
 Each part of a query (``lucene.py``) gives documents of the index with scores (``words.py``), and
 the parts are joined as Lucene joins them: a search in several properties sums the scores from each;
 patterns and ranges score 1 for each property.
+
+``find_texts`` parses the query, and ``_FulltextSearch.run`` evaluates it recursively. ``best`` is a
+shortcut that finds only the top hits. A *document* is an indexed entity, and ``Documents.numbers``
+are the ascending ids of the hits. A *field* is an indexed property; ``of`` is the reader of one
+field. A term's *worth* is its greatest possible score: its boost times its inverse document
+frequency. ``info.whole`` means that the index is on all properties.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -96,6 +102,7 @@ def find_texts(
                 reader = root.fulltext(info, before_long_step)
                 return _FulltextSearch(reader, check, name, before_long_step).best(parsed, count)
 
+    # Try to find only the best hits. If the caller reads past them, search again for the rest.
     best, are_all = evaluate(None if wanted is None else size)
     yield from _batches(best, owners, size, check)
     if not are_all:
@@ -134,6 +141,7 @@ def _best_first(scores: Scores, size: int) -> Iterator[IntArray]:
     """
     size = min(size, _BATCH_ROWS_MAX)
     border = _border(scores, size)
+    # Sort and yield the rows that reach the border first, and only then all the others.
     for are_later in (False, True):
         rows = ((scores < border) == are_later).nonzero()[0]
         rows = rows[(-scores[rows]).argsort(kind="stable")]
@@ -189,6 +197,7 @@ class _FulltextSearch:
         return documents
 
     def run(self, query: q.LuceneQuery) -> Documents | None:
+        """Return all hits of ``query`` with their scores; None if it has no terms."""
         self._check()
         if not isinstance(query, (q.BooleanQuery, q.Words)):
             self._before_long_step()
@@ -198,9 +207,9 @@ class _FulltextSearch:
             numbers = self._reader.ids()
             found = Documents(numbers, np.ones(len(numbers)))
         else:
-            known = self._fields(query)
-            parts = [self._in_field(query, field) for field in known]
-            if known and all(part is None for part in parts):
+            fields = self._fields(query)
+            parts = [self._in_field(query, field) for field in fields]
+            if fields and all(part is None for part in parts):
                 return None
             found = _sum([part for part in parts if part is not None])
             if self._index.info.whole and query.field is not None:
@@ -216,8 +225,8 @@ class _FulltextSearch:
         kept: list[IntArray] = []
         for start in range(0, len(found.numbers), _COMMON):
             numbers = found.numbers[start : start + _COMMON]
-            one = self._reader.only(query.field or "", numbers)
-            search = _FulltextSearch(one, self._check, None, self._before_long_step)
+            field_reader = self._reader.only(query.field or "", numbers)
+            search = _FulltextSearch(field_reader, self._check, None, self._before_long_step)
             part = search.run(replace(query, boost=1.0)) or _NONE
             kept.append(part.numbers)
         return _only(found, np.concatenate(kept)) if kept else found
@@ -233,28 +242,33 @@ class _FulltextSearch:
         if wanted is None or all(of.documents < common for of in self._reader.fields.values()):
             return self.run(query) or _NONE, True
         terms = sorted(self._any_of(query, 1.0) or (), key=lambda term: term.documents)
+        # Use the plain search for other queries, and for three or more terms of which none is
+        # common.
         if not terms or (terms[2:] and terms[-1].documents < common):
             self._lookups = self._postings = 0
             return self.run(query) or _NONE, True
         found = _NONE
+        # ``rest`` is the most that the remaining terms can add to a document's score.
         rest = sum([term.worth for term in terms])
         for place, (of, term, worth, documents) in enumerate(terms):
             self._check()
             if len(found.numbers) >= wanted and documents >= common:
                 border = np.partition(found.scores, -wanted)[-wanted]
                 if border > rest * _MARGIN:
-                    near = found.scores + rest >= border
-                    numbers = found.numbers[near]
-                    scores = found.scores[near]
+                    # No new document can be among the best. Score the remaining terms only for
+                    # those found so far that can still reach the border.
+                    can_reach = found.scores + rest >= border
+                    numbers = found.numbers[can_reach]
+                    scores = found.scores[can_reach]
                     for of, term, worth, _ in terms[place:]:
-                        more = of.weighed(of.postings(term, numbers), worth)
-                        scores[numbers.searchsorted(more.numbers)] += more.scores
-                    sure = scores >= border
-                    return Documents(numbers[sure], scores[sure]), False
-            more = of.weighed(of.postings(term), worth)
+                        term_hits = of.weighed(of.postings(term, numbers), worth)
+                        scores[numbers.searchsorted(term_hits.numbers)] += term_hits.scores
+                    is_best = scores >= border
+                    return Documents(numbers[is_best], scores[is_best]), False
+            term_hits = of.weighed(of.postings(term), worth)
             if place == len(terms) - 1 and documents >= max(common, wanted):
-                return _best_sums(found, more, wanted), False
-            found = _sum([found, more])
+                return _best_sums(found, term_hits, wanted), False
+            found = _sum([found, term_hits])
             rest -= worth
         return found, True
 
@@ -282,6 +296,7 @@ class _FulltextSearch:
         return [field for field in fields if field in self._reader.fields]
 
     def _group(self, query: q.BooleanQuery) -> Documents | None:
+        """Combine the hits of the required, optional and prohibited clauses of a query."""
         parts = [(clause.occur, self.run(clause.query)) for clause in query.clauses]
         found = {
             occur: [part for kind, part in parts if kind is occur and part is not None]
@@ -302,6 +317,7 @@ class _FulltextSearch:
         return result
 
     def _in_field(self, query: q.LuceneQuery, field: str) -> Documents | None:
+        """Evaluate a clause without subclauses in one property; None if it has no terms."""
         if isinstance(query, q.Words):
             terms = self._analyze(query.text)
             return _sum([self._term(field, term) for term in terms]) if terms else None
@@ -342,6 +358,8 @@ class _FulltextSearch:
         return Documents(numbers, np.ones(len(numbers)))
 
     def _fuzzy(self, field: str, text: str, edits: int) -> Documents:
+        """Search for the terms within ``edits`` of ``text``, weighted by their similarity."""
+        # (negated similarity, term), so that sorting puts the most similar terms first.
         near: set[tuple[float, str]] = set()
         for terms in self._reader.fields[field].terms():
             self._check()
@@ -360,6 +378,7 @@ class _FulltextSearch:
         return _sum([_times(self._term(field, term), -alike) for alike, term in best])
 
     def _phrase(self, field: str, terms: list[str], slop: int) -> Documents | None:
+        """Find the documents with all ``terms``, and then count the phrase in their texts."""
         if len(terms) < 2:
             return self._term(field, terms[0]) if terms else None
         of = self._reader.fields[field]
@@ -398,6 +417,7 @@ def _sum(parts: Sequence[Documents]) -> Documents:
     is_first = np.concatenate(([True], differs))
     again = np.flatnonzero(~is_first)
     sums = scores[is_first]
+    # The k-th repeat, at position p, belongs to the sum at position p - k.
     np.add.at(sums, again - np.arange(1, len(again) + 1), scores[again])
     return Documents(numbers[is_first], sums)
 
@@ -454,6 +474,8 @@ def _phrase_frequency(words: list[str], terms: list[str], slop: int) -> float:
         (at - row, row) for row, term in enumerate(terms) for at in places.get(term, ())
     )
     total = 0.0
+    # The most recent such begin for each term of the phrase. It is a match when all terms have one,
+    # these lie within ``slop`` of each other, and no word is used for two terms.
     latest: dict[int, int] = {}
     for begin, row in begins:
         latest[row] = begin

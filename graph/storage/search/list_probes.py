@@ -8,6 +8,10 @@ number in each round. It skips the remaining lists once a round shows two things
 
 Vectors without clusters, outdated centroids and selective filters fail these tests. The search then
 reads all lists, which costs time and not recall.
+
+An *inverted list* has the vectors that are nearest to one centroid (``index/centroids.py``), and to
+*probe* a list is to read it. A *segment* is an immutable part of the index, whose rows are sorted
+by list. ``effort`` scales the number of lists in the first round.
 """
 
 from collections import defaultdict
@@ -39,11 +43,13 @@ class InvertedListProbe:
 
     def __init__(self, queried: QueriedSegments, numbers: list[int], effort: float) -> None:
         self._numbers = numbers
+        # A matrix with a row for each segment, which has the first row of each inverted list.
         self._offsets = np.array([queried.bodies[number].lists.offsets for number in numbers])
         sizes = np.diff(self._offsets.sum(axis=0, dtype=np.int64))
         ranked = queried.segments[numbers[0]].centroids().rank(queried.query)
         self._ranked = ranked[sizes[ranked] > 0]
         self._total_rows = sizes[self._ranked].cumsum()
+        # The current round reads the lists ``_ranked[_start:_stop]``.
         self._start = 0
         self._stop = round(effort * _FIRST_LISTS)
         self._lowest: Floats = np.empty(0, np.float32)
@@ -62,11 +68,13 @@ class InvertedListProbe:
         if self._stop >= len(self._ranked):
             return False
         self._lowest = np.concatenate([self._lowest, bounds[~np.isnan(bounds)]])
-        is_telling = False
+        is_ranking_reliable = False
         if len(self._lowest) >= _LOWEST_BOUNDS:
             self._lowest = np.partition(self._lowest, _LOWEST_BOUNDS - 1)[:_LOWEST_BOUNDS]
-            is_telling = int((bounds <= self._lowest[-1]).sum()) <= _LATE_SHARE_MAX * _LOWEST_BOUNDS
-        if is_telling and not had_candidates:
+            is_ranking_reliable = (
+                int((bounds <= self._lowest[-1]).sum()) <= _LATE_SHARE_MAX * _LOWEST_BOUNDS
+            )
+        if is_ranking_reliable and not had_candidates:
             return False
         # Double both the lists and the rows read so far. Lists differ in size, and the stopping
         # criteria need a round with as many rows as all earlier rounds together.

@@ -118,6 +118,7 @@ _RANGE = re.compile(
 )
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 _UNESCAPED = re.compile(r"(\\.)|[^\\]+", re.DOTALL)
+# The parts of a term with wildcards: group 1 is an escaped character, 2 a wildcard, and 3 text.
 _PARTS = re.compile(r"\\(.)|([*?])|([^\\*?]+)", re.DOTALL)
 _WILDCARDS = {"*": ".*", "?": "."}
 
@@ -233,6 +234,7 @@ class _LuceneParser:
         return replace(query, boost=query.boost * boost)
 
     def _tilde(self, default: float) -> float:
+        """Consume ``~n`` and return n, or 2 for a bare ``~``. Without one, return ``default``."""
         if self.kind != "fuzzy":
             return default
         number = float(self.value[1:] or 2)
@@ -240,6 +242,7 @@ class _LuceneParser:
         return number
 
     def _term(self, field: str | None, value: str) -> LuceneQuery:
+        """Turn a bare term into a fuzzy query, a wildcard pattern or plain words."""
         if self.kind == "fuzzy":
             edits = self._tilde(2)
             text = self._normalize(_plain(value))
@@ -263,6 +266,7 @@ class _LuceneParser:
 
 
 def _plain(text: str) -> str:
+    """Remove the backslashes that escape characters."""
     return _ESCAPED.sub(r"\1", text) if "\\" in text else text
 
 

@@ -15,6 +15,9 @@ lowest ids reach step 2. And once a search has scored many vectors, it skips tho
 its worst hit only by a rounding error.
 
 A large index repeats these steps for more and more of its inverted lists (``list_probes.py``).
+
+A *root* is one version of the graph, and a *segment* is an immutable part of its vector index. The
+*reach* is the distance of the worst hit, once there are enough hits.
 """
 
 from collections.abc import Callable
@@ -150,6 +153,7 @@ class _TopHitsSearch:
     def run(self, among: IntArray | None) -> tuple[IntArray, Floats]:
         """Return the hits and their scores, which go from 0 to 1 as in Neo4j."""
         wanted = self._count
+        # This loop repeats only after a damaged segment, which the next attempt rebuilds.
         while wanted:
             with suppress(DamagedSegmentError), np.errstate(all="ignore"):
                 if among is not None and len(among) <= BATCH_ROWS:
@@ -224,6 +228,7 @@ class _TopHitsSearch:
 
     def _search_rows(self, bounds: DistanceBounds) -> list[Floats]:
         """Refine the lowest coarse bounds and score the best vectors. Returns the fine bounds."""
+        # Each round handles the vectors whose coarse bounds lie above ``done``, up to ``limit``.
         done = -inf
         rank = _FIRST_ROUND_ROWS + 4 * self._count
         all_fine = []
@@ -247,11 +252,13 @@ class _TopHitsSearch:
         """Keep only as many visible copies of a vector as could be hits, the lowest ids first."""
         count = self._count
         ascending = np.sort(fingerprints)
+        # The fingerprints that occur more than ``count`` times.
         frequent = ascending[count:][ascending[count:] == ascending[:-count]]
         if not len(frequent):
             return np.ones(len(ids), np.bool_)
         nearest_frequent = frequent.take(frequent.searchsorted(fingerprints), mode="clip")
         is_copy: BoolArray = nearest_frequent == fingerprints
+        # Sort the visible copies by fingerprint and id, and keep the first ``count`` of each.
         copies = np.flatnonzero(is_copy)
         copies = copies[ids[copies].argsort(kind="stable")]
         copies = copies[self._visible(ids[copies])]
