@@ -8,6 +8,10 @@ how they may follow one another.
 Errors are ``CypherSemanticError`` with a message in Neo4j's manner and ``detail``, the name that
 the openCypher TCK gives the error. Errors that depend on values, such as a parameter of the wrong
 type or a negative LIMIT from a parameter, are detected at run time.
+
+``_Analysis`` has one method for each clause, which ``_CLAUSES`` selects. Its base classes supply
+``kind_of``, which checks an expression, ``bind``, which declares a new variable, and ``fail``,
+which raises an error. *GDS* is the library of Graph Data Science procedures.
 """
 
 from __future__ import annotations
@@ -38,6 +42,7 @@ _NODE: Final = frozenset({"node"})
 _STRING: Final = frozenset({"string"})
 _MAP: Final = frozenset({"map"})
 _SETTABLE: Final = frozenset({"map", "node", "relationship"})
+# A procedure's argument that is declared as a float also accepts an integer.
 _NUMBER_FAMILIES: Final = {"float": frozenset({"float", "integer"})}
 
 
@@ -95,10 +100,12 @@ def analyse(
     analysis = _Analysis(text, functions, procedures, literals or {})
     if isinstance(statement, s.SchemaCommand):
         name = statement.name
-        given = {name.name} if isinstance(name, s.Parameter) else set()
+        name_parameter = {name.name} if isinstance(name, s.Parameter) else set()
         if statement.options is not None:
             analysis.kind_of(statement.options, {})
-        return Analysed(statement, (), Access.SCHEMA, frozenset({*given, *analysis.parameters}))
+        return Analysed(
+            statement, (), Access.SCHEMA, frozenset({*name_parameter, *analysis.parameters})
+        )
     if isinstance(statement, s.ShowCommand):
         columns = analysis.show(statement)
         return Analysed(statement, columns, Access.SHOW, frozenset(analysis.parameters))
@@ -112,14 +119,14 @@ def analyse(
     parameters = frozenset(analysis.parameters)
     called = frozenset(analysis.called)
     remarks = (*analysis.remarks.values(), *old_alternatives(text))
-    batches = analysis.in_transactions
+    in_transactions = analysis.in_transactions
     only_gds_writes = gds_writes and not analysis.writes
     return Analysed(
         statement,
         columns,
         access,
         parameters,
-        batches,
+        in_transactions,
         called,
         remarks,
         analysis.uses_gds,
@@ -158,15 +165,15 @@ class _Analysis(SubqueryAnalysis):
                 self._union_before(query.parts[-1]),
                 diagnostics=gql.MIXED_UNIONS,
             )
-        first: tuple[str, ...] | None = None
+        first_columns: tuple[str, ...] | None = None
         for part in query.parts:
             self.standalone = (
                 len(query.parts) == len(part.clauses) == 1 and place is QueryPosition.STATEMENT
             )
             columns = self._single_query(part, imported)
-            if first is None:
-                first = columns
-            elif set(columns) != set(first):
+            if first_columns is None:
+                first_columns = columns
+            elif set(columns) != set(first_columns):
                 self.fail(
                     "DifferentColumnsInUnion",
                     "All sub queries in an UNION must have the same return column names",
@@ -178,9 +185,10 @@ class _Analysis(SubqueryAnalysis):
                     "CALL { ... } IN TRANSACTIONS in a UNION is not supported",
                     part.clauses[0].position,
                 )
-        return first or ()
+        return first_columns or ()
 
     def _single_query(self, part: s.SingleQuery, imported: Scope) -> tuple[str, ...]:
+        """Check one branch of a UNION, or a query without one. Return its column names."""
         self.scope = self.merged(imported)
         self.imported = imported
         self.columns = ()
@@ -194,7 +202,8 @@ class _Analysis(SubqueryAnalysis):
         _CLAUSES[type(clause)](self, clause)
 
     def _check_composition(self, clauses: tuple[s.Clause, ...]) -> None:
-        updated: s.Clause | None = None
+        """Check the order of the clauses, and the last one. Record whether the query writes."""
+        last_update: s.Clause | None = None
         for clause in clauses:
             if isinstance(clause, UPDATING):
                 if self.read_only:
@@ -203,14 +212,14 @@ class _Analysis(SubqueryAnalysis):
                         "A subquery of EXISTS, COUNT or COLLECT cannot contain an updating clause",
                         clause.position,
                     )
-                updated = clause
+                last_update = clause
                 self.writes = True
             elif isinstance(clause, s.With):
-                updated = None
-            elif updated is not None and isinstance(clause, _READING):
+                last_update = None
+            elif last_update is not None and isinstance(clause, _READING):
                 self.fail(
                     "InvalidClauseComposition",
-                    f"WITH is required between {_name(updated)} and {_name(clause)}",
+                    f"WITH is required between {_name(last_update)} and {_name(clause)}",
                     clause.position,
                     diagnostics=gql.MISSING_WITH,
                 )
@@ -264,6 +273,7 @@ class _Analysis(SubqueryAnalysis):
         self.bind(self.scope, clause.variable, each, clause.position)
 
     def _with(self, clause: s.With) -> None:
+        """Check a WITH. It replaces the scope, unless it is a ``WITH *`` that merges no rows."""
         self.check_shadowing(clause)
         if only_adds(clause.projection):
             self.extend_scope(clause, self.scope)
@@ -285,12 +295,13 @@ class _Analysis(SubqueryAnalysis):
                         "Expression in CALL { RETURN ... } must be aliased (use AS)",
                         item.position,
                     )
-        own = self.place in (QueryPosition.CALL, QueryPosition.COLLECT)
-        columns = self.projection(clause, self.scope, self.imported, own)
+        star_skips_imports = self.place in (QueryPosition.CALL, QueryPosition.COLLECT)
+        columns = self.projection(clause, self.scope, self.imported, star_skips_imports)
         self.scope = columns
         self.columns = tuple(columns)
 
     def _call_procedure(self, clause: s.CallProcedure) -> None:
+        """Check a procedure call, and add the columns that it yields to the scope."""
         signature = self.procedure(clause.name, clause.position)
         self.called.add(clause.name)
         if clause.name in RANKED_SEARCHES.values():
@@ -322,6 +333,7 @@ class _Analysis(SubqueryAnalysis):
                         diagnostics=gql.UNKNOWN_PROCEDURE_OUTPUT,
                     )
                 self.bind(self.scope, name, outputs.get(column, ANY), clause.position)
+        # A CALL that is the whole statement returns the outputs even without YIELD.
         elif self.standalone:
             self.scope.update(outputs)
         elif clause.all_columns:
@@ -342,8 +354,11 @@ class _Analysis(SubqueryAnalysis):
         """Check a SEARCH that is restricted to the matches of a MATCH pattern.
 
         ``parser/clauses/search.py`` has rewritten the SEARCH as a procedure call.
+
+        Its first two arguments say what is searched for. Any further argument holds the MATCH.
         """
         arguments = clause.arguments or ()
+        # ``yields[0][1]`` is the variable for the first output, the entity that is searched.
         if arguments[2:] and clause.yields and (searched := clause.yields[0][1]) in self.scope:
             self.fail(
                 "VariableAlreadyBound",
@@ -352,7 +367,7 @@ class _Analysis(SubqueryAnalysis):
                 f"{searched}",
                 clause.position,
             )
-        asked = free_variables(arguments[:2])
+        search_variables = free_variables(arguments[:2])
         for node in descendants(arguments[2:]):
             if isinstance(node, syntax.FunctionCall) and is_volatile_builtin(node.name):
                 self.fail(
@@ -364,7 +379,7 @@ class _Analysis(SubqueryAnalysis):
                 )
             if (
                 isinstance(node, (syntax.NodePattern, syntax.RelationshipPattern))
-                and node.variable in asked
+                and node.variable in search_variables
                 and node.variable not in self.scope
             ):
                 self.fail(
@@ -377,7 +392,9 @@ class _Analysis(SubqueryAnalysis):
     def _check_arguments(
         self, clause: s.CallProcedure, signature: ProcedureSignature, kinds: list[str]
     ) -> None:
+        """Check the number of a procedure call's arguments, and their ``kinds``."""
         inputs = signature.inputs
+        # Without parentheses, the arguments are the parameters of the same names.
         if clause.arguments is None:
             if self.standalone:
                 self.parameters.update(name for name, _ in signature.required)
@@ -493,6 +510,7 @@ class _Analysis(SubqueryAnalysis):
         return STORED if self.is_stored(expression, self.scope) else kind
 
     def _expect(self, kind: str, allowed: frozenset[str], position: int) -> None:
+        """Raise a type mismatch error unless a value of this kind may be one of ``allowed``."""
         if not is_one_of(kind, allowed):
             wanted = " or ".join(shown(each) for each in sorted(allowed))
             is_operand = allowed in (_DELETABLE, _SETTABLE)

@@ -3,6 +3,9 @@
 ``expressions.py``, ``patterns.py``, ``projections.py`` and ``subqueries.py`` each add checks in a
 subclass, and ``analysis.py`` is the entry point. The methods here raise errors with a position in
 the query text, and record remarks.
+
+A *remark* is an observation on a valid query, such as deprecated syntax, that may become a
+notification (``remarks.py``). A *kind* is a static type, such as ``node`` or ``integer``.
 """
 
 import re
@@ -107,10 +110,10 @@ class Base:
         If ``after`` is given, the name must follow that keyword. Falls back to ``position``.
         """
         keyword = rf"\b{after}\s+" if after else r"(?<!\w)"
-        found = re.compile(f"(?i:{keyword})`?({re.escape(name)})(?!\\w)").search(
+        name_match = re.compile(f"(?i:{keyword})`?({re.escape(name)})(?!\\w)").search(
             self.text, position
         )
-        return found.start(1) if found and position >= 0 else position
+        return name_match.start(1) if name_match and position >= 0 else position
 
     def remark(self, kind: str, subject: str, position: int) -> None:
         """Record a remark on valid code that could be improved; see ``remarks.py``."""
@@ -149,11 +152,12 @@ class Base:
     def undefined(self, name: str, position: int, scope: Scope) -> NoReturn:
         """Refuse an undefined variable, and suggest one in scope that may have been meant."""
         hint = ""
+        # Names that the parser has generated begin with a space, and are never suggested.
         known = [other for other in scope if not other.startswith(" ")]
-        same = (other for other in known if other.lower() == name.lower())
-        meant = next(same, None) or nearest(name, known)
-        if meant is not None:
-            hint = f": did you mean `{meant}`?"
+        other_case = (other for other in known if other.lower() == name.lower())
+        suggestion = next(other_case, None) or nearest(name, known)
+        if suggestion is not None:
+            hint = f": did you mean `{suggestion}`?"
         elif name in self.dropped:
             hint = ": WITH has not passed it on"
         self.fail("UndefinedVariable", f"Variable `{name}` not defined{hint}", position)
@@ -173,10 +177,12 @@ class Base:
         """The signature of a procedure; ``None`` where procedures are not checked."""
         if self.procedures is None:
             return None
-        found = self.procedures.get(name)
-        if found is None:
-            meant = nearest(name, sorted(p for p in self.procedures if not p.startswith("@")))
-            hint = replacement(name) or ("" if meant is None else f": did you mean `{meant}`?")
+        signature = self.procedures.get(name)
+        if signature is None:
+            suggestion = nearest(name, sorted(p for p in self.procedures if not p.startswith("@")))
+            hint = replacement(name) or (
+                "" if suggestion is None else f": did you mean `{suggestion}`?"
+            )
             if name.lower().startswith(GDS):
                 hint = missing_gds_name(name, self.procedures)
             self.fail(
@@ -185,4 +191,4 @@ class Base:
                 position,
                 _PROCEDURE_NOT_FOUND,
             )
-        return found
+        return signature

@@ -7,6 +7,9 @@ expression returns the kinds of its operands if ``type_rules.py`` needs them for
 The attribute ``aggregation`` says whether an aggregate at the current position is allowed,
 misplaced (in WHERE, SET or the body of a comprehension), or nested in another aggregate.
 ``projections.py`` checks which expressions may be combined with an aggregate.
+
+A *kind* is a static type, such as ``integer``. Its *family* ignores the element type of a list.
+``_CHECKS`` selects the method for each class of expression.
 """
 
 from abc import abstractmethod
@@ -46,26 +49,30 @@ _NAMES: Final = frozenset({"list", "string"})
 _INDEX: Final = frozenset({"integer"})
 _TEMPORAL: Final = frozenset({"temporal"})
 _STRING: Final = frozenset({"string"})
+# The kinds that ``||`` concatenates.
 _JOINED: Final = frozenset({"list", "string"})
 _NOT_INDEXABLE: Final = frozenset(
     {"boolean", "duration", "float", "integer", "path", "point", "string", "temporal"}
 )
+# The kinds that ``+`` refuses, apart from the exceptions in ``_check_sum``.
 _NOT_ADDED: Final = frozenset({"boolean", "map", "node", "relationship", "path", "point"})
 # The kinds in ``_NOT_ADDED`` that can still be concatenated with a string.
 _WITH_TEXT: Final = frozenset({"boolean", "point"})
-# The name of a property's kind in error messages, and the kinds that no property can hold.
+# The name of a property's kind in error messages.
 STORED: Final = "value of a property"
 # A function's argument that must have these kinds is refused with the GQLSTATUS of an operand.
 _OPERAND_KINDS: Final = ({"boolean"}, {"list"}, {"node", "path", "relationship"})
+# The kinds that no property can hold.
 _NOT_STORED: Final = frozenset({"node", "path", "relationship"})
-# ``_TIMES`` maps each multiplicative operator to the temporal kinds that it refuses.
 _INSTANT: Final = frozenset({"temporal"})
+# Maps each multiplicative operator to the temporal kinds that it refuses.
 _TIMES: Final = {
     **dict.fromkeys("*/", _INSTANT),
     **dict.fromkeys("%^", _INSTANT | {"duration"}),
 }
 _LOGICAL: Final = frozenset({"AND", "OR", "XOR"})
 _NUMBERS: Final = frozenset({"float", "integer"})
+# The kinds that cannot be added to a date or a time.
 _NOT_TO_DATES: Final = _NUMBERS | {"temporal"}
 # Functions in other namespaces, such as ``apoc``, need the privilege EXECUTE FUNCTION.
 _CYPHER_NAMESPACES: Final = frozenset(
@@ -74,6 +81,7 @@ _CYPHER_NAMESPACES: Final = frozenset(
 )
 
 
+# The correct syntax of the functions that declare a variable, for the hint in an error message.
 _PREDICATE: Final = "variable IN list WHERE predicate"
 _WITH_VARIABLE: Final = {
     **dict.fromkeys(("all", "any", "none", "single"), _PREDICATE),
@@ -189,9 +197,9 @@ class ExpressionAnalysis(Base):
         kind = self.kind_of(expression.subject, scope)
         for end in (expression.start, expression.stop):
             if end is not None:
-                found = self.kind_of(end, scope)
-                if not is_one_of(found, _NUMBERS):
-                    self.wrong_operand(end, found, "a number")
+                end_kind = self.kind_of(end, scope)
+                if not is_one_of(end_kind, _NUMBERS):
+                    self.wrong_operand(end, end_kind, "a number")
         if not is_one_of(kind, _LISTS):
             self.wrong_operand(expression.subject, kind, "List")
         return [kind]
@@ -242,6 +250,7 @@ class ExpressionAnalysis(Base):
     # ------------------------------------------------------------------ operators
 
     def _boolean(self, expression: Expression, scope: Scope, what: str) -> None:
+        """Check an operand that must be a boolean. ``what`` names its operator for the message."""
         kind = self.kind_of(expression, scope, True)
         if not is_one_of(kind, _BOOLEAN):
             self.wrong_operand(expression, kind, f"Boolean for {what}")
@@ -285,6 +294,8 @@ class ExpressionAnalysis(Base):
                 operator, frozenset()
             ):
                 self.wrong_operand(operand, kind, f"a number for {operator}")
+        # Each kind is allowed by itself. Refuse the invalid pairs, and blame the right operand,
+        # ``operands[1][0]``.
         if right == "duration" and (operator == "/" or (operator == "*" and left == right)):
             self.wrong_operand(operands[1][0], right, f"a number for {operator}")
         if operator == "-" and right == "temporal" and not is_one_of(left, _TEMPORAL):
@@ -350,6 +361,7 @@ class ExpressionAnalysis(Base):
         self._enter_aggregate("count", expression.position)
 
     def _enter_aggregate(self, name: str, position: int) -> None:
+        """Refuse an aggregate where none is allowed. Otherwise set ``self.aggregates``."""
         if self.aggregation is not AggregateContext.ALLOWED:
             nested = self.aggregation is AggregateContext.NESTED
             self.fail(
@@ -361,6 +373,7 @@ class ExpressionAnalysis(Base):
         self.aggregates = True
 
     def _call(self, expression: syntax.FunctionCall, scope: Scope) -> list[str]:
+        """Check a call of a function or an aggregate, and return the kinds of its arguments."""
         namespace, dot, _ = expression.name.partition(".")
         if dot and namespace.lower() not in _CYPHER_NAMESPACES and not namespace.startswith("@"):
             self.library_functions.add(expression.name)
@@ -384,6 +397,7 @@ class ExpressionAnalysis(Base):
             if name == "id" and position >= 0:
                 self.remark("id", "", position)
             kinds = [self.kind_of(argument, scope) for argument in expression.arguments]
+        # A signature can restrict each argument, the elements of each list, and the first argument.
         signature = signature_of(name)
         given_arguments = list(zip(expression.arguments, kinds, strict=True))
         for (argument, kind), allowed in zip(given_arguments, signature.arguments, strict=False):
@@ -393,15 +407,16 @@ class ExpressionAnalysis(Base):
             if allowed is not None and not is_one_of(element(kind), allowed):
                 self.mismatch(argument, kind, f"List<{_asked(allowed)}>")
         if signature.first is not None and kinds:
+            # A function of an entity or a path, such as ``labels``, can never take a property.
             stored = signature.first <= _NOT_STORED and self.is_stored(
                 expression.arguments[0], scope
             )
             if stored or not is_one_of(kinds[0], signature.first):
                 wanted = " or ".join(shown(kind) for kind in sorted(signature.first))
-                given = STORED if stored else kinds[0]
+                actual = STORED if stored else kinds[0]
                 is_operand = name == "reverse" or signature.first in _OPERAND_KINDS
                 refuse = self.wrong_operand if is_operand else self.mismatch
-                refuse(expression.arguments[0], given, f"{wanted} for {name}(...)")
+                refuse(expression.arguments[0], actual, f"{wanted} for {name}(...)")
         return kinds
 
     def is_stored(self, expression: Expression, scope: Scope) -> bool:
@@ -428,11 +443,14 @@ class ExpressionAnalysis(Base):
                 )
 
     def _check_function(self, expression: syntax.FunctionCall) -> None:
+        """Check that a function other than an aggregate exists, and may be called like this."""
         name = expression.name
         position = expression.position
         if self.functions is not None and name not in self.functions:
-            meant = nearest(name, sorted(f for f in self.functions if not f.startswith("@")))
-            hint = replacement(name) or ("" if meant is None else f": did you mean {meant}(...)?")
+            suggestion = nearest(name, sorted(f for f in self.functions if not f.startswith("@")))
+            hint = replacement(name) or (
+                "" if suggestion is None else f": did you mean {suggestion}(...)?"
+            )
             if name.startswith(GDS):
                 hint = missing_gds_name(name, self.functions)
             if name in _WITH_VARIABLE:
@@ -522,6 +540,11 @@ class ExpressionAnalysis(Base):
     def _pattern_predicate(
         self, expression: syntax.PatternPredicate, scope: Scope, predicate: bool = False
     ) -> None:
+        """Check a pattern that tests for a match. ``predicate`` says that a boolean is expected.
+
+        ``EXISTS { pattern }`` may introduce variables. A bare pattern may not, and can stand only
+        where a boolean is expected.
+        """
         if expression.form == "subquery":
             self._pattern_subquery(expression, scope)
             return

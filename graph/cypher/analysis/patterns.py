@@ -6,6 +6,8 @@ relationship must be new, and an already bound node must appear without labels o
 Inside a quantified path, a variable is one node or relationship. Outside, it is a list. So a
 pattern cannot declare the same name both inside and outside. A predicate inside may refer to any
 outer variable except the path itself.
+
+A *quantified path* repeats a subpattern, as in ``((a)-->(b)){1,3}``. A *kind* is a static type.
 """
 
 from collections.abc import Iterator
@@ -56,6 +58,7 @@ class PatternAnalysis(ExpressionAnalysis):
 
     def match_patterns(self, patterns: tuple[PathPattern, ...], scope: Scope) -> None:
         """Check the patterns of MATCH and add their variables to ``scope``."""
+        # Quantified paths need the scope from before this clause, so copy it if there are any.
         outer = scope
         if any(_repeats(path) for path in patterns):
             outer = self.merged(scope)
@@ -67,8 +70,9 @@ class PatternAnalysis(ExpressionAnalysis):
                 self._match_node(node, scope)
             for relationship in path.singles:
                 if not relationship.quantified:
-                    seen = set() if path.mode is PathMode.WALK else relationships
-                    self._match_relationship(relationship, scope, seen)
+                    # Only a walk may use one relationship variable twice.
+                    used_names = set() if path.mode is PathMode.WALK else relationships
+                    self._match_relationship(relationship, scope, used_names)
                 self.bind_total(relationship, scope)
             if path.variable is not None:
                 self.bind(scope, path.variable, "path", path.position)
@@ -123,6 +127,7 @@ class PatternAnalysis(ExpressionAnalysis):
     def _match_relationship(
         self, relationship: RelationshipPattern, scope: Scope, seen: set[str]
     ) -> None:
+        """Declare or check a relationship's variable. ``seen`` has those of the pattern so far."""
         name = relationship.variable
         if name is None:
             return
@@ -134,6 +139,8 @@ class PatternAnalysis(ExpressionAnalysis):
             is_list(wanted) and is_list(kind) and element(kind) in _UNKNOWN
         ):
             self._conflict(name, kind, wanted, relationship.position)
+        # With a chosen version of Cypher, a repeated variable gets a warning. openCypher refuses
+        # it.
         if name in seen and self.version:
             self.remark("repeated", name, relationship.position)
         elif name in seen:
@@ -189,6 +196,7 @@ class PatternAnalysis(ExpressionAnalysis):
         )
 
     def _create_node(self, node: NodePattern, scope: Scope, alone: bool, clause: str) -> None:
+        """Declare a new node, or check a bound one. ``alone`` says that it has no relationship."""
         if node.test is not None and assigned(node.test) is None:
             self._only_in_match("A label expression with |, !, % or $any", node.position, clause)
         name = node.variable
@@ -327,8 +335,10 @@ class PatternAnalysis(ExpressionAnalysis):
         if test is None and weight is None:
             return
         total = None if search is None else search.total
-        later = [name for name in (relationship.variable, path.variable, total) if name in scope]
-        hidden = {name: scope.pop(name) for name in later if name is not None}
+        result_names = [
+            name for name in (relationship.variable, path.variable, total) if name in scope
+        ]
+        hidden = {name: scope.pop(name) for name in result_names if name is not None}
         if test is not None:
             self._lambda(test, scope, "the filter of a path")
         if weight is not None:
@@ -338,6 +348,7 @@ class PatternAnalysis(ExpressionAnalysis):
         scope.update(hidden)
 
     def _lambda(self, function: Lambda, scope: Scope, predicate: str | None) -> str:
+        """Check a path's filter, or its weight if ``predicate`` is None. Return the body's kind."""
         if any(isinstance(part, PATTERNS) for part in walk(function.body)):
             self.fail(
                 "UnexpectedSyntax",
@@ -362,7 +373,7 @@ class PatternAnalysis(ExpressionAnalysis):
         unquantified nodes and relationships.
         """
         repeated: dict[str, int] = {}
-        unfinished = {path.variable for path in patterns}
+        path_names = {path.variable for path in patterns}
         for step in (step for path in patterns for step in path.relationships):
             if isinstance(step, QuantifiedPath):
                 names = dict(names_in(step.path))
@@ -371,7 +382,7 @@ class PatternAnalysis(ExpressionAnalysis):
             else:
                 continue
             self._only_here(names, outer, scope, repeated)
-            inner = {n: kind for n, kind in self.merged(scope).items() if n not in unfinished}
+            inner = {n: kind for n, kind in self.merged(scope).items() if n not in path_names}
             if isinstance(step, QuantifiedPath):
                 self.match_patterns((step.path,), inner)
             else:
@@ -383,6 +394,11 @@ class PatternAnalysis(ExpressionAnalysis):
     def _only_here(
         self, names: dict[str, int], outer: Scope, scope: Scope, repeated: dict[str, int]
     ) -> None:
+        """Refuse a quantified path's variable that is also declared anywhere else.
+
+        ``names`` and ``repeated`` map the variables of this and of earlier quantified paths to
+        their positions in the text.
+        """
         for name, position in names.items():
             if name in outer:
                 why = (

@@ -3,6 +3,9 @@
 After a projection without aggregation or DISTINCT, ORDER BY and WHERE see both the input variables
 and the new columns. Otherwise each result row merges many input rows, so they see only the columns.
 They may also repeat a projected expression, which then refers to its column.
+
+A ``Scope`` maps variables to their *kinds*, which are static types. ``LET x = 1`` is parsed as a
+``WITH *`` whose ``word`` is LET.
 """
 
 from collections.abc import Iterable
@@ -42,24 +45,27 @@ class ProjectionAnalysis(PatternAnalysis):
         projection = clause.projection
         columns: Scope = {}
         if projection.star:
-            given = {n: k for n, k in scope.items() if n not in imported} if own else scope
-            if not given and isinstance(clause, syntax.Return):
+            starred = {n: k for n, k in scope.items() if n not in imported} if own else scope
+            if not starred and isinstance(clause, syntax.Return):
                 self.fail(
                     "NoVariablesInScope",
                     "RETURN * is not allowed when there are no variables in scope",
                     clause.position,
                 )
             # ``WITH *, 2 AS a`` replaces a.
-            new = set() if _lets(clause) else {item.name for item in projection.items}
+            excluded = set() if _lets(clause) else {item.name for item in projection.items}
             if isinstance(clause, syntax.Return):
-                new.update(name for name in given if name[:1] == " ")  # generated names
-            columns.update(sorted((n, k) for n, k in self.merged(given).items() if n not in new))
+                excluded.update(name for name in starred if name[:1] == " ")  # generated names
+            columns.update(
+                sorted((n, k) for n, k in self.merged(starred).items() if n not in excluded)
+            )
             if projection.keys is not None and (left := columns.keys() - projection.keys):
                 self.fail(
                     "AmbiguousAggregationExpression",
                     f"GROUP BY must also name `{min(left)}`, because * projects it",
                     clause.position,
                 )
+        # Sort the items into grouping keys and those with aggregates, which may read only the keys.
         keys: set[Expression] = set()
         aggregating: list[ProjectionItem] = []
         for item in projection.items:
@@ -162,6 +168,7 @@ class ProjectionAnalysis(PatternAnalysis):
         imported: Scope,
         aggregating: bool,
     ) -> None:
+        """Check the ORDER BY and WHERE of a projection from ``scope`` to ``columns``."""
         projection = clause.projection
         visible = self.merged(scope, columns)
         where = clause.where if isinstance(clause, syntax.With) else None
@@ -170,6 +177,8 @@ class ProjectionAnalysis(PatternAnalysis):
                 self.kind_of(sort.expression, visible)
             self.condition(where, visible)
             return
+        # Rows are merged. Check the types with all variables, and then that only those are used
+        # which remain.
         projected = {item.expression for item in projection.items}
         remaining = self.merged(imported, columns)
         for sort in projection.order_by:
@@ -255,6 +264,7 @@ class ProjectionAnalysis(PatternAnalysis):
             self.mismatch(expression, kind, f"Integer for {what}", diagnostics)
 
     def _row_count(self, expression: Expression | None, what: str) -> None:
+        """Check the value of a SKIP or LIMIT. ``what`` is that keyword."""
         if expression is None:
             return
         self.constant_integer(expression, what, gql.INVALID_ROW_COUNT)

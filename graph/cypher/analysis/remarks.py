@@ -6,6 +6,9 @@ whether a label, type or property key exists, whether a hinted index exists, and
 has a Cartesian product.
 
 Databases share shapes, so the result of such a check must not be stored in the shape.
+
+A *shape* is a statement with its literals replaced by parameters. The kinds of remark, with their
+texts, are listed in ``reports/remark_notifications.py``.
 """
 
 import re

@@ -32,7 +32,10 @@ class QueryPosition(Enum):
 
 
 def imported_names(part: s.SingleQuery) -> tuple[str, ...] | None:
-    """The variables that a subquery's leading WITH imports; ``None`` if it is no importing WITH."""
+    """The variables that a subquery's leading WITH imports; ``None`` if it is no importing WITH.
+
+    The empty tuple stands for ``WITH *``, which imports all variables.
+    """
     first = part.clauses[0]
     if not isinstance(first, s.With) or first.where is not None:
         return None
@@ -53,6 +56,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
     scope: Scope
     imported: Scope
     columns: tuple[str, ...] = ()
+    # Whether the statement consists of a single clause, such as a procedure call on its own.
     standalone = False
     place = QueryPosition.STATEMENT
     # True inside an expression, where writes are forbidden.
@@ -73,7 +77,11 @@ class SubqueryAnalysis(ProjectionAnalysis):
     def _inner(
         self, query: s.Query, imported: Scope, place: QueryPosition, around: Scope | None = None
     ) -> tuple[tuple[str, ...], Scope]:
-        """Check a nested query, and return its columns and their kinds."""
+        """Check a nested query, and return its columns and their kinds.
+
+        The state of the enclosing query is saved and restored. The kinds of a UNION are unknown,
+        and so are empty. ``around`` are the variables that a leading WITH may import.
+        """
         saved = (self.scope, self.imported, self.columns, self.standalone, self.place)
         flags = (self.aggregation, self.aggregates, self.read_only, self._around)
         self.aggregation = AggregateContext.MISPLACED
@@ -234,6 +242,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
         self.scope = self.merged(scope, {clause.variable: each})
         outside = set(scope)
         for inner in clause.clauses:
+            # A CREATE or MERGE in the body may declare a name that hides an outer variable, once.
             for name in declared_anew(inner) & outside:
                 del self.scope[name]
                 outside.remove(name)
