@@ -324,7 +324,7 @@ class Follower:
         """Record the failure of an attempt. Unless it passes by itself, the copy is given up."""
         with self._changed:
             is_about_old_copy = self.copy is not None and began < self._copied_at
-            if is_about_old_copy or self._stopped.is_set():
+            if is_about_old_copy or self.is_over:
                 return
             is_news = str(error) != str(self.problem)
             self.problem = error

@@ -143,19 +143,24 @@ class ReplicaRunner(QueryRunner):
         return copy if needed < inf and copy.proven_at > min(needed, began) else None
 
     def _for_cluster(self, shared: SharedCopy, options: QueryOptions) -> QueryOptions:
-        """Options with which the cluster's answer keeps the bound on staleness.
+        """Options with which the cluster's answer has the handle's writes, and keeps the bound.
 
         A deposed leader may take itself for current for a moment. So the read names the copy's
         state as its bookmark or, if the copy has no proof, becomes linearizable.
         """
         seconds = options.max_staleness
-        if seconds in (None, inf) or allowed_staleness(options, 0.0) is None:
+        if allowed_staleness(options, 0.0) is None:
+            return options
+        if options.read == "local":  # a server would ignore the bookmark of such a read
+            seconds = inf if seconds is None else seconds
+            options = options._replace(read="bookmark", max_staleness=seconds)
+        if seconds in (None, inf):
             return options
         copy = self._fresh_copy(shared, options, server_clock())
         if copy is None:
             return options._replace(read="linearizable")
         self.pool.seen.add_own(copy.bookmark)
-        return options._replace(read="bookmark") if options.read == "local" else options
+        return options
 
     def _await_fresh_copy(
         self, shared: SharedCopy, options: QueryOptions, began: float

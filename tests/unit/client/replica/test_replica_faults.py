@@ -151,6 +151,26 @@ def test_a_deposed_leader_proves_nothing(monkeypatch: pytest.MonkeyPatch) -> Non
             assert local_value(replica, VALUE) == "new"
 
 
+def test_a_forwarded_local_read_does_not_miss_the_replicas_write() -> None:
+    labels = "CALL db.labels() YIELD label RETURN count(label)"
+    with BoltCluster() as servers:
+        leader = servers.leader()
+        behind = leader % 3 + 1
+        with (
+            rayft.connect(f"bolt://{servers.address(behind)}") as db,
+            rayft.connect(f"bolt://{servers.address(leader)}") as other,
+            db.embedded_replica() as replica,
+        ):
+            servers.cut(behind, gateway=True)
+            other.query("CREATE (:N)")
+            assert db.query(labels, read="local").single()[0] == 0
+            replica.seen(other.bookmark)
+            with pytest.raises(rayft.QueryError):
+                replica.query(labels, read="local", timeout=0.3)
+            servers.mend(behind)
+            assert replica.query(labels, read="local").single()[0] == 1
+
+
 def test_a_pause_during_a_read_yields_no_older_data(admin, monkeypatch) -> None:
     admin.query("CREATE (:N {value: 'old'})")
     run = local_reads.LocalReads.run

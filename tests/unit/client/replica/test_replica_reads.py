@@ -333,6 +333,14 @@ def test_closing_frees_the_copy_and_leaves_the_handle_open(db, tmp_path: Path, m
     assert replica.replica_status().id not in [row["id"] for row in listed]
 
 
+def test_closing_the_handle_ends_its_replica_without_a_warning(db, caplog) -> None:
+    with rayft.connect(db.serve()) as other:
+        own = other.embedded_replica()._pool.shared.follower
+    own.give_up(rayft.RayftError("this handle is closed"))  # as a request that was under way does
+    own._threads[0].join(30)
+    assert own.copy is None and not caplog.records
+
+
 def test_a_forgotten_replica_ends(db: rayft.Database) -> None:
     own = db.embedded_replica()._pool.shared.follower
     own._threads[0].join(30)
