@@ -23,8 +23,8 @@ PASSWORD_BYTES = 16
 
 @click.command(cls=Subcommand)
 @click.argument("directory")
-@click.option("-d", "--database", metavar="NAME", help="Database that the page shows.")
-@click.option("--branch", metavar="NAME", help="Let the page show the changes of this branch.")
+@click.option("-d", "--database", metavar="NAME", help="Database that the web UI shows.")
+@click.option("--branch", metavar="NAME", help="Let the web UI show the changes of this branch.")
 @click.option(
     "--port",
     metavar="PORT",
