@@ -233,6 +233,7 @@ class Filling:
         self._waiting_bytes = 0
 
     def add(self, index: SearchIndex, keys: Sequence[Key | None], ids: IntArray) -> None:
+        """Buffer the entities that have a key, and build a segment once there are enough."""
         if not all(keys):
             has_key = [key is not None for key in keys]
             keys = [*compress(keys, has_key)]

@@ -3,6 +3,13 @@
 The top directory lists the dense arrays (``chunks.py``), and then the sparse cells of each table. A
 sparse chunk is stored as a block with its rows in their in-memory layout, plus a patch with its
 size and its edits. A rare key or label thus needs no block and no directory entry, only a counter.
+
+A *root* is one version of the graph, and a *cell* is one entity's value for a key or label. A
+*dense* array is the column or bitmap of one frequent key or label, and the rare ones share *sparse*
+chunks. A *heap* has the strings and objects that cells refer to. ``top`` is the root's top
+directory block (``base/blocks.py``). It has no field names, so each ``open_`` function must read in
+the order in which its ``write_`` function writes. Functions that return ``Steps`` are generators,
+which yield wherever they may be paused.
 """
 
 from array import array
@@ -43,6 +50,7 @@ from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, purged_heap,
 
 
 def _tables(root: RootState) -> list[CellTable[Any]]:
+    """Return a root's three tables of cells, in their stored order."""
     return [root.labels_members, root.node_columns, root.relationship_columns]
 
 
@@ -83,12 +91,14 @@ def write_array(dense: Chunked, sink: Sink, top: DirectoryWriter) -> Steps[None]
 
 
 def _write_heap(cells: TaggedCells, sink: Sink, top: DirectoryWriter) -> Steps[None]:
+    """Write the tag counts and garbage counters of ``cells``, and their heap if it is used."""
     top.numbers(*cells.counts[1:], *cells.suspicion)
     if _uses_heap(cells):
         top.directories.append((yield from write_heap(cells.heap, sink)))
 
 
 def _write_sparse(sparse: SparseCells, sink: Sink, top: DirectoryWriter) -> Steps[None]:
+    """Write a table's sparse cells: their heap, the count of each name, and the chunks."""
     yield from _write_heap(sparse, sink, top)
     counters = DirectoryWriter()
     for number, page in sorted(sparse.totals.items()):
@@ -99,6 +109,7 @@ def _write_sparse(sparse: SparseCells, sink: Sink, top: DirectoryWriter) -> Step
 
 
 def _write_chunk(sink: Sink, chunk: SparseChunk) -> ChunkRecord:
+    """Store a sparse chunk's rows unless ``sink`` has them. Returns (blocks, patch)."""
     rows = chunk.rows
     block = chunk.rows.block
     patch = chunk.size.to_bytes(8, "little") + chunk.edits().encode() if chunk.edit_count else b""
@@ -184,15 +195,19 @@ def _open_sparse(root: RootState, table: CellTable[Any], top: DirectoryReader) -
 
 
 class _SparseForm(NamedTuple):
+    """The ``ChunkFactory`` of sparse chunks (``chunk_directories.py``)."""
+
     kind: Hashable
     heap: Hashable
 
     def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> SparseChunk:
         rows = NO_ROWS
+        # A patch is the chunk's size in 8 bytes, followed by its edits.
         edits = CellArrays.parse(patch[8:])
         if edits is None:
             raise CorruptionError("the stored graph has a chunk whose list of edits is malformed")
         if blocks:
+            # ``blocks[0]`` is the chunk's only (block, number of cells).
             key = "rows", blocks[0], id(blocks[0][0].extent)
             rows = shared.get_or_make(key, partial(SparseRows.in_block, *blocks[0]))
         size = int.from_bytes(patch[:8], "little") if patch else rows.size

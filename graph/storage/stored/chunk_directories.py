@@ -10,6 +10,11 @@ the patches again::
 Opened roots share equal directories and block lists. The objects for chunks are created lazily
 (``Unopened``), or reused from another opened root. So an opened fork needs memory only for its own
 directories, and for the changed chunks that it uses.
+
+A *chunk* has the cells of 4,096 consecutive ids. A *root* is one version of the graph, a *fork* is
+a copy-on-write copy of it, and a *piece* is one of its arrays or adjacencies. A ``ChunkRecord`` is
+the stored form of one chunk: (blocks, patch). ``write_directories`` and ``open_directories`` are
+the entry points. The caller supplies the conversion of a single chunk.
 """
 
 import threading
@@ -88,6 +93,8 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
     """An opened directory of up to 256 chunks or groups, numbered from ``first`` on.
 
     ``places`` has one byte, ``number - first``, for each of them that has a patch.
+
+    ``patches`` has those patches end to end, and ``lengths`` has the size of each.
     """
 
     block_lists: tuple[_BlockList, ...]
@@ -168,6 +175,7 @@ class Unopened[T](MutableMapping[int, T]):
         return sum([len(directory.patches) for directory in self._opened.values()])
 
     def _open(self) -> dict[int, T]:
+        """Create all chunks, and replace this mapping in its piece by their dictionary."""
         with self._lock:
             if self._chunks is None:
                 self._chunks = {
@@ -178,6 +186,7 @@ class Unopened[T](MutableMapping[int, T]):
             return self._chunks
 
     def _chunk(self, number: int, blocks: Blocks, patch: bytes) -> T:
+        """Create one chunk, or reuse the equal one of another opened root."""
         if (made := self._made.get(number)) is not None:
             return made
         # The shared cache holds only the first patched version of a chunk, usually the parent's. A
@@ -185,11 +194,11 @@ class Unopened[T](MutableMapping[int, T]):
         # includes the pack, because cached digests depend on which ids the slots hold.
         form = self._form
         key = form.kind, number, blocks, not patch, self._pack_names.get(number)
-        known: T | None = self._shared.get(key)
-        if known is not None and form.fits(known, patch):
-            return known
+        shared_chunk: T | None = self._shared.get(key)
+        if shared_chunk is not None and form.fits(shared_chunk, patch):
+            return shared_chunk
         chunk = form.make(blocks, patch, self._shared)
-        if known is None:
+        if shared_chunk is None:
             self._shared[key] = chunk
         return chunk
 
@@ -246,6 +255,7 @@ def write_directories[T](
 
 
 def _kept(chunk: ChunkRecord, sink: Sink) -> ChunkRecord:
+    """Tell ``sink`` that the blocks of an unopened chunk are still in use, and return the chunk."""
     for block, _ in chunk[0]:
         block.keep(sink)  # cannot fail, since the block has been located
     return chunk
@@ -254,6 +264,7 @@ def _kept(chunk: ChunkRecord, sink: Sink) -> ChunkRecord:
 def _write_directory(
     first: int, chunks: Iterable[tuple[int, ChunkRecord]], sink: Sink, top: DirectoryWriter
 ) -> Steps[bytes]:
+    """Write the directory of the chunks from ``first`` on, and return its block name."""
     directory = DirectoryWriter()
     patches = {}
     for _, some in groupby(chunks, lambda item: item[0] >> _BLOCK_LIST_BITS):
@@ -264,6 +275,8 @@ def _write_directory(
                 for block, _ in blocks:
                     block_list.leaves.append(block.name)
                     top.has_narrow |= block.is_narrow
+            # A chunk without any block is listed with its patch, even an empty one, or it would
+            # vanish.
             if patch or not blocks:
                 patches[number - first] = patch
             yield

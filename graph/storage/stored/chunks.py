@@ -7,6 +7,12 @@ add no block, and similar forks share their bases. A nearly empty chunk has an a
 is not stored.
 
 A *narrow* base of the relationship table has 16 bits for a type and 32 for an end: half the bytes.
+
+A *chunk* has the cells of 4,096 ids (``cells/chunked.py``), and ``piece`` is the array that it
+belongs to. ``under`` stands for the arrays beneath a patch. A chunk's *origin* is the stored form
+of the chunk that it was copied from, and its *family* is all chunks that borrow the same arrays. To
+*adopt* blocks is to read from them instead of from memory. To *purge* them is to remove the values
+that were overwritten or deleted.
 """
 
 from collections.abc import Hashable
@@ -66,6 +72,7 @@ def write_chunks(
 
 
 def _write_chunk(piece: Chunked, sink: Sink, narrows: bool, chunk: CellChunk) -> ChunkRecord:
+    """Store a chunk unless ``sink`` has it, remember its stored form, and return its record."""
     stored = chunk.stored
     if stored is None or not _keep(stored.base, sink):
         layers = chunk.layers()
@@ -86,11 +93,13 @@ def _base_and_patch(
     """Reuse or write a base block for a chunk. Return it with a patch of the differing cells."""
     patch, under = chunk.layers()
     origin = chunk.origin
+    # The chunk is a patch over its stored base. Keep both if the patch is still short enough.
     if patch is not None and origin is not None and _is_over(under, origin.base, piece.layout):
         rows = _changed_rows(patch, under)
         if len(rows) <= _patch_cells_max(origin.base, piece) * patch.format.size:
             _keep(origin.base, sink)
             return origin.base, rows
+    # Otherwise compare all cells with the old base, and then with the block of zeros.
     arrays = chunk.arrays
     for base in (origin and origin.base, ZEROS):
         if base and base.extent is not None:
@@ -142,6 +151,7 @@ def _changed_rows(patch: Patch, under: Arrays) -> bytes:
 
 
 def _differences(arrays: Arrays, others: Arrays) -> Any:
+    """Return the positions at which any field of ``arrays`` differs from ``others``."""
     differs = arrays[0] != others[0]
     for array, other in zip(arrays[1:], others[1:], strict=True):
         differs |= array != other
@@ -149,10 +159,13 @@ def _differences(arrays: Arrays, others: Arrays) -> Any:
 
 
 def _patch(arrays: Arrays, offsets: Any, layout: Layout) -> bytes:
+    """Encode the cells of ``arrays`` at ``offsets`` as the rows of a patch."""
     return row_format(layout).encode(offsets, [array[offsets] for array in arrays])
 
 
 class _ChunkForm(NamedTuple):
+    """The ``ChunkFactory`` of dense chunks (``chunk_directories.py``)."""
+
     kind: Hashable
     layout: Layout
     heap: Hashable
@@ -190,6 +203,7 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
             chunk.origin.base.locate(source)
         stored = chunk.stored
         extent = chunk.extent
+        # The chunk has been patched since it was last stored.
         if stored is None and chunk.patch is not None:
             if (rebased := _rebased(chunk, source)) is not None:
                 exchanged[number] = CellChunk.unread(rebased)
@@ -197,8 +211,10 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
                 # Copy the arrays into memory, because they would keep the old file open.
                 exchanged[number] = chunk.with_arrays(chunk.arrays)
             continue
+        # Skip a chunk that is not stored, whose block is not located, or that reads it already.
         if stored is None or stored.base.extent is None or chunk.extent is stored.base.extent:
             continue
+        # Adopting frees nothing if the next read would copy the block into memory again.
         is_copied_when_read = stored.has_long_patch if len(piece.layout) > 1 else stored.patch
         if chunk.extent is None and chunk.epoch is None and is_copied_when_read:
             continue
@@ -219,12 +235,19 @@ def _rebased(chunk: CellChunk, source: BlockSource) -> StoredChunk | None:
         return None
     patch, under, stored = last
     is_mapped = chunk.extent is not None and not chunk.extent.moved
-    own = chunk.origin and chunk.origin.base
-    if is_mapped and own and own.extent is chunk.extent and own.name == stored.base.name:
+    # The chunk may read from that very block already.
+    own_base = chunk.origin and chunk.origin.base
+    if (
+        is_mapped
+        and own_base
+        and own_base.extent is chunk.extent
+        and own_base.name == stored.base.name
+    ):
         return None
     base = Block(stored.base.name, is_narrow=stored.base.is_narrow)
     if not base.locate(source):
         return None
+    # Find the cells changed since the family was stored, and add them to the stored patch.
     arrays = _patched_copy(*chunk.layers(), stored.layout)
     offsets = _differences(arrays, _patched_copy(patch, under, stored.layout))
     rows = _patch(arrays, offsets, stored.layout)

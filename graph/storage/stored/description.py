@@ -31,6 +31,7 @@ def write_description(root: Root, sink: Sink, top: DirectoryWriter) -> None:
 
 @derived
 def _of_schema(schema: Schema) -> bytes:
+    """Encode a schema, as the description of an otherwise empty graph. The result is cached."""
     bare = Root.empty()
     bare.schema = schema
     return describe(bare)
@@ -38,6 +39,7 @@ def _of_schema(schema: Schema) -> bytes:
 
 @derived
 def _of_names(names: Names) -> bytes:
+    """Encode a catalog's names as a JSON array. The result is cached."""
     text = json.dumps(tuple(names.names), ensure_ascii=False, separators=(",", ":"))
     return text.encode("utf-8", "surrogatepass")
 
@@ -67,6 +69,7 @@ def _open_names(top: DirectoryReader) -> Names:
 
 
 def _write_pages(data: bytes, sink: Sink, top: DirectoryWriter) -> None:
+    """Store each full page of ``data`` as a block, and the rest in ``top`` itself."""
     starts = range(0, len(data) - len(data) % _PAGE_BYTES, _PAGE_BYTES)
     top.leaves += [put(sink, data[start : start + _PAGE_BYTES]) for start in starts]
     top.numbers(len(starts))

@@ -19,6 +19,11 @@ all later ones unless it is far larger than they are, so a reader mostly looks i
 That would rewrite all lists at each checkpoint of a bulk load. So a writer may *defer* merges: it
 then merges a stored run only when the result is four times its size (size-tiered compaction), and
 an entry is rewritten a logarithmic number of times. No merge exceeds ``_MERGED_MAX`` entries.
+
+A *group* has the adjacency lists of 4,096 nodes (``adjacency/groups.py``). It consists of sorted
+*runs* of entries, the last of which is the *tail* while it is short, and of a few *latest* entries
+that are in no run yet. A *dead* entry is that of a deleted relationship. A *batch* is the adjacent
+runs that are merged into one block. To *adopt* blocks is to read from them instead of from memory.
 """
 
 import struct
@@ -99,6 +104,7 @@ class _StoredAdjacencyRun(AdjacencyRun):
 
 
 def _parsed(data: memoryview, size: int) -> RunArrays:
+    """Return views of the run of ``size`` entries in a block. Raises if it is malformed."""
     only_type, *widths, is_narrow = _RUN_HEAD.unpack_from(data)
     if is_narrow and not (0 <= only_type <= TYPE_MASK and size >= _WITH_OFFSETS_MIN):
         raise ValueError("an adjacency block has neither keys nor a type and offsets")
@@ -110,8 +116,10 @@ def _parsed(data: memoryview, size: int) -> RunArrays:
     position = _RUN_HEAD.size
     for dtype, count in fields:
         arrays.append(np.frombuffer(data, dtype, count, position))
+        # ``-n % 8`` is the padding that rounds ``n`` up to a multiple of 8.
         position += arrays[-1].nbytes + -arrays[-1].nbytes % 8
     keys, relationships, neighbours, *stored = arrays
+    # A key has only the bits of a node's offset and of a type, so any higher bit is damage.
     if position != len(data) or keys.view(np.uint32).max(initial=0) >> TYPE_BITS + CHUNK_BITS:
         raise ValueError("an adjacency block has a wrong length or key")
     offsets = stored[0] if stored else offsets_of(keys)
@@ -134,6 +142,7 @@ def _write_run(arrays: RunArrays, sink: Sink, narrows: bool) -> Block:
 
 def _run_in(block: Block, size: int) -> AdjacencyRun:
     """Return the run in a located block. All groups with that block share one object."""
+    # ``block.parsed`` is a weak reference to the shared run, or None.
     run: AdjacencyRun | None = block.parsed and block.parsed()
     if run is None or run.extent is not block.extent or run.size != size:
         run = _StoredAdjacencyRun(size)
@@ -163,6 +172,7 @@ def nodes_of(data: bytes, dead: int) -> int:
 
     ``dead`` is the number of those entries. Raises ``CorruptionError``.
     """
+    # There are three forms: a bit mask, the single byte 0xFF for all nodes, or 16-bit offsets.
     if len(data) == _MASK_BYTES:
         bits = int.from_bytes(data, "little")
     elif len(data) % 2:
@@ -214,8 +224,10 @@ def prepare_deferred_merges(adjacency: Adjacency) -> bool:
         sizes = ([size for _, size in blocks] for _, (blocks, _) in groups.stored())
     else:
         sizes = ([run.size for run in group.runs] for group in groups.values())
+    # The first run is to be merged if the first batch, which ends at cut 1, has several runs.
     if not any(len(each) > 1 and _cuts(each, None)[1] > 1 for each in sizes):
         return False
+    # Copying an ``Unopened`` mapping opens it.
     groups.copy()
     return True
 
@@ -223,13 +235,16 @@ def prepare_deferred_merges(adjacency: Adjacency) -> bool:
 def _write_group(
     sink: Sink, defers_merges: Callable[[], bool], narrows: bool, group: AdjacencyGroup
 ) -> ChunkRecord:
+    """Store a group's runs, merged in batches, and return (blocks, patch)."""
     runs = group.runs
     batches = [runs] if runs else []
     if len(runs) > 1:
+        # The number of leading runs that are in blocks already.
         stored = next((at for at, run in enumerate(runs) if run.extent is None), len(runs))
         cuts = _cuts([run.size for run in runs], stored if defers_merges() else None)
         batches = [runs[start:stop] for start, stop in pairwise(cuts)]
     blocks = tuple([(_write_batch(batch, sink, narrows), _size_of(batch)) for batch in batches])
+    # An unchanged group keeps the patch that it was opened with.
     if group.patch is not None or not (group.latest_count or group.dead):
         return blocks, group.patch or b""
     end = _PATCH_END.pack(group.dead, group.latest_count)
@@ -246,6 +261,7 @@ def _cuts(sizes: list[int], deferred: int | None) -> list[int]:
     Returns the position of each batch's first run, and then the number of runs. If merges are
     deferred, ``deferred`` is the number of stored runs at the start.
     """
+    # The position of the tail, which is never merged; the number of runs if there is none.
     tail = len(sizes) - is_tail(sizes[-1])
     # New runs stay apart from stored ones. The load may replace a new run before the result is
     # adopted, and the next checkpoint would then have to merge the stored ones again.
@@ -255,7 +271,10 @@ def _cuts(sizes: list[int], deferred: int | None) -> list[int]:
 
 
 def _starts(sizes: list[int], first: int, stop: int, ratio: float) -> list[int]:
-    """Batch a range of runs, so that a batch's first has at most ``ratio`` times the rest."""
+    """Batch a range of runs, so that a batch's first has at most ``ratio`` times the rest.
+
+    Batches are formed from the newest run backwards. Returns the position of each one's first run.
+    """
     starts = []
     while stop > first:
         start = stop - 1
@@ -272,28 +291,33 @@ def _starts(sizes: list[int], first: int, stop: int, ratio: float) -> list[int]:
 
 
 def _write_batch(runs: Runs, sink: Sink, narrows: bool) -> Block:
+    """Merge ``runs`` into one block, unless ``sink`` has that block, and return it."""
     last = runs[-1]
     if len(runs) == 1:
         block = last.block
         if block is None or not block.keep(sink):
             block = last.block = _write_run(last.arrays(), sink, narrows)
         return block
+    # ``merged_into`` remembers the last such merge: (earlier runs, block name, is narrow).
     earlier = tuple(map(weakref.ref, runs[:-1]))
-    known = last.merged_into
-    if known is not None and known[0] == earlier and sink.keep(known[1]):
-        return Block(known[1], is_narrow=known[2])
+    last_merge = last.merged_into
+    if last_merge is not None and last_merge[0] == earlier and sink.keep(last_merge[1]):
+        return Block(last_merge[1], is_narrow=last_merge[2])
     block = _write_run(merged_runs([run.arrays() for run in runs]), sink, narrows)
     last.merged_into = earlier, block.name, block.is_narrow
     return block
 
 
 class _GroupForm:
+    """The ``ChunkFactory`` of adjacency groups (``chunk_directories.py``)."""
+
     kind = "group"
 
     def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> AdjacencyGroup:
         group = AdjacencyGroup(None, tuple([_run_in(block, size) for block, size in blocks]))
         group.patch = patch
         if patch:
+            # The patch ends with its two counts. Each latest entry takes 24 bytes at its start.
             end = len(patch) - _PATCH_END.size
             group.dead, count = _PATCH_END.unpack_from(patch, end) if end >= 0 else (0, 0)
             group.latest_count = count
@@ -329,15 +353,18 @@ def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:
 
 
 def _stored_runs(runs: Runs, source: BlockSource) -> Runs:
+    """Replace each run, or each batch that was stored merged, by the run in its block."""
     adopted = []
     stop = len(runs)
     while stop:
         run = runs[stop - 1]
         start = stop - 1
-        if (known := run.merged_into) is not None:
-            first = max(start - len(known[0]), 0)
-            block = Block(known[1], is_narrow=known[2])
-            if known[0] == tuple(map(weakref.ref, runs[first:start])) and block.locate(source):
+        # ``merged_into`` is (earlier runs, block name, is narrow). It applies only if the same runs
+        # still come before this one.
+        if (last_merge := run.merged_into) is not None:
+            first = max(start - len(last_merge[0]), 0)
+            block = Block(last_merge[1], is_narrow=last_merge[2])
+            if last_merge[0] == tuple(map(weakref.ref, runs[first:start])) and block.locate(source):
                 run = _run_in(block, _size_of(runs[first:stop]))
                 start = first
         adopted.append(_stored_run(run, source))
@@ -375,7 +402,7 @@ def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -
 
 
 def _shares(group: AdjacencyGroup) -> Iterator[AdjacencyGroup]:
-    """Divide a group into groups for reading, whose runs one merge may take."""
+    """Split a group into temporary groups, each with as many runs as one merge may take."""
     sizes = [run.size for run in group.runs]
     starts = _starts(sizes, 0, len(sizes), inf)[1:]
     for start, stop in pairwise([0, *starts, len(sizes)]):

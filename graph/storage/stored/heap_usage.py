@@ -1,6 +1,9 @@
 """Estimates the memory that the chunks and adjacency groups of a root hold outside mapped files.
 
 Unlike the size of the contents (``writes/growth.py``), this includes the room of deleted entities.
+
+A *root* is one version of the graph. "Heap" here means the memory of the process, as opposed to
+mapped files. A chunk or run whose ``extent`` is None lies in that memory.
 """
 
 from collections.abc import Callable
@@ -35,6 +38,7 @@ def structure_bytes(root: RootState) -> int:
 
 
 def _sampled[T](parts: dict[int, T] | ChunkMap[T], part_bytes: Callable[[T], int]) -> int:
+    """Estimate the bytes of all chunks or groups from an evenly spaced sample."""
     if isinstance(parts, Unopened):
         return parts.size_bytes
     listed = list(parts.copy().values())  # copied, since another thread may write to it

@@ -5,6 +5,11 @@
 A heap only grows, so a checkpoint adds pages for the new values and leaves the others alone. Only a
 small last page is written again. New hashes become a run, which is merged with the runs that are
 not much larger.
+
+A *heap* has a column's strings and objects, numbered from 1 on. ``known`` is what the last
+checkpoint has written of it. ``sink.keep`` says whether the destination still has a block. To
+*adopt* blocks is to read from them instead of from memory, and to *purge* them is to remove the
+values that no cell refers to.
 """
 
 from collections.abc import Iterator
@@ -77,6 +82,7 @@ def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
 def _write_pages(
     heap: Heap, known: tuple[ValuePage, ...], count: int, sink: Sink
 ) -> Steps[tuple[ValuePage, ...]]:
+    """Keep the ``known`` pages, write new ones up to the number ``count``, and return all."""
     if known and HeapBlocks(known).count < count and is_small(known[-1]):
         known = known[:-1]
     pages: list[ValuePage] = []
@@ -113,6 +119,7 @@ def _page_from(heap: Heap, start: int, stop: int) -> tuple[bytes, int]:
 
 def _hash_entries(heap: Heap, start: int, stop: int) -> Iterator[Entries]:
     """Yield the entries of the strings in ``range(start, stop)``, in steps of bounded work."""
+    # Use the cheapest source for each range: held runs, then pages, and then objects.
     for run in heap.held_runs:
         if run.start <= start < min(run.stop, stop):
             for entries in run.entries():
@@ -137,11 +144,14 @@ def _needs_run(pages: tuple[ValuePage, ...], start: int, count: int) -> bool:
 def _write_runs(
     heap: Heap, known: tuple[HashRun, ...], pages: tuple[ValuePage, ...], count: int, sink: Sink
 ) -> Steps[tuple[HashRun, ...]]:
+    """Keep the ``known`` runs of hashes, add one for the new strings if due, and return all."""
     runs = list(known)
     merged = list[HashRun]()
+    # Choose the newest runs that are small enough to be merged into the new one.
     if _needs_run(pages, HeapBlocks(runs=known).hashed, count):
         while runs and is_merged(runs[-1].stop - runs[-1].start, count - runs[-1].stop):
             merged.insert(0, runs.pop())
+    # If the sink has lost a run, everything from that run on is hashed again.
     for place, run in enumerate(runs):
         if not all(block.keep(sink) for block in run.blocks):
             runs = runs[:place]
@@ -151,6 +161,7 @@ def _write_runs(
     start = position = HeapBlocks(runs=tuple(runs)).hashed
     if not _needs_run(pages, start, count):
         return tuple(runs)
+    # Reuse the entries of the merged runs while their blocks are readable, and hash the rest.
     parts = [NO_ENTRIES]
     for run in merged:
         if any(block.extent is None for block in run.blocks):
@@ -252,6 +263,7 @@ def purged_heap(heap: Heap, is_used: BoolArray, store: Store) -> Steps[Heap]:
         lasts = []
         for place, block in enumerate(run.blocks):
             entries = np.frombuffer(run.view(place), np.uint64)
+            # The lower 32 bits of an entry are the string's heap number.
             if len(kept := entries[is_used.take(entries.astype(np.uint32), mode="clip")]):
                 is_same = len(kept) == len(entries)
                 blocks.append(block if is_same else put_readable(store, kept.tobytes()))

@@ -7,6 +7,10 @@ in the directory which entries are removed and which are recent.
 
 Where keys ascend, as serial numbers and times do, a longer run shares the full segments of the one
 before it. Only the later run is copied and written again.
+
+An *entry* is an encoded key followed by the id (``owner``) of its entity. ``StoredRun`` has the
+methods of ``IndexRun``, which ``index/runs.py`` documents, and passes each call on to the segments
+that it concerns. ``live`` marks the entries that have not been removed; None means all.
 """
 
 from bisect import bisect_left
@@ -89,6 +93,7 @@ class StoredRun(IndexRun):
 
     def locate(self, source: BlockSource) -> bool:
         """Locate the blocks and release those that have moved. Returns whether all were found."""
+        # Take over the blocks of the in-memory segments that have been written in the meantime.
         for segment in self._segments[len(self.blocks) :]:
             if segment is None or segment.stored is None or not segment.stored.locate(source):
                 break
@@ -118,6 +123,7 @@ class StoredRun(IndexRun):
         return StoredRun(self.size, self.width, self.bits, self.first, self.lasts, blocks)
 
     def _segment(self, number: int) -> IndexRun:
+        """Return the segment ``number``, loading and checking it on first use."""
         segment = self._segments[number]
         if segment is None:
             block = self.blocks[number]
@@ -163,6 +169,7 @@ class StoredRun(IndexRun):
             return None
         if isinstance(other, StoredRun) and not SPARE_MEMORY.has_room(2 * other.memory_bytes):
             return None  # there is no memory to load and copy ``other``
+        # Keep the full segments. The partial last one and ``other`` are cut into new segments.
         rest = self.between(full * step, self.size, None)
         new = other.between(0, other.size, None)
         entries: ByteArray = np.concatenate((rest[0], new[0]))
@@ -202,6 +209,7 @@ class StoredRun(IndexRun):
         number = bisect_left(lasts, key)
         if number == len(lasts):
             return []
+        # Unless the segment's last entry has the key, all matches lie in this one segment.
         if not lasts[number].startswith(key):
             segment = self._segments[number] or self._segment(number)
             return segment.ids_with(key, None if live is None else self._marks(number, live))
@@ -280,6 +288,7 @@ def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
             yield
     if stored is not None:
         return stored
+    # Each doubling of the entries' width halves the number of entries in a segment.
     bits = max(_SEGMENT_BITS + _NARROW_BITS - run.width_class, _SEGMENT_BITS_MIN)
     blocks = []
     lasts = []
@@ -380,13 +389,15 @@ def _purged(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:
     """
     step = 1 << run.bits
     width = run.width
-    whole = int(live.between(0, run.size).argmin()) // step
-    first = run.first if whole else run.entry(next(live.spans(0, run.size)).start)
-    blocks = run.blocks[:whole]
-    lasts = run.lasts[:whole]
+    # The number of segments before the first removed entry. They are kept as they are.
+    kept_segments = int(live.between(0, run.size).argmin()) // step
+    first = run.first if kept_segments else run.entry(next(live.spans(0, run.size)).start)
+    blocks = run.blocks[:kept_segments]
+    lasts = run.lasts[:kept_segments]
     owners = list[memoryview]()
     entries = list[memoryview]()
-    count = whole * step
+    count = kept_segments * step
+    # Copy the live entries as bytes, and write a block whenever a new segment is full.
     for span in live.spans(count, run.size):  # no span crosses the end of a segment
         number, start = divmod(span.start, step)
         data = run.blocks[number].read()

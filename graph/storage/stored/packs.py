@@ -2,6 +2,9 @@
 
 A pack is a block with its ids, as 64-bit integers. The nodes and the relationships each have one
 directory, which lists the first chunk, the last chunk and the size of each pack.
+
+After many deletions, compaction moves the survivors of several chunks of 4,096 ids into one chunk.
+Their *pack* lists their ids, and an id's position in it is its *slot* in that chunk.
 """
 
 from functools import partial
@@ -51,6 +54,7 @@ def _opened(directory: DirectoryReader) -> Packing:
     previous = -1
     while directory.has_more:
         first, last, size = directory.numbers(3)
+        # The packs must ascend without overlapping, and each must fit into one chunk.
         if not (previous < first <= last < ID_MAX >> CHUNK_BITS and 0 < size <= CHUNK_IDS):
             raise directory.malformed()
         packs.append(Pack(first, last, size, directory.next_block()))

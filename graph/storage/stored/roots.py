@@ -10,6 +10,10 @@ only asks the sink to keep that block. ``adopt`` replaces such parts by views of
 A large graph is written in *narrow* forms if the writer allows that: the relationship table with
 32-bit ids (``chunks.py``), and adjacency runs of one type without keys (``groups.py``). Forks share
 those blocks, so the version of every root that lists one says so, whoever writes it.
+
+A *root* is one version of the graph, and a *block* is an immutable byte string that is named by its
+hash (``base/blocks.py``). A *sink* stores blocks, and a *source* finds them. The top has no field
+names, so ``_open`` must read everything in the order in which ``write_root`` writes it.
 """
 
 import struct
@@ -114,6 +118,7 @@ def write_root(
     yield from write_cells(root, sink, top, narrows=narrows)
     for side in root.topology.sides():
         yield from write_groups(side, sink, top, defers_merges, narrows=narrows)
+    # Only now is it known whether any listed block is narrow.
     if top.has_narrow:
         top.replace_first_number(version | WITH_NARROW)
     for index in root.schema.ordered:
@@ -124,6 +129,8 @@ def write_root(
     yield from _write_changes(root.changes, sink, top)
     if root.sources.records:
         top.leaves.append(put(sink, root.sources.encode()))
+    # The leaves at the end are the triggers, whose number is written if there are any, and then the
+    # projections.
     if root.triggers.by_name:
         top.numbers(len(root.triggers.by_name))
     for part in chain(root.triggers.parts(), catalog_parts(root.projections)):
@@ -133,22 +140,23 @@ def write_root(
 
 
 def _write_changes(log: ChangeLog, sink: Sink, top: DirectoryWriter) -> Steps[None]:
-    listings: dict[int, DirectoryWriter] = {}
+    """Write the change log: its segments as blocks, and all the rest into ``top`` itself."""
+    directories: dict[int, DirectoryWriter] = {}
     for segment in log.segments:
         block = segment.block
         if block is None or not block.keep(sink):
             block = segment.block = Block(put(sink, segment.packed))
-        listing = listings.setdefault(
+        directory = directories.setdefault(
             segment.first // _TRANSACTIONS_PER_DIRECTORY, DirectoryWriter()
         )
-        listing.numbers(segment.first, segment.count, segment.size)
-        listing.leaves.append(block.name)
+        directory.numbers(segment.first, segment.count, segment.size)
+        directory.leaves.append(block.name)
         yield
     parts = [] if log == ChangeLog() else list(log_parts(replace(log, segments=())))
-    top.numbers(len(parts), len(listings))
+    top.numbers(len(parts), len(directories))
     for part in parts:
         top.data(part)
-    top.directories += [listing.put(sink) for listing in listings.values()]
+    top.directories += [directory.put(sink) for directory in directories.values()]
 
 
 # opening
@@ -204,6 +212,7 @@ def searches_of(top: DirectoryReader) -> bytes | None:
 def _open(
     top: DirectoryReader, version: int, lend: Lender | None, other: GraphOpener | None
 ) -> Root:
+    """Read the rest of ``top`` after its version. ``other`` reads the graph of an old version."""
     stored = StoredSearches(top, are_listed=version & ~_FLAGS == SEARCH_VERSION)
     top.has_narrow = bool(version & WITH_NARROW)
     root, indexes, constraints = _open_graph(top, version) if other is None else other(top)
@@ -237,6 +246,7 @@ def _open_graph(top: DirectoryReader, version: int) -> OpenedGraph:
 
 
 def _index(root: Root, info: IndexInfo, stored: StoredSearches, lend: Lender | None) -> Index:
+    """Return the index for ``info``. A search index is opened, lent, or else built anew."""
     if info.kind in ORDERED or not info.properties:
         return build_index(root, info)
     if index := stored.open(root, info) or (None if lend is None else lend(root, info)):

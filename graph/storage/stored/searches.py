@@ -8,6 +8,10 @@ Release 0.6.0 stored hashes of the vectors as the leaves of a vector index's dir
 and this one each treat the other's vector index as not stored, and rebuild it.
 
 All of this is derived data. An index whose directories cannot be read counts as not stored.
+
+A *segment* is an immutable part of an index (``index/segments.py``), and its *documents* are the
+entities in it. A document is *live* until its entity is changed or deleted. A page is *held* while
+its bytes are in memory. An index is being *filled* while a thread builds it.
 """
 
 from collections.abc import Iterator, Set
@@ -77,6 +81,7 @@ def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
         index = root.schema.indexes[name]
         written = None
         assert isinstance(index, SearchIndex)
+        # Retry after a damaged segment, which the refresh then replaces.
         while written is None:
             tree = entries.refreshed(root, index)
             with suppress(DamagedSegmentError):
@@ -93,6 +98,7 @@ def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
     An index that is still being filled is written only to free memory, and is never opened.
     """
     writer = DirectoryWriter()
+    # No index has the empty version, so an incomplete one counts as not stored when opened.
     writer.data(b"" if tree.filling else index.terms_version)
     for segment, live, _, sums in tree.all_segments():
         if not (tree.filling and segment.is_damaged):
@@ -240,6 +246,7 @@ def purge_searches(root: Root, store: Store) -> Steps[None]:
         index = root.schema.indexes[name]
         assert isinstance(index, SearchIndex)
         has_traces = index.trace_test(root)
+        # Rewrite one segment in each round, until none has traces.
         while True:
             live_segments = root.searches[name].refreshed(root, index).live_segments
             with suppress(DamagedSegmentError):  # the next refresh replaces the segment

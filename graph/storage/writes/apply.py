@@ -8,6 +8,11 @@ randomness, no iteration over sets, no hash order. The change of one entity is a
 A valid write set can still fail half-way, at a block that cannot be read. The root is then *lost*:
 it drops its pieces, so that nobody can read, fork or store half a write set. A caller that must
 survive such a failure applies the write set to a fork.
+
+A *root* is one version of the graph, and a *write set* is the list of a transaction's changes. Each
+of its *steps* is either an *operation* on columns of many entities, or the change of a single one.
+``root.own_...()`` returns a structure that may be written, and copies it first if another root
+shares it. ``partial`` means that more write sets of the same transaction may follow.
 """
 
 from collections.abc import Callable
@@ -69,8 +74,10 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     try:
         for step in steps:
             _APPLIERS[type(step)](root, step, counters)
+        # A step may have found that an index disagrees with the graph.
         if INDEX_FAULTS.count != fault_count:
             root.rebuild_wrong_indexes()
+        # Remember the deleted nodes that still have relationships. A later step may delete those.
         if partial and not _CREATIONS.issuperset(map(type, steps)):
             root.dangling = dangling(root, write_set)
     except BaseException:
@@ -126,6 +133,7 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
     root.next_node_id = max(root.next_node_id, int(ids.max()) + 1)
     counters.nodes_created += count
     counters.labels_added += count * len(op.labels)
+    # After this each new id is its own storage slot, so the ids can be grouped by chunk directly.
     make_slots(root, True, ids)
     parts = split_by_chunk(ids)
     root.own_alive().add(parts)
@@ -147,6 +155,7 @@ def _set_property(
     key_id = root.key_names.ids[op.key]
     of_nodes = isinstance(op, SetNodeProperty)
     deleted_count = counters.nodes_deleted if of_nodes else counters.relationships_deleted
+    # Only an earlier step of this write set can have deleted one of the entities.
     if deleted_count:
         are_alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
         ids, vector = _alive_only(ids, vector, are_alive)
@@ -202,9 +211,11 @@ def _last_values(
     if _may_have_nulls(vector) and (is_null := vector.null_mask()[order]).any():
         # A null does not count where the property is absent already.
         is_absent = columns[key].vector(ids[is_last]).null_mask()
+        # Each row follows the previous row of its id. The first row follows the stored value.
         was_null = np.roll(is_null, 1)
         was_null[np.roll(is_last, 1)] = is_absent
         counters.properties_set -= int(np.count_nonzero(is_null & was_null))
+        # The last rows are counted by the caller, so take back their share of that correction.
         counters.properties_set += int(np.count_nonzero(is_null[is_last] & is_absent))
     return ids[is_last], vector.take(rows)
 
@@ -258,19 +269,20 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
 def _create_relationships(root: IndexReads, op: CreateRelationships, counters: Counters) -> None:
     ids = op.ids
     count = len(ids)
+    # An old id may be that of a deleted relationship that a revert or a merge brings back.
     may_have_existed = int(ids.min()) < root.next_relationship_id
     root.next_relationship_id = max(root.next_relationship_id, int(ids.max()) + 1)
     counters.relationships_created += count
-    number: IntArray | int = root.type_names.ids[op.type]
+    type_ids: IntArray | int = root.type_names.ids[op.type]
     if type(op) is JoinedRelationships:
-        number = np.array([root.type_names.ids[step.type] for step in op.steps]).take(op.places)
+        type_ids = np.array([root.type_names.ids[step.type] for step in op.steps]).take(op.places)
     make_slots(root, False, ids)
     table = root.own_table()
     key_ids = root.key_names.ids
     parts = split_by_chunk(ids)
-    table.write(parts, number, op.sources, op.targets)
+    table.write(parts, type_ids, op.sources, op.targets)
     root.own_topology().add(
-        table, number, ids, op.sources, op.targets, may_have_existed=may_have_existed
+        table, type_ids, ids, op.sources, op.targets, may_have_existed=may_have_existed
     )
     for key, vector in op.properties.items():
         columns = root.own_relationship_columns()

@@ -2,6 +2,10 @@
 
 The change has been validated, and its names are in the catalog. An entity that is gone was deleted
 by an earlier step of the same write set, and its change is skipped.
+
+These functions use plain Python values, which is faster for one entity than the NumPy code of
+``apply.py``. ``root.own_...()`` returns a structure that may be written, and copies it first if
+another version of the graph shares it. ``counters`` collects the statistics of the statement.
 """
 
 from collections.abc import Callable, Sequence
@@ -60,6 +64,7 @@ def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
     node = change.id
     if node >= root.next_node_id:
         root.next_node_id = node + 1
+    # The id may lie in a range that compaction has packed, where it has no storage slot yet.
     if node < root.alive.packing.stop:
         make_slots(root, True, np.array([node]))
     counters.nodes_created += 1
@@ -86,6 +91,8 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
     table = root.own_table()
     table.put(relationship, number, source, target)
     topology = root.own_topology()
+    # A deleted relationship that comes back may still have its adjacency entries. Only the bulk
+    # method reuses them.
     if may_have_existed and topology.has_dead(number, relationship, source, target):
         columns = np.array([[relationship], [source], [target]])
         topology.add(table, number, *columns, may_have_existed=True)
@@ -130,6 +137,10 @@ def _set_value(
     change: NodeValue | RelationshipValue,
     counters: Counters,
 ) -> None:
+    """Set or remove one property, and update the ``indexes`` that it concerns.
+
+    Removing a property that does not exist is not counted.
+    """
     key = root.key_names.ids[change.key]
     value = change.value
     if not indexes:

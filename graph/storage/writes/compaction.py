@@ -4,6 +4,11 @@ It reclaims three things: garbage in a heap (``cells/heap.py``), the dense array
 that has become rare (``cells/tables.py``), and a flat copy that later writes have made stale
 (``chunked.py``). Compaction changes no contents, so each server schedules it independently. The
 memory is freed once the older roots that share it are released.
+
+A *root* is one version of the graph. A *heap* is the append-only store of a column's strings and
+objects. ``_steps`` yields each due piece of work as a function, so that ``compact`` can stop
+between any two. ``own`` is a function that returns a table for writing, and copies it first if
+another root shares it.
 """
 
 from collections.abc import Callable, Iterator
@@ -96,12 +101,14 @@ def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
 
 
 def _chosen[Piece: Chunked | Topology](piece: Piece, old: Piece, new: Piece) -> Piece:
+    """Return ``new`` if ``piece`` is still ``old``, and otherwise the changed ``piece``."""
     return new if piece is old else piece
 
 
 def _steps(
     root: RootState, garbage_fraction: float, stale_fraction: float, pause: Callable[[], None]
 ) -> Iterator[Callable[[], None]]:
+    """Yield a function for each due compaction. The caller must run it before taking the next."""
     for table, own in (
         (root.labels_members, root.own_labels),
         (root.node_columns, root.own_node_columns),
@@ -122,6 +129,7 @@ def _steps(
 
 
 def _make_sparse(root: RootState, own: Callable[[], CellTable[Any]], name: int) -> None:
+    """Move a rare key or label to sparse storage, and undo that if it fails."""
     before = root.fork()
     try:
         own().make_sparse(name)
@@ -137,6 +145,8 @@ def _table_steps(
     stale_fraction: float,
     pause: Callable[[], None],
 ) -> Iterator[Callable[[], None]]:
+    """Yield the compactions of one table's heaps, and the release of its stale flat copies."""
+
     def tolerated(cells: TaggedCells) -> float:
         # Garbage in blocks takes no memory, while compacting it loads all other values.
         return GARBAGE_FRACTION if cells.heap.adopted.pages else garbage_fraction

@@ -15,6 +15,10 @@ write sets conflict if one has the ``opposite`` of a key of the other.
 The *unique keys* of a write set are numbers of the same form: hashes of the values that it gives to
 entities under uniqueness constraints. They only determine which transaction to wait for; the
 constraint check decides whether there is a violation.
+
+For example, ``SET n.x = 1`` on node 7 has the key ``_NODE | 7``. Creating a relationship at node 7
+has ``_ATTACHED | 7``. Deleting node 7 has ``_NODE | 7`` and ``_DELETED | 7``, and so conflicts with
+both.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -70,6 +74,8 @@ _MIXER = 0x9E3779B97F4A7C15
 
 def opposite[Keys: (int, IntArray)](key: Keys) -> Keys:
     """Return the key that conflicts with ``key``. Also works on an array of keys."""
+    # ``_ATTACHED`` is kind 4 and ``_DELETED`` is kind 5, and no other kind has the bit of value 4.
+    # So this swaps these two kinds, and leaves all others as they are.
     return key ^ ((key & _ATTACHED) >> 2)
 
 
@@ -81,6 +87,7 @@ def opposites(keys: set[int]) -> set[int]:
 def crossing(keys: set[int], changes_only: bool) -> set[int]:
     """Return the keys of the writes that cross ``keys``, or just their changes of nodes."""
     kinds = (_NODE,) if changes_only else (_NODE, _ATTACHED)
+    # ``_NODE`` is 0, so the XOR swaps ``_NODE`` and ``_ATTACHED``.
     return {key ^ _ATTACHED for key in keys if key & ~_ID_MASK in kinds}
 
 
@@ -156,6 +163,7 @@ def rekeying_steps(schema: Schema, steps: Sequence[Any]) -> list[Any]:
 
 
 def _keys_of_changes(changes: Sequence[EntityChange], merged: Sequence[Any]) -> set[int]:
+    """Compute the keys of single-entity changes. ``merged`` has those that MERGE made."""
     keys: set[int] = set()
     new_nodes: set[int] = set()
     new_relationships: set[int] = set()
@@ -174,20 +182,25 @@ def _keys_of_changes(changes: Sequence[EntityChange], merged: Sequence[Any]) -> 
             keys.add(_NODE | change.id)
             if type(change) is NodeDeleted:
                 keys.add(_DELETED | change.id)
+    # A merged relationship between two existing nodes has a hash of that unordered pair as its key.
+    # One between an existing node and a merged new node has the existing node.
     merged_nodes: set[int] = set()
     for change in merged:
         if type(change) is NewNode:
             merged_nodes.add(change.id)
             continue
-        old = [end for end in (change.source, change.target) if end not in new_nodes]
-        if len(old) == 2:
-            keys.add(_MERGED_BETWEEN | (min(old) * _MIXER ^ max(old)) & _ID_MASK)
-        elif old and not merged_nodes.isdisjoint((change.source, change.target)):
-            keys.add(_MERGED_AT | old[0])
+        existing_ends = [end for end in (change.source, change.target) if end not in new_nodes]
+        if len(existing_ends) == 2:
+            keys.add(
+                _MERGED_BETWEEN | (min(existing_ends) * _MIXER ^ max(existing_ends)) & _ID_MASK
+            )
+        elif existing_ends and not merged_nodes.isdisjoint((change.source, change.target)):
+            keys.add(_MERGED_AT | existing_ends[0])
     return keys
 
 
 def _keys_of_columns(write_set: WriteSet) -> IntArray:
+    """Compute the keys of any write set with NumPy, as a sorted array."""
     touched = WriteSet([step for step in write_set.steps if not is_blind_step(step)]).footprint()
     parts = [
         _NODE | touched.nodes,
@@ -200,6 +213,7 @@ def _keys_of_columns(write_set: WriteSet) -> IntArray:
 
 
 def _merged_keys(write_set: WriteSet) -> IntArray:
+    """Compute the keys of the relationships that MERGE created, as ``_keys_of_changes`` does."""
     merged = write_set.merged
     links = (CreateRelationships, NewRelationship)
     sources = ids_in(merged, links, "source")

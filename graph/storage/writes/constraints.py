@@ -10,6 +10,11 @@ As in Neo4j, two families of constraints are checked at different times:
 
 Both checks depend only on the state after the write set (``outcome.py``). So all servers, which
 apply the same transactions in the same order, would reach the same decision.
+
+A *root* is one version of the graph, and ``steps`` are the changes of a write set. A *rule* is a
+constraint. ``rows`` has the written entities that one rule applies to, with their final values: in
+lists for a few entities, and in vectors for many. A write *claims* the index keys that it gives to
+entities, and a *holder* is an entity that has such a key already.
 """
 
 from collections.abc import Iterator, Sequence
@@ -58,6 +63,7 @@ def claimed_keys(root: IndexReads, steps: Sequence[Step]) -> Iterator[tuple[str,
 
 
 def _keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
+    """Return the index key of each entity of ``rows``; None for one that gets no entry."""
     index = root.schema.indexes[rows.rule.name]
     if type(rows.ids) is list:
         return [*map(index.key, zip(*rows.columns, strict=True))]
@@ -78,6 +84,7 @@ def _check_unique(
     if holder is None:
         return
     index = root.schema.indexes[rule.name]
+    # Confirm the clash in the graph itself. If the index was wrong, look again in a rebuilt one.
     if not (root.is_member(rule, holder) and root.entry_key(index, holder) in keys):
         root.distrust_index(rule.name)
         holder = _other_holder(root, rows, keys)
@@ -100,6 +107,7 @@ def _other_holder(root: IndexReads, rows: ConstrainedEntities, keys: list[bytes]
 
 
 def _claimed_twice(root: IndexReads, steps: Sequence[Step], rule: ConstraintInfo) -> Exception:
+    """Find a key that the steps give to two entities, and return the error for it."""
     first: dict[bytes, tuple[int, list[Any]]] = {}
     for rows in (rows for rows in outcome(root, steps) if rows.rule is rule):
         columns = [one if type(one) is list else one.to_list() for one in rows.columns]
@@ -110,6 +118,7 @@ def _claimed_twice(root: IndexReads, steps: Sequence[Step], rule: ConstraintInfo
 
 
 def _taken(index: Index, owner: int, values: list[Any]) -> ConstraintError:
+    """Return the error that says that the entity ``owner`` already has the unique ``values``."""
     info = index.info
     names = ", ".join([f"`{name}`" for name in info.properties])
     noun = "property" if index.single else "properties"

@@ -2,6 +2,11 @@
 
 An element type has many constraints, so the data is read once for each label or type, after all
 operations of the write set.
+
+A *graph type* declares which labels, types and properties a graph has. An *element type* is its
+declaration for one label or relationship type, and is stored as several *dependent* constraints. An
+*implied* label is one that all nodes of an element type must also have; its constraint keeps it in
+``type``. A *closed* schema forbids all names that it does not declare.
 """
 
 from collections import defaultdict
@@ -92,6 +97,7 @@ def _affected(
         elif isinstance(step, DropConstraint) and after.is_closed:
             rule = before.constraints.get(step.name)
             if rule:
+                # In a closed schema, dropping a constraint may leave a key or a name undeclared.
                 for subject in ((rule.entity, rule.label), (NODE, rule.enforced_label)):
                     old = before.declaration(*subject)
                     new = after.declaration(*subject)

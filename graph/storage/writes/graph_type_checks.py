@@ -6,6 +6,12 @@ validity does not follow from a step alone. The second checks the final state of
 
 Steps contain new states and no deltas, so the result is the same before and after the root applies
 them. Stored entities are checked as the suspects of a write set without steps.
+
+For example, a graph type may say that each ``:Student`` is also a ``:Person`` (an *implied* label),
+and that ``:ATTENDS`` starts at a ``:Student``. A *closed* schema forbids all labels, types and keys
+that it does not declare. In such a constraint (``rule``), ``rule.label`` is the label or type that
+it applies to, and ``rule.type`` is the label that it requires. An entity's *names* are its labels
+or its type.
 """
 
 from collections import defaultdict
@@ -167,11 +173,11 @@ class _FinalStates:
         if entity == NODE:
             places, sets = self._root.label_sets(np.array(ids))
             codes = places.tolist()
-            known = dict(enumerate(map(frozenset, sets)))
+            names_by_code = dict(enumerate(map(frozenset, sets)))
         else:
             codes = self._root.relationship_types(np.array(ids)).tolist()
-            known = {code: self._type_named(code) for code in set(codes)}
-        stored = map(known.__getitem__, codes)
+            names_by_code = {code: self._type_named(code) for code in set(codes)}
+        stored = map(names_by_code.__getitem__, codes)
         return [*map(written.get, ids, stored)] if written else [*stored]
 
     def _stored_names(self, entity: str, id: int) -> _Names:
@@ -184,6 +190,7 @@ class _FinalStates:
         return frozenset([self._root.type_name(code)] if code >= 0 else ())
 
     def _replay_names(self, entity: str) -> None:
+        """Record the final names of the entities that the steps create or relabel."""
         written = self._written_names[entity] = {}
         for step in self._steps:
             kind = type(step)
@@ -200,6 +207,7 @@ class _FinalStates:
 
     @cached_property
     def deleted(self) -> dict[str, set[int]]:
+        """The ids that the steps delete, by entity kind."""
         found: dict[str, set[int]] = {NODE: set(), RELATIONSHIP: set()}
         for step in self._steps:
             if type(step) in _DELETIONS:
@@ -208,6 +216,7 @@ class _FinalStates:
 
     @cached_property
     def _written_values(self) -> dict[tuple[str, str], list[tuple[w.Step, Any]]]:
+        """Maps (entity kind, key) to each step that writes the key, with its values."""
         found = defaultdict(list)
         for step in self._steps:
             kind = type(step)
@@ -246,6 +255,7 @@ class _GraphTypeCheck:
     # ----------------------------------------------------------------- suspects
 
     def suspect_written(self) -> None:
+        """Collect the suspects among the entities that the steps create or change."""
         schema = self._schema
         labelled: list[int] = []
         for step in self._steps:
@@ -284,9 +294,11 @@ class _GraphTypeCheck:
                 self._suspect_stored_keys(NODE, nodes[self._root.nodes_alive(nodes)])
 
     def _suspect_new(self, entity: str, names: _Names, step: Any) -> None:
+        """Queue a check of new entities, unless their step alone shows that they are valid."""
         if self._name_violation(entity, names):
             self._names[entity] += _ids_of(step)
         if self._schema.is_closed:
+            # Even an allowed key is suspect if a label is removed, or a progress node may gain one.
             for key in step.properties:
                 if (
                     self._removed
@@ -306,6 +318,7 @@ class _GraphTypeCheck:
                 self._suspect_ends(rule, step.ids, ends)
 
     def _suspect_ends(self, rule: ConstraintInfo, ids: IntArray, ends: IntArray) -> None:
+        """Queue the relationships ``ids`` whose nodes ``ends`` may lack the required label."""
         if rule.type not in self._removed:
             lacks = ~self._root.has_label(ends, rule.type)
             ids = ids[lacks]
@@ -351,6 +364,7 @@ class _GraphTypeCheck:
     # ----------------------------------------------------------------- verdicts
 
     def violations(self) -> Iterator[Violation]:
+        """Check all suspects, and yield the violations of those that are not deleted."""
         for finder in (self._wrong_names, self._wrong_keys, self._wrong_ends):
             for found in finder():
                 if found.id not in self._final.deleted[found.entity]:
@@ -360,24 +374,30 @@ class _GraphTypeCheck:
         for entity, suspects in self._names.items():
             for ids in _slices(suspects):
                 names = self._final.names(entity, ids)
-                wrong = {n: found for n in set(names) if (found := self._name_violation(entity, n))}
-                if wrong:
-                    for id, own in zip(ids, names, strict=True):
-                        if own in wrong:
-                            yield wrong[own]._replace(id=id)
+                violation_by_names = {
+                    n: found for n in set(names) if (found := self._name_violation(entity, n))
+                }
+                if violation_by_names:
+                    for id, entity_names in zip(ids, names, strict=True):
+                        if entity_names in violation_by_names:
+                            yield violation_by_names[entity_names]._replace(id=id)
 
     def _wrong_keys(self) -> Iterator[Violation]:
         for (entity, key), suspects in self._keys.items():
             nulls = None
             for ids in _slices(suspects):
                 names = self._final.names(entity, ids)
-                wrong = {own for own in set(names) if not self._allows_key(entity, own, key)}
-                if not wrong:
+                forbidding_names = {
+                    entity_names
+                    for entity_names in set(names)
+                    if not self._allows_key(entity, entity_names, key)
+                }
+                if not forbidding_names:
                     continue
                 nulls = nulls or self._final.written_nulls(entity, key)
-                for id, own in zip(ids, names, strict=True):
-                    if own in wrong and not nulls.get(id):
-                        yield Violation(CLOSED_SCHEMA, entity, id, own, key)
+                for id, entity_names in zip(ids, names, strict=True):
+                    if entity_names in forbidding_names and not nulls.get(id):
+                        yield Violation(CLOSED_SCHEMA, entity, id, entity_names, key)
 
     def _wrong_ends(self) -> Iterator[Violation]:
         for name, (relationships, nodes) in self._ends.items():
@@ -405,6 +425,7 @@ class _GraphTypeCheck:
         return Violation(CLOSED_SCHEMA, entity, -1) if schema.is_closed and not names else None
 
     def _allows_key(self, entity: str, names: _Names, key: str) -> bool:
+        """Whether a closed schema lets an entity with these labels, or this type, have ``key``."""
         for name in names:
             if key in self._schema.declaration(entity, name).keys or key in (PART, ROWS):
                 return True

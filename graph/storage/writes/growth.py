@@ -3,6 +3,10 @@
 A write set that only removes things adds nothing. Whatever else it does counts in full, even where
 it overwrites a value: the old one stays until no reader needs it. Long columns are sampled, so an
 estimate takes microseconds.
+
+A *root* is one version of the graph, and a *write set* is the list of a transaction's changes
+(*steps*). A *cell* is one stored value. Strings and lists also take an entry in their column's
+*heap*. ``growth_bytes`` estimates a write, and ``graph_bytes`` a whole graph.
 """
 
 import sys
@@ -137,6 +141,7 @@ def graph_bytes(root: RootState) -> int:
     for column in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
         heap = column.heap
         in_heap = column.counts[STRING] + column.counts[OBJECT]
+        # Count the heap in proportion to the values that cells refer to. Number 0 is null.
         size += heap.size_bytes * min(in_heap, heap.count - 1) // max(heap.count - 1, 1)
     return size + root.search_bytes()
 
@@ -167,6 +172,7 @@ def _sampled_pieces(slots: IntArray) -> tuple[list[ChunkRows], int]:
 
 
 def _step_bytes(root: RootState, step: Step) -> int:
+    """Estimate the bytes that one step adds, without new names and search index entries."""
     match step:
         case NewNode():
             return _NODE_BYTES * max(len(step.labels), 1) + _values_bytes(step.properties.values())
@@ -266,6 +272,7 @@ def _values_bytes(values: Iterable[Any]) -> int:
 
 
 def _heap_bytes(value: Any) -> int:
+    """Estimate a value's bytes in the heap and in the log; 0 if it fits into its cell."""
     kind = type(value)
     if kind in (int, float, bool):
         return 0
@@ -279,7 +286,9 @@ def _heap_bytes(value: Any) -> int:
 
 
 def _column_bytes(vector: Vector) -> int:
+    """Estimate the bytes of a column's values, from a sample if they vary in size."""
     rows = len(vector)
+    # The kinds below ``STRING`` need no heap.
     if vector.kind < Kind.STRING:
         return _CELL_BYTES * (rows if vector.valid is None else int(vector.valid.sum()))
     if isinstance(vector, FloatLists):
@@ -297,6 +306,7 @@ def _column_bytes(vector: Vector) -> int:
     else:  # rows may share a large value, which is measured once
         sizes = {key: _values_bytes([v]) for key, v in {id(v): v for v in sample}.items()}
         size = sum([sizes[id(value)] for value in sample])
+    # The sample had only nulls. Measure the other rows, since 0 must mean that nothing is added.
     if not size and len(sample) < rows:
         return _values_bytes(vector.take(~vector.null_mask()).to_list())
     return size * rows // max(len(sample), 1)
@@ -305,6 +315,10 @@ def _column_bytes(vector: Vector) -> int:
 def _index_bytes(
     root: RootState, spec: IndexSpec | ConstraintSpec, rows_max: int = sys.maxsize
 ) -> int:
+    """Estimate the bytes of the index that ``spec`` creates, for up to ``rows_max`` entities.
+
+    The result is at least 1, since the schema grows in any case.
+    """
     has_entries = spec.properties and spec.kind not in (EXISTS, TYPE, DECLARED)
     if not has_entries or spec.resolved_name() in root.schema.indexes:
         return 1
@@ -323,10 +337,11 @@ def _index_bytes(
     for key in top_keys_of(spec.properties):
         if (number := root.key_names.ids.get(key)) is not None:
             column = columns[number]
-            each = _INDEX_ENTRY_BYTES
+            entry_bytes = _INDEX_ENTRY_BYTES
             if spec.kind in SEARCHED:
                 heap = (columns.arrays.get(number) or columns.sparse).heap
                 divisor = _VECTOR_BYTES_PER_INDEX_BYTE if spec.kind == VECTOR else 2
-                each += _heap_bytes(heap.values[heap.count - 1]) // divisor
-            size += each * min(count, column.count, rows_max)
+                # The newest value in the heap stands for the size of all.
+                entry_bytes += _heap_bytes(heap.values[heap.count - 1]) // divisor
+            size += entry_bytes * min(count, column.count, rows_max)
     return size

@@ -7,6 +7,10 @@ changed ids (``search_entries.py``).
 
 A range index that lacks an old entry is marked as wrong, and the write goes on. ``apply`` builds
 that index again at the end.
+
+A *root* is one version of the graph, and ``owner`` is the id of an entity. ``index.ordered`` means
+a range index. ``index.segmented`` means a *search index*: a text, point, full-text or vector index.
+The *members* of an index are the entities with its label or type.
 """
 
 import operator
@@ -135,6 +139,7 @@ def _fill(
                 else:
                     _enter(root, index, ids, filling)
                     is_entered = True
+                # Hold no strong reference between batches, so that a dropped index is freed.
                 del index
         if (index := reference()) is not None:
             filling.finish(index)
@@ -160,13 +165,14 @@ _KINDS: dict[str, type[Index]] = {
 def members_of(root: IndexReads | GraphReads, info: IndexInfo) -> Iterator[IntArray]:
     """Yield the ids of all entities with an index's labels or types, each once, in batches."""
     for place, label in enumerate(info.labels):
-        one = replace(info, label=label, more_labels=())
-        before = None
+        this_label = replace(info, label=label, more_labels=())
+        # An entity with one of the earlier labels has been yielded already.
+        earlier_labels = None
         if place:
-            before = replace(info, more_labels=info.more_labels[: place - 1])
-        for ids in scan_pages(root.scan_members, one, _SCAN_ROWS):
-            if before is not None:
-                ids = ids[~root.members(before, ids)]
+            earlier_labels = replace(info, more_labels=info.more_labels[: place - 1])
+        for ids in scan_pages(root.scan_members, this_label, _SCAN_ROWS):
+            if earlier_labels is not None:
+                ids = ids[~root.members(earlier_labels, ids)]
             if len(ids):
                 yield ids
 
@@ -233,6 +239,7 @@ def replace_entries(
             continue
         values = [new] if len(info.top_keys) == 1 else root.indexed_values(info, owner)
         new_key = index.key(values)
+        # Put the old value back into ``values``, to compute the old key.
         for place, key in enumerate(info.top_keys):  # several paths may begin with one key
             if key == name:
                 values[place] = old
@@ -308,17 +315,22 @@ def update_entries(root: IndexReads, before: Before) -> None:
 
 
 def _update_many(root: IndexReads, index: Index, ids: IntArray, old: list[Key | None]) -> None:
+    """Replace the range index entries of those ``ids`` whose keys differ from ``old``."""
     new = root.member_keys(index, ids)
     changed = list(map(operator.ne, old, new))
     if any(changed):
         ids = ids[np.array(changed, dtype=np.bool_)]
         name = index.info.name
         try:
-            left = root.ranges[name].without_many(*without_missing([*compress(old, changed)], ids))
+            remaining = root.ranges[name].without_many(
+                *without_missing([*compress(old, changed)], ids)
+            )
         except MissingEntryError:
             root.distrust_index(name)
         else:
-            root.ranges[name] = left.with_many(*without_missing([*compress(new, changed)], ids))
+            root.ranges[name] = remaining.with_many(
+                *without_missing([*compress(new, changed)], ids)
+            )
 
 
 def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:

@@ -55,6 +55,7 @@ def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
         return write_set
 
     def keys_of(step: Any) -> tuple[str, ...] | None:
+        """Return the keys by which a step is grouped; None if it cannot be joined."""
         kind = type(step)
         if kind is NewRelationship or (kind is CreateRelationships and len(step.ids) <= _ROWS_MAX):
             return tuple(step.properties) if may_join(schema, step.type, step.properties) else None
@@ -62,11 +63,13 @@ def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
 
     steps: list[Step] = []
     for keys, group in groupby(write_set.steps, keys_of):
-        some = list(group)
-        if keys is None or len(some) < _STEPS_MIN:
-            steps += some
+        alike = list(group)
+        if keys is None or len(alike) < _STEPS_MIN:
+            steps += alike
         else:
-            steps += [_joined(some[at : at + _STEPS_MAX]) for at in range(0, len(some), _STEPS_MAX)]
+            steps += [
+                _joined(alike[at : at + _STEPS_MAX]) for at in range(0, len(alike), _STEPS_MAX)
+            ]
     return WriteSet(steps, is_checked=write_set.is_checked)
 
 
@@ -86,6 +89,7 @@ def unjoined(steps: list[Step]) -> list[Step]:
 
 
 def _joined(steps: list[Any]) -> JoinedRelationships:
+    """Combine creations that have the same property keys into one step, sorted by id."""
     rows: list[tuple[int, int, int, int]] = []
     values: dict[str, list[Any]] = {key: [] for key in steps[0].properties}
     for place, step in enumerate(steps):

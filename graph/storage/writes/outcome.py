@@ -6,6 +6,10 @@ applies it, and a statement applied in steps is checked like one applied at once
 A NumPy call costs as much for one value as for a thousand. So the values of a few entities are
 returned as lists. Those of many are returned as vectors, in batches between which other threads can
 run.
+
+For example, under ``REQUIRE (n.a, n.b) IS UNIQUE`` for ``:User``, the step ``SET n.a = 1`` on a
+user yields that node's id, with the new ``a`` and the stored ``b``. A *root* is one version of the
+graph, and a *rule* is a constraint. A label, type or key is *guarded* if a constraint mentions it.
 """
 
 from collections import defaultdict
@@ -86,22 +90,24 @@ def outcome(
     labels, keys, types, relationship_keys = _guarded(schema, only_unique)
     creations: list[Any] = []
     others: list[Any] = []  # the other steps that affect a constraint
+    # Sort each step into one of the two lists. A step that concerns no constraint is left out.
     for step in steps:
         kind = type(step)
         if kind is NodeValue or kind is SetNodeProperty:
-            found = others if step.key in keys else None
+            target_list = others if step.key in keys else None
         elif kind is NewNode or kind is CreateNodes:
-            found = creations
+            target_list = creations
         elif kind is NewRelationship or isinstance(step, CreateRelationships):
-            found = creations if step.type in types else None
+            target_list = creations if step.type in types else None
         elif kind is RelationshipValue or kind is SetRelationshipProperty:
-            found = others if step.key in relationship_keys else None
+            target_list = others if step.key in relationship_keys else None
         elif kind in _LABELLINGS:
-            found = others if step.label in labels else None
+            target_list = others if step.label in labels else None
         else:
-            found = others if types or kind is NodeDeleted or kind is DeleteNodes else None
-        if found is not None:
-            found.append(step)
+            target_list = others if types or kind is NodeDeleted or kind is DeleteNodes else None
+        if target_list is not None:
+            target_list.append(step)
+    # Creations alone, and a single setting, have shortcuts. ``_changed`` handles any mix.
     if not others:
         return _created(schema, creations, only_unique) if creations else ()
     only_step = None if creations or len(others) > 1 else others[0]
@@ -146,6 +152,7 @@ def _created(
 
 
 def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
+    """Yield (entity kind, name) for each label or the type that a creation gives."""
     if isinstance(step, _OF_RELATIONSHIPS):
         return iter([(RELATIONSHIP, step.type)])  # type: ignore[union-attr]
     return zip(repeat(NODE), step.labels)
@@ -196,10 +203,13 @@ def _changed(
     values = _LastWritten(dict)
     names: set[tuple[str, str]] = set()  # the labels and types whose constraints may be violated
     deletions: list[tuple[str, Any]] = []
+    # First, replay the steps. ``labels`` records who gains or loses a label or type, and ``values``
+    # the last value of each property.
     for step in steps:
         if isinstance(step, SCHEMA_OPERATIONS):
             continue
         entity = RELATIONSHIP if isinstance(step, _OF_RELATIONSHIPS) else NODE
+        # ``guarded`` is (labels, node keys, types, relationship keys).
         guarded_names, keys = guarded[:2] if entity == NODE else guarded[2:]
         ids: Any = step.id if type(step) in ENTITY_CHANGES else step.ids
         if isinstance(step, CREATIONS):
@@ -211,10 +221,10 @@ def _changed(
                 _record(values[entity, key], ids, step.properties[key])
         elif isinstance(step, PROPERTY_STEPS):
             if step.key in keys:
-                given = (
+                written_value = (
                     step.value if isinstance(step, NodeValue | RelationshipValue) else step.values
                 )
-                _record(values[entity, step.key], ids, given)
+                _record(values[entity, step.key], ids, written_value)
                 names.update(zip(repeat(entity), root.names_of(entity, ids)))
         elif isinstance(step, LABEL_STEPS):
             if step.label in guarded_names:
@@ -222,6 +232,7 @@ def _changed(
                 names.add((NODE, step.label))
         else:
             deletions.append((entity, ids))
+    # Then combine those records with the stored state, for each affected constraint.
     if names:
         for rule in _rules_on(root.schema, names, only_unique):
             members = labels[rule.entity, rule.label]
@@ -262,8 +273,8 @@ def _rows(
     for start in range(0, len(all_ids), SLICE_KEYS):
         ids = all_ids[start : start + SLICE_KEYS]
         if len(ids) <= _FEW_ROWS:
-            ids = [one for one in ids if members.get(one, root.is_member(rule, one))]
-            stored: Any = zip(*[root.indexed_values(rule, one) for one in ids], strict=True)
+            ids = [owner for owner in ids if members.get(owner, root.is_member(rule, owner))]
+            stored: Any = zip(*[root.indexed_values(rule, owner) for owner in ids], strict=True)
         else:
             were_members = root.members(rule, np.array(ids)).tolist()
             ids = [*compress(ids, map(members.get, ids, were_members))]

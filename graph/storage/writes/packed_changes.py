@@ -92,6 +92,7 @@ def decode_logged(data: bytes) -> WriteSet:
 
 
 def _wrapped(value: Any) -> Any:
+    """Return a plain value as it is, and any other as a MessagePack extension."""
     if type(value) in _PLAIN:
         return value
     out = bytearray()

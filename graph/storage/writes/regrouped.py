@@ -8,6 +8,11 @@ last value of each cell, the changes of labels, all deletions.
 The same holds for the changes that a piece of a large statement has made in an overlay.
 
 The counters of the regrouped steps leave out values that were overwritten.
+
+For example, 500 steps that each set ``age`` on one node become one ``SetNodeProperty`` with 500
+rows. An *overlay* holds a transaction's uncommitted changes. *Names* are labels, types and keys.
+The catalog numbers them in the order of their first use, so steps with new names must keep their
+order. ``rows_min`` is the least number of changes that become one operation.
 """
 
 from collections import defaultdict
@@ -93,6 +98,8 @@ def in_columns(
     count = _steps_until_names_are_known(root, write_set.steps) if has_new_names else 0
     first = write_set.steps[:count]
     rest = write_set.steps[count:]
+    # The creations that MERGE made are listed in ``merged``, because they cause conflicts. So they
+    # are grouped separately from the others. ``id`` here is Python's object identity.
     merged = set(map(id, write_set.merged))
     joined = WriteSet(allows_nested=write_set.allows_nested)
     joined.extend(WriteSet(first, [step for step in first if id(step) in merged]))
@@ -108,6 +115,7 @@ def in_columns(
         joined.steps += _labellings(rest)
     joined.steps += _deletions(DeleteRelationships, kinds[RelationshipDeleted], 2)
     joined.steps += _deletions(DeleteNodes, kinds[NodeDeleted], 2)
+    # Regroup only if each new step replaces enough changes on average.
     pays = _UNCHECKED_ROWS_MIN * (len(joined.steps) - count) <= len(rest)
     return joined if pays else write_set
 
@@ -163,6 +171,7 @@ def _by_keys(creations: list[Any], rows_min: int) -> Iterable[tuple[tuple[str, .
     rows = [*map(_PROPERTIES, creations)]
     keys = tuple(dict.fromkeys(chain.from_iterable(rows)))
     cells = sum(map(len, rows))
+    # One step for all has a cell for each key in each row. Use it unless most would be nulls.
     if len(keys) * max(len(rows), _PADDING_MAX * rows_min) <= _PADDING_MAX * cells:
         return [(keys, creations)]
     shapes: dict[tuple[str, ...], list[Any]] = defaultdict(list)
@@ -181,30 +190,33 @@ def _relationship_creations(
     by_type: dict[str, list[NewRelationship]] = defaultdict(list)
     for change in changes:
         by_type[change.type].append(change)
+    # Maps (type, *keys) to lists of creations. The type is None where types may be mixed.
     joinable: dict[Any, list[list[NewRelationship]]] = defaultdict(list)
     for type_name, alike in by_type.items():
-        for names, some in _by_keys(alike, rows_min):
+        for names, creations in _by_keys(alike, rows_min):
             is_free = schema is not None and may_join(schema, type_name, names)
-            joinable[None if is_free else type_name, *names].append(some)
+            joinable[None if is_free else type_name, *names].append(creations)
     for (name, *keys), parts in joinable.items():
-        some = sorted(chain.from_iterable(parts), key=_ID)
-        if len(some) < rows_min:
-            yield from some
+        creations = sorted(chain.from_iterable(parts), key=_ID)
+        if len(creations) < rows_min:
+            yield from creations
             continue
-        ids, sources, targets = (_array(map(field, some)) for field in (_ID, _SOURCE, _TARGET))
-        fields = ids, some[0].type, sources, targets, _columns(some, keys)
+        ids, sources, targets = (_array(map(field, creations)) for field in (_ID, _SOURCE, _TARGET))
+        fields = ids, creations[0].type, sources, targets, _columns(creations, keys)
         if name is not None:
             yield CreateRelationships(*fields)
             continue
+        # A joined step lists one example creation for each type, and each row's index in that list.
         places = {part[0].type: place for place, part in enumerate(parts)}
-        types = _array(map(places.__getitem__, map(_TYPE, some)))
-        named = [structs.replace(part[0], properties=dict.fromkeys(keys)) for part in parts]
-        yield JoinedRelationships(*fields, [*named], types)
+        types = _array(map(places.__getitem__, map(_TYPE, creations)))
+        examples = [structs.replace(part[0], properties=dict.fromkeys(keys)) for part in parts]
+        yield JoinedRelationships(*fields, [*examples], types)
 
 
 def _settings(
     operation: type[SetNodeProperty | SetRelationshipProperty], changes: list[Any], rows_min: int
 ) -> Iterator[Step]:
+    """Group the changes of properties by key. Only the last value of each entity is kept."""
     by_key: dict[str, dict[int, Any]] = defaultdict(dict)
     for change in changes:
         by_key[change.key][change.id] = change

@@ -7,6 +7,10 @@ independently.
 
 An entity may be created with an id in the range of a pack: by a long transaction, or by the merge
 of a branch. Its chunk is then taken out of the pack first.
+
+A *chunk* has the storage *slots* of 4,096 consecutive ids. A *pack* lists the surviving ids of
+several chunks, whose data then lies in the first of them. A *root* is one version of the graph.
+``of_nodes`` selects the nodes or the relationships, which are packed separately.
 """
 
 from bisect import bisect_left
@@ -84,11 +88,13 @@ class Repacker:
         return any(self._due(root, nodes, False).next_chunk is not None for nodes in (True, False))
 
     def _due(self, root: RootState, of_nodes: bool, thorough: bool) -> _PackingSurvey:
+        """Return the survey to run now. Its ``next_chunk`` is None if there is nothing to do."""
         survey = self._surveys[of_nodes]
         entities = root.alive if of_nodes else root.table
         unused_ids = _next_id(root, of_nodes) - entities.count
         has_churned = abs(unused_ids - survey.unused_ids) > _CHURN_FRACTION * entities.count
         chunk_count = max(len(entities.chunks), len(entities.packing.packs))
+        # Too few ids are unused to save a chunk, or a deleted node still has relationships.
         if unused_ids < CHUNK_IDS or root.dangling:
             return _PackingSurvey(unused_ids, None)
         is_wasteful = entities.count < _FULL_FRACTION * CHUNK_IDS * chunk_count
@@ -136,6 +142,7 @@ class _ChunkRun(Struct):
         self.is_half_dead |= other.is_half_dead
 
     def is_worth_merging(self, is_full: bool) -> bool:
+        """Whether to merge this run. ``is_full`` says that the next chunk did not fit into it."""
         least = 2 if is_full or self.packs > 1 else _RUN_CHUNKS_MIN
         return len(self.numbers) >= least or self.is_half_dead
 
@@ -172,6 +179,7 @@ def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[in
     newest = _next_id(root, of_nodes) >> CHUNK_BITS  # this chunk is still being filled
     for number in order[bisect_left(order, start) : bisect_left(order, newest)]:
         candidate = _candidate(root, of_nodes, number)
+        # This chunk cannot join the current run, which therefore ends.
         if candidate is None or not run.has_room(candidate):
             if run.is_worth_merging(is_full=candidate is not None):
                 yield run.numbers, run.numbers[0]
@@ -211,6 +219,7 @@ def make_slots(root: RootState, of_nodes: bool, new_ids: IntArray) -> None:
     if not packing.stop or new_ids.min() >= packing.stop:
         return
     for pack, rows in packing.by_pack(new_ids):
+        # The chunks of the new ids leave the pack. The ids between them form new, smaller packs.
         freed = distinct(new_ids[rows] >> CHUNK_BITS)
         kept = pack.ids[~among(pack.ids >> CHUNK_BITS, freed)]
         parts = np.split(kept, kept.searchsorted(freed << CHUNK_BITS))

@@ -10,6 +10,10 @@ overlook nodes that break it, and their logs must still apply.
 IF NOT EXISTS is lenient here, since logs of older versions rely on that: it accepts an index or
 constraint of the same name, or another index on the same properties. The code that issues the
 command is stricter (``procedures/schema_commands.py``).
+
+A *root* is one version of the graph. A *dependent* constraint is one that belongs to an element
+type of the graph type. ``is_checked`` says that a write set has been validated already, as those
+from the log have. ``ranges`` maps the name of each range index to its entries.
 """
 
 from collections.abc import MutableMapping
@@ -106,10 +110,12 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
     draft = root.fork()  # this fork collects the entries of new search indexes
     schema = root.schema
     ranges = root.ranges
+    # The labels, types and keys that the operations mention. They enter the catalog at the end.
     names: dict[str, list[str]] = {NODE: [], RELATIONSHIP: [], "key": []}
     if dropped := _leading_dependent_drops(schema, write_set):
         schema = schema.without_dependent(dropped)
         counters.constraints_removed += len(dropped)
+    # Each branch gives the next schema, which is the same object if the operation changes nothing.
     for op in write_set.operations[len(dropped) :]:
         if isinstance(op, CreateIndex):
             changed = _create_index(draft, schema, op)
@@ -180,9 +186,9 @@ def _ranges_after(
         info = before.indexes[op.name].info
         del ranges[op.name]
         # A range index that the dropped constraint's index was serving now needs its own entries.
-        heir = after.find(info.label, info.properties, RANGE, info.entity)
-        if info.kind == UNIQUE and heir is not None:
-            ranges[heir.info.name] = entries_of(root, heir)
+        uncovered = after.find(info.label, info.properties, RANGE, info.entity)
+        if info.kind == UNIQUE and uncovered is not None:
+            ranges[uncovered.info.name] = entries_of(root, uncovered)
         return ranges
     index = after.indexes.get(op.spec.resolved_name())
     if index is None or not index.ordered or index.info.name in before.indexes:
@@ -191,6 +197,8 @@ def _ranges_after(
     ranges = forked(known)
     if index.unique and not is_checked:
         _check_unique(root, index, entries)
+    # The new constraint's index serves a range index on the same properties, which needs no
+    # entries.
     if (covered := index_in_the_way(before, op.spec)) is not None:
         del ranges[covered.info.name]
     ranges[index.info.name] = entries
@@ -294,12 +302,12 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
         and (other.kind == info.kind or (other.indexed and info.indexed))
         and (info.kind != IMPLIED or other.type == info.type)
     ]
-    place = index_in_the_way(schema, op.spec) if info.indexed else None
-    named = schema.indexes.get(info.name)
-    if not same and named is None and info.name not in schema.constraints:
+    same_index = index_in_the_way(schema, op.spec) if info.indexed else None
+    index_of_name = schema.indexes.get(info.name)
+    if not same and index_of_name is None and info.name not in schema.constraints:
         # An index on the same properties is no conflict: the constraint's index will serve it. But
         # that index does satisfy IF NOT EXISTS, which older logs rely on.
-        return op.if_not_exists and place is not None
+        return op.if_not_exists and same_index is not None
     if op.if_not_exists:
         return True
     if same:
@@ -315,7 +323,7 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
             code=f"Neo.ClientError.Schema.{code}AlreadyExists",
             diagnostics=diagnostics,
         )
-    raise _exists(schema, op.spec, named)
+    raise _exists(schema, op.spec, index_of_name)
 
 
 def _check_unique(root: IndexReads, index: Index, entries: SortedEntries) -> None:
@@ -359,6 +367,7 @@ def _refused(info: ConstraintInfo | IndexInfo, reason: str) -> ConstraintError:
 def _check_spec(
     what: str, spec: IndexSpec | ConstraintSpec, properties_of: dict[str, tuple[int, int]]
 ) -> None:
+    # An unknown kind gets an empty range, and so fails the next test.
     least, most = properties_of.get(spec.kind, (1, 0))
     properties = spec.properties
     if spec.entity not in (NODE, RELATIONSHIP) or least > most:
@@ -387,6 +396,7 @@ def _check_spec(
 
 
 def _check_room(schema: Schema, *, is_dependent: bool = False) -> None:
+    """Raise ``LimitError`` if the schema has no room for another index or constraint."""
     if is_dependent and schema.dependent_count >= DEPENDENT_CONSTRAINTS_MAX:
         raise LimitError(
             f"The element types of a graph can have at most {DEPENDENT_CONSTRAINTS_MAX} "

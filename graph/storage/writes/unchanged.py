@@ -13,6 +13,10 @@ the steps that they stand for, and a COMMIT that follows a blind write uses ``wi
 
 If one record in twenty has changed, ``UNWIND $rows AS x MERGE (c:Customer {id: x.id}) SET c += x``
 costs a leader and two followers less than a third of what it would otherwise.
+
+For example, ``SET c += {name: 'Ann', age: 31}`` has one *setting* step for each key, with a row for
+each customer. If Ann's name is stored already, her row is dropped from the step of ``name``, which
+is then *thinned*. ``whole`` has the original steps that a thinned step stands for.
 """
 
 from contextlib import suppress
@@ -99,30 +103,32 @@ def _remaining(steps: list[Step], thinned: list[Step]) -> list[Step]:
 
 def _thinned(root: IndexReads, settings: list[_Setting], first_new: int) -> list[_Setting]:
     """Drop the unchanged rows from the settings of one kind of entity."""
-    same = [_unchanged_rows(root, each, first_new) for each in settings]
-    if not any(map(np.count_nonzero, same)):
+    unchanged_masks = [_unchanged_rows(root, setting, first_new) for setting in settings]
+    if not any(map(np.count_nonzero, unchanged_masks)):
         return settings
-    pairs = list(zip(settings, same, strict=True))
-    written = distinct(np.concatenate([each.ids[~mask] for each, mask in pairs]))
+    pairs = list(zip(settings, unchanged_masks, strict=True))
+    written = distinct(np.concatenate([setting.ids[~mask] for setting, mask in pairs]))
     # An entity without any change keeps one value: a number, if possible.
-    for each, mask in sorted(pairs, key=lambda pair: not pair[0].values.typed):
-        if np.count_nonzero(mask) and np.count_nonzero(kept := mask & ~among(each.ids, written)):
-            mask &= ~kept
-            written = distinct(np.concatenate((written, each.ids[kept])))
+    for setting, mask in sorted(pairs, key=lambda pair: not pair[0].values.typed):
+        if np.count_nonzero(mask) and np.count_nonzero(
+            must_stay := mask & ~among(setting.ids, written)
+        ):
+            mask &= ~must_stay
+            written = distinct(np.concatenate((written, setting.ids[must_stay])))
     return [
-        replace(each, ids=each.ids[~mask], values=each.values.take((~mask).nonzero()[0]))
+        replace(setting, ids=setting.ids[~mask], values=setting.values.take((~mask).nonzero()[0]))
         if np.count_nonzero(mask)
-        else each
-        for each, mask in pairs
+        else setting
+        for setting, mask in pairs
     ]
 
 
 def _unchanged_rows(root: IndexReads, setting: _Setting, first_new: int) -> BoolArray:
     """Return a mask of the rows whose value is certainly the stored one, and is not null."""
     ids = setting.ids
-    same = np.zeros(len(setting.ids), np.bool_)
+    is_unchanged = np.zeros(len(setting.ids), np.bool_)
     if len(rows := (ids < first_new).nonzero()[0]) < _ROWS_MIN:
-        return same
+        return is_unchanged
     read = root.node_property if type(setting) is SetNodeProperty else root.relationship_property
 
     def compared(some: IntArray) -> BoolArray:
@@ -133,12 +139,12 @@ def _unchanged_rows(root: IndexReads, setting: _Setting, first_new: int) -> Bool
         if len(rows) <= _UNSAMPLED_ROWS_MAX or compared(rows[::stride]).mean() >= 0.5:
             for start in range(0, len(rows), CHUNK_ROWS):
                 some = rows[start : start + CHUNK_ROWS]
-                same[some] = compared(some)
+                is_unchanged[some] = compared(some)
             # If an entity gets another value, too, the last of its rows must still win.
-            if 0 < np.count_nonzero(same) < len(ids):
-                same &= ~among(ids, distinct(ids[~same]))
-            return same
-    return np.zeros_like(same)
+            if 0 < np.count_nonzero(is_unchanged) < len(ids):
+                is_unchanged &= ~among(ids, distinct(ids[~is_unchanged]))
+            return is_unchanged
+    return np.zeros_like(is_unchanged)
 
 
 def are_identical(old: Vector, new: Vector) -> BoolArray:
@@ -162,6 +168,7 @@ def are_identical(old: Vector, new: Vector) -> BoolArray:
 
 
 def _bits(floats: npt.NDArray[Any]) -> IntArray:
+    """Return floats as their 64-bit patterns, so that they are compared exactly."""
     return floats.astype(np.float64).view(np.int64)
 
 

@@ -7,6 +7,9 @@ created earlier in the write set. A transaction that ran on an older root may fa
 entity is gone (``ConflictError``: retry) or a key is taken (``ConstraintError``).
 
 Every server checks the references when it applies a write set. Only the leader checks the outcome.
+
+A *root* is one version of the graph, and a *write set* is the list of a transaction's changes
+(*steps*). A *dangling* relationship is one whose start or end node is deleted.
 """
 
 from collections.abc import Sequence
@@ -108,6 +111,7 @@ class _Ids(Struct):
     _entered: int = 0
 
     def create_one(self, new: int) -> None:
+        """Record one created id. Raises ``GraphError`` if it is invalid or in use."""
         if self.needed:
             self._look_up_needed()
         if not 0 <= new < ID_MAX:
@@ -127,6 +131,7 @@ class _Ids(Struct):
         if ids.item(0) < 0 or ids.item(-1) >= ID_MAX:
             raise GraphError(f"{self.what} ids must be in 0 .. {ID_MAX - 1}")
         if ids.item(0) < unused:
+            # ``create_one`` raises the error for the first id that exists already.
             for taken in ids[self.stored.mask(ids)][:1].tolist():
                 self.create_one(taken)
         if not ascending and (ids[1:] == ids[:-1]).any():
@@ -134,10 +139,12 @@ class _Ids(Struct):
         self.arrays.append(ids)
 
     def need_one(self, one: int) -> None:
+        """Raise ``ConflictError`` unless the id is stored, or was created by an earlier step."""
         if one not in self.singles and one not in self.stored and not self._in_arrays(one):
             raise self._gone(one)
 
     def need(self, ids: IntArray) -> None:
+        """Queue ids that must exist. They are checked before the next creation, or at the end."""
         self.needed.append(ids)
         self._needed_count += len(ids)
         if self._needed_count > _IDS_AT_ONCE_MAX:
@@ -151,6 +158,8 @@ class _Ids(Struct):
             self._need_created(ids[~is_stored])
 
     def _in_arrays(self, one: int) -> bool:
+        """Whether a columnar step has created the id ``one``."""
+        # Shortcut without a set: the id lies within a recent array whose ids are consecutive.
         for array in self.arrays[-4:]:
             if array.item(0) <= one <= array.item(-1) == array.item(0) + len(array) - 1:
                 return True
@@ -164,6 +173,7 @@ class _Ids(Struct):
         return members
 
     def _need_created(self, ids: IntArray) -> None:
+        """Raise ``ConflictError`` unless earlier steps have created all of ``ids``."""
         for array in self.arrays[-4:]:  # fast path: the ids usually lie in a range just created
             low = array.item(0)
             high = array.item(-1)
@@ -176,6 +186,7 @@ class _Ids(Struct):
                     raise self._gone(one)
 
     def finish(self) -> None:
+        """Check the queued ids, and that no two steps have created the same id."""
         if self.needed:
             self._look_up_needed()
         if len(self.arrays) + bool(self.singles) > 1:
@@ -195,15 +206,17 @@ class _Ids(Struct):
 
 def _connected(root: IndexReads, write_set: WriteSet) -> list[int]:
     """Return the nodes that a write set deletes although they would still have a relationship."""
+    # A deleted node is still connected by a new or a stored relationship that is not deleted.
+    # Columnar steps are checked with NumPy, and single-entity changes with sets below.
     if (changes := write_set.entity_changes) is None:
         steps = write_set.steps
-        links = (CreateRelationships, NewRelationship)
+        creation_types = (CreateRelationships, NewRelationship)
         nodes = distinct(ids_in(steps, (DeleteNodes, NodeDeleted)))
-        gone = distinct(ids_in(steps, (DeleteRelationships, RelationshipDeleted)))
+        deleted_relationships = distinct(ids_in(steps, (DeleteRelationships, RelationshipDeleted)))
         rows, relationships, _ = root.expand(nodes, "both", None)
-        kept = ~among(ids_in(steps, links), gone)
-        ends = [ids_in(steps, links, end)[kept] for end in ("source", "target")]
-        ends.append(nodes[rows[~among(relationships, gone)]])
+        kept = ~among(ids_in(steps, creation_types), deleted_relationships)
+        ends = [ids_in(steps, creation_types, end)[kept] for end in ("source", "target")]
+        ends.append(nodes[rows[~among(relationships, deleted_relationships)]])
         return [node for some in ends for node in distinct(some[among(some, nodes)]).tolist()]
     deleted = {change.id for change in changes if type(change) is NodeDeleted}
     removed = {change.id for change in changes if type(change) is RelationshipDeleted}
