@@ -25,12 +25,16 @@ from rayft.graph.cypher.syntax.privileges import DEFINITIONS, Qualifier
 
 def renamed(change: UserChange, users: Users, *, has_ids: bool) -> UserChange:
     """Extend the renaming of a user so that privileges about the user follow the new name."""
+    # A rename stores one user under the new name, and drops the old name.
     (user,), (old_name,) = change.users, change.dropped
     roles = []
-    for role, held in _about(users, old_name, user.name):
-        added = tuple(structs.replace(p, name=user.name) for p in held if p.name == old_name)
-        removed = tuple(p for p in held if p.name == old_name or not p.denied)
+    for role, privileges in _about(users, old_name, user.name):
+        # Privileges about the old name move to the new one. Grants that already mention the new
+        # name were meant for somebody else, and are removed. Such denials stay.
+        added = tuple(structs.replace(p, name=user.name) for p in privileges if p.name == old_name)
+        removed = tuple(p for p in privileges if p.name == old_name or not p.denied)
         roles.append(RoleChange(role, added, removed))
+    # A user without an id is identified by its name, so the old name becomes its id.
     if has_ids and not user.id:
         change = replace(change, users=(replace(user, id=old_name),), retired=(old_name,))
     return replace(change, roles=tuple(roles))
@@ -49,8 +53,8 @@ def replaced(change: UserChange, users: Users, unique: str) -> UserChange:
     if (before := users.named(name)) is None:
         return change
     roles = tuple(
-        RoleChange(role, removed=tuple(each for each in held if not each.denied))
-        for role, held in _about(users, name)
+        RoleChange(role, removed=tuple(each for each in privileges if not each.denied))
+        for role, privileges in _about(users, name)
     )
     return replace(change, roles=roles, retired=(name,) if unique and not before.id else ())
 
@@ -58,9 +62,11 @@ def replaced(change: UserChange, users: Users, unique: str) -> UserChange:
 def _about(users: Users, *names: str) -> Iterator[tuple[str, list[RolePrivilege]]]:
     """Yield the name of each role that has privileges about these users, with those privileges."""
     for name, role in users.roles.items():
-        named = (each for each in role.privileges if each.name in names)
-        if held := [p for p in named if DEFINITIONS[p.action].qualifier is Qualifier.USERS]:
-            yield name, held
+        with_name = (each for each in role.privileges if each.name in names)
+        if about_users := [
+            p for p in with_name if DEFINITIONS[p.action].qualifier is Qualifier.USERS
+        ]:
+            yield name, about_users
 
 
 def moved_homes(users: Users, directory: DatabaseDirectory, change: DirectoryChange) -> Users:
@@ -69,18 +75,24 @@ def moved_homes(users: Users, directory: DatabaseDirectory, change: DirectoryCha
     Returns the same object if no home is affected. Each server computes this itself when it applies
     the change, so changing this logic requires a new format version.
     """
-    pairs = ((directory.numbered(record.number), record) for record in change.stored)
-    new_names = {old.name: new.name for old, new in pairs if old and old.name != new.name}
+    before_and_after = ((directory.numbered(record.number), record) for record in change.stored)
+    new_names = {
+        old.name: new.name for old, new in before_and_after if old and old.name != new.name
+    }
     numbers = *change.dropped, *(record.number for record in change.stored)
-    earlier = filter(None, map(directory.numbered, numbers))
-    freed = {name for record in earlier if not record.is_branch for name in record.names}
-    freed.difference_update(*(record.names for record in change.stored))
-    moved = []
-    if new_names or freed:
+    records_before = filter(None, map(directory.numbered, numbers))
+    # The names and aliases that the changed databases had, and that none of them has now.
+    freed_names = {
+        name for record in records_before if not record.is_branch for name in record.names
+    }
+    freed_names.difference_update(*(record.names for record in change.stored))
+    changed_users = []
+    if new_names or freed_names:
         for user in users:
+            # A home may be a branch, such as ``shop@test``, which follows a rename of ``shop``.
             database, separator, branch = user.home.partition(SEPARATOR)
             if database in new_names:
-                moved.append(replace(user, home=new_names[database] + separator + branch))
-            elif database in freed:
-                moved.append(replace(user, home_dropped=True))
-    return users.changed(UserChange(tuple(moved)), 0) if moved else users
+                changed_users.append(replace(user, home=new_names[database] + separator + branch))
+            elif database in freed_names:
+                changed_users.append(replace(user, home_dropped=True))
+    return users.changed(UserChange(tuple(changed_users)), 0) if changed_users else users

@@ -9,6 +9,10 @@ fewer rights.
 
 Source: Memgraph's manual, "Role-based access control" and "Multi-role users", and its
 ``src/auth/models.cpp``.
+
+A stored Memgraph privilege has one of two forms. A *clause* privilege has no ``element``: ``GRANT
+MATCH`` has only the key "MATCH". A *rule* has an ``element`` (nodes or relationships), a label or
+type as its ``name``, and a permission such as "READ" as its key. The empty name stands for ``*``.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -91,24 +95,46 @@ def translated(
     ``own`` holds the privileges granted directly to the user, which also form one entry of
     ``roles``. ``manages`` is the result of ``may_manage`` for all privileges of these roles.
     """
-    theirs: list[RolePrivilege] = []
+    # Rayft's own privileges pass unchanged, and Memgraph's are collected. A Memgraph denial always
+    # counts. A grant counts only if its role has access to this database; for AUTH, ``manages``
+    # decides instead.
+    in_memgraph_form: list[RolePrivilege] = []
     is_mixed = False
-    for held in roles:
-        has_access = any(is_access(one) and not one.denied for one in held)
-        for one in held:
-            if one.action is not _P.MEMGRAPH:
-                is_mixed |= not one.denied and DEFINITIONS[one.action].scope is PrivilegeScope.GRAPH
-                yield one
-            elif one.denied or (manages if one.key == "AUTH" else has_access):
-                theirs.append(one)
-    theirs += _narrowing(own, set(theirs))
-    denied = {one.key for one in theirs if one.denied and not one.element}
-    granted = {one.key for one in theirs if not one.element} - denied
-    yield from _of_clauses(granted, denied)
-    nodes, edges = ([one for one in theirs if one.element == of] for of in (NODE, RELATIONSHIP))
-    yield from _of_elements(nodes, NODE, granted, is_mixed)
-    clauses = granted if _updates_what_it_reads(nodes) else granted - {"CREATE", "DELETE"}
-    yield from _of_elements(edges, RELATIONSHIP, clauses, is_mixed)
+    for role_privileges in roles:
+        has_access = any(
+            is_access(privilege) and not privilege.denied for privilege in role_privileges
+        )
+        for privilege in role_privileges:
+            if privilege.action is not _P.MEMGRAPH:
+                is_mixed |= (
+                    not privilege.denied
+                    and DEFINITIONS[privilege.action].scope is PrivilegeScope.GRAPH
+                )
+                yield privilege
+            elif privilege.denied or (manages if privilege.key == "AUTH" else has_access):
+                in_memgraph_form.append(privilege)
+    in_memgraph_form += _narrowing(own, set(in_memgraph_form))
+    # Translate the clause privileges, then the rules for labels, then the rules for types.
+    denied_clauses = {
+        privilege.key
+        for privilege in in_memgraph_form
+        if privilege.denied and not privilege.element
+    }
+    granted_clauses = {
+        privilege.key for privilege in in_memgraph_form if not privilege.element
+    } - denied_clauses
+    yield from _of_clauses(granted_clauses, denied_clauses)
+    node_rules, relationship_rules = (
+        [privilege for privilege in in_memgraph_form if privilege.element == element]
+        for element in (NODE, RELATIONSHIP)
+    )
+    yield from _of_elements(node_rules, NODE, granted_clauses, is_mixed)
+    relationship_clauses = (
+        granted_clauses
+        if _updates_what_it_reads(node_rules)
+        else granted_clauses - {"CREATE", "DELETE"}
+    )
+    yield from _of_elements(relationship_rules, RELATIONSHIP, relationship_clauses, is_mixed)
 
 
 def _narrowing(
@@ -120,15 +146,18 @@ def _narrowing(
     role may update ``*`` and the user was granted only READ on ``:A``, the user cannot update
     ``:A``. A permission that the role lacks on ``*`` is not granted.
     """
-    ruled = {(one.element, one.name) for one in counted}
-    for_all = {(one.element, one.key) for one in counted if not one.name}
-    for_all -= {(one.element, one.key) for one in counted if not one.name and one.denied}
-    for one in own:
-        if one.action is not _P.MEMGRAPH or one.denied:
+    names_with_rules = {(rule.element, rule.name) for rule in counted}
+    granted_on_all = {(rule.element, rule.key) for rule in counted if not rule.name}
+    granted_on_all -= {
+        (rule.element, rule.key) for rule in counted if not rule.name and rule.denied
+    }
+    for rule in own:
+        if rule.action is not _P.MEMGRAPH or rule.denied:
             continue
-        if one.name and (one.element, one.name) not in ruled:
-            is_covered = (one.element, one.key) in for_all
-            yield one if is_covered else structs.replace(one, key="")
+        if rule.name and (rule.element, rule.name) not in names_with_rules:
+            is_covered = (rule.element, rule.key) in granted_on_all
+            # A rule with an empty key permits nothing, but still overrides ``*`` for its label.
+            yield rule if is_covered else structs.replace(rule, key="")
 
 
 def _updates_what_it_reads(rules: list[RolePrivilege]) -> bool:
@@ -138,13 +167,16 @@ def _updates_what_it_reads(rules: list[RolePrivilege]) -> bool:
 
     Our privileges to create and delete relationships cannot tell one end from another.
     """
-    hidden = {one.name for one in rules if one.denied and one.key == "READ"}
-    named = {one.name for one in rules if one.key in ("READ", "UPDATE")} - hidden
-    updates = [one for one in rules if one.key == "UPDATE" and one.name in named]
-    return {one.name for one in updates} == named and not any(one.denied for one in updates)
+    hidden_labels = {rule.name for rule in rules if rule.denied and rule.key == "READ"}
+    visible_labels = {rule.name for rule in rules if rule.key in ("READ", "UPDATE")} - hidden_labels
+    updates = [rule for rule in rules if rule.key == "UPDATE" and rule.name in visible_labels]
+    return {rule.name for rule in updates} == visible_labels and not any(
+        rule.denied for rule in updates
+    )
 
 
 def _of_clauses(granted: set[str], denied: set[str]) -> Iterator[RolePrivilege]:
+    """Yield the Rayft privileges that follow from granted and denied clause privileges alone."""
     for word in (granted | denied) & _ALONE.keys():
         yield from (RolePrivilege(action, word in denied) for action in _ALONE[word])
     for word in denied:
@@ -170,14 +202,15 @@ def _of_elements(
     ``is_mixed`` means that the user also has Neo4j-style grants ON GRAPH. A denial on ``*`` is then
     never overridden, because it must cancel those grants, too.
     """
-    denied = {(one.name, one.key) for one in rules if one.denied}
-    granted = {(one.name, one.key) for one in rules} - denied
-    names = {one.name for one in rules} - {""}
+    denied = {(rule.name, rule.key) for rule in rules if rule.denied}
+    granted = {(rule.name, rule.key) for rule in rules} - denied
+    names = {rule.name for rule in rules} - {""}
     for action, clause, permission in _ON_ELEMENTS:
         allowed = {name for name, key in granted if key == permission and clause in clauses}
         refused = {name for name, key in denied if key == permission}
         if allowed and not is_mixed:
             refused -= {""}
+        # With a grant on ``*``, a label whose own rules lack this permission needs a denial.
         if "" in allowed:
             refused |= names - allowed
         for name in allowed | refused:

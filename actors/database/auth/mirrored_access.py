@@ -24,15 +24,17 @@ from rayft.actors.database.auth.users import User, UserChange, Users
 def mirroring(
     source: Users, present: Users, numbers: Mapping[int, int], asker: User | None
 ) -> tuple[UserChange, list[str]]:
-    """Return the change that makes ``present`` like ``source``, and the users who need another.
+    """Return the change that makes ``present`` like ``source``, and the users left for later.
 
-    ``numbers`` maps the numbers of the source's databases to those of their copies.
+    A user is left for a later request if its password does not fit into this change. ``numbers``
+    maps the numbers of the source's databases to those of their copies.
     """
     copies = set(numbers.values())
 
     def privileges(
         theirs: Iterable[RolePrivilege], ours: Iterable[RolePrivilege]
     ) -> dict[RolePrivilege, None]:
+        """The source's privileges, plus our denials on databases that are no copies."""
         denials = (one for one in ours if one.denied and one.database >= 0)
         kept = (one for one in denials if one.database not in copies)
         return dict.fromkeys((*renumbered(theirs, numbers), *kept))
@@ -56,6 +58,7 @@ def mirroring(
         own = present.named(user.name)
         granted = privileges(user.privileges, own.privileges if own else ())
         copy = replace(user, login=0, privileges=tuple(granted))
+        # The user keeps the local password, or is suspended until the new one is set, or is new.
         if own and (own == asker or own.password == user.password):
             users[user.name] = replace(copy, password=own.password, login=own.login)
         elif own and own.identity == user.identity:
@@ -63,6 +66,7 @@ def mirroring(
             renewed.append(copy)
         else:
             created.append(copy)
+    # Only the first of these users gets its password in this change.
     lacking = renewed + created
     users |= {user.name: user for user in lacking[:1]}
     needed = {role for user in users.values() for role in user.roles}

@@ -15,26 +15,39 @@ from rayft.graph.cypher.syntax.privileges import DEFINITIONS, NODE, PrivilegeAct
 
 
 def named_data(users: Users, database: int, asker: Restrictions | None) -> list[list[Any]]:
-    """The rows of ``rayft.import.privileges`` for the database with this number."""
-    holders: dict[tuple[str, str], int] = {}
-    rows: dict[tuple[Any, ...], None] = {}
-    for role, one in _on_graph(users, database):
-        of_nodes = one.element == NODE
-        tested = PropertyCondition.decode(one.condition).key if one.condition else ""
-        if all(_may_read(asker, of_nodes, one.name, key) for key in (one.key, tested)):
-            holder = holders.setdefault((role, one.condition), len(holders))
-            rows[holder, _hidden(one), of_nodes, one.name, one.key, tested] = None
+    """The rows of ``rayft.import.privileges`` for the database with this number.
+
+    Each row describes one privilege: a number that stands for its role and condition, what it hides
+    (see ``_hidden``), whether it is about nodes, its label or type, its property key, and the key
+    that its condition tests. ``asker`` holds the restrictions of the user who asks.
+    """
+    holder_numbers: dict[tuple[str, str], int] = {}
+    rows: dict[tuple[Any, ...], None] = {}  # an ordered set
+    for role, privilege in _on_graph(users, database):
+        of_nodes = privilege.element == NODE
+        tested_key = (
+            PropertyCondition.decode(privilege.condition).key if privilege.condition else ""
+        )
+        if all(
+            _may_read(asker, of_nodes, privilege.name, key) for key in (privilege.key, tested_key)
+        ):
+            holder = holder_numbers.setdefault((role, privilege.condition), len(holder_numbers))
+            rows[
+                holder, _hidden(privilege), of_nodes, privilege.name, privilege.key, tested_key
+            ] = None
     return list(map(list, rows))
 
 
 def _on_graph(users: Users, database: int) -> Iterator[tuple[str, RolePrivilege]]:
     """Yield each role with its privileges that name data, or that hide some."""
     for name, role in users.roles.items():
-        for place in (database, EVERY_DATABASE, HOME_DATABASE):
-            for one in role.by_database.get(place, ()):
-                is_on_graph = DEFINITIONS[one.action].scope is PrivilegeScope.GRAPH
-                if is_on_graph and (one.name or one.key or one.condition or _hidden(one)):
-                    yield name, one
+        for database_number in (database, EVERY_DATABASE, HOME_DATABASE):
+            for privilege in role.by_database.get(database_number, ()):
+                is_on_graph = DEFINITIONS[privilege.action].scope is PrivilegeScope.GRAPH
+                if is_on_graph and (
+                    privilege.name or privilege.key or privilege.condition or _hidden(privilege)
+                ):
+                    yield name, privilege
 
 
 def _hidden(privilege: RolePrivilege) -> str:
@@ -46,6 +59,10 @@ def _hidden(privilege: RolePrivilege) -> str:
 
 
 def _may_read(asker: Restrictions | None, of_nodes: bool, name: str, key: str) -> bool:
+    """Whether the asker may see some entities with the label or type ``name``, and their ``key``.
+
+    An empty ``name`` stands for any label or type. With an empty ``key``, no property is checked.
+    """
     if asker is None:
         return True
     rules = [asker.rule(GraphAction.TRAVERSE, of_nodes=of_nodes)]

@@ -2,6 +2,9 @@
 
 ``Permissions`` is built for one version of the roles, and caches its results. It is thread-safe
 without locks: two threads may compute the same result, which is harmless.
+
+A *place* is what a privilege is stored under: a database's number, or one of the special numbers
+``EVERY_DATABASE`` (ON GRAPH *), ``HOME_DATABASE`` and ``FREE_NAME``.
 """
 
 import re
@@ -42,6 +45,7 @@ class Allowed:
     def __init__(self, privileges: Iterable[RolePrivilege], *, is_branch: bool = False) -> None:
         self.is_branch = is_branch
         self.privileges = frozenset(privileges)
+        # For each action, the names for which it is granted or denied. The empty name means all.
         self._granted: dict[PrivilegeAction, set[str]] = {}
         self._denied: dict[PrivilegeAction, set[str]] = {}
         for privilege in self.privileges:
@@ -68,8 +72,8 @@ class Allowed:
 
     def is_narrower_than(self, other: Allowed) -> bool:
         """Whether these privileges lack a grant that ``other`` has, or add a denial to it."""
-        lost = any(not each.denied for each in other.privileges - self.privileges)
-        return lost or any(each.denied for each in self.privileges - other.privileges)
+        lacks_grant = any(not each.denied for each in other.privileges - self.privileges)
+        return lacks_grant or any(each.denied for each in self.privileges - other.privileges)
 
     @cached_property
     def restrictions(self) -> graph.Restrictions | None:
@@ -117,10 +121,10 @@ class Allowed:
     @property
     def deletes_all(self) -> bool:
         """Whether the user may delete every node and every relationship."""
-        limited = self.restrictions
-        return limited is None or all(
-            limited.rule(graph.GraphAction.DELETE, of_nodes=each).allows_all
-            for each in (True, False)
+        restrictions = self.restrictions
+        return restrictions is None or all(
+            restrictions.rule(graph.GraphAction.DELETE, of_nodes=of_nodes).allows_all
+            for of_nodes in (True, False)
         )
 
     @property
@@ -146,6 +150,7 @@ class Permissions:
         self._own = own
         self._roles = [*roles, UserRole(own)]
         self._places = {place for role in self._roles for place in role.by_database} - {FREE_NAME}
+        # A cache, by place and whether it is the home.
         self._allowed: dict[tuple[int, bool], Allowed] = {}
         self.has_home_privileges = HOME_DATABASE in self._places
         # The permissions on the DBMS, and in each database that no privilege names.
@@ -158,11 +163,11 @@ class Permissions:
         if not (is_named or is_home):
             return self.general
         key = (number if is_named else EVERY_DATABASE, is_home)
-        found = self._allowed.get(key)
-        if found is None:
+        allowed = self._allowed.get(key)
+        if allowed is None:
             places = {EVERY_DATABASE, key[0], HOME_DATABASE if is_home else EVERY_DATABASE}
-            found = self._allowed[key] = self._sum(places)
-        return found
+            allowed = self._allowed[key] = self._sum(places)
+        return allowed
 
     def everywhere(self) -> list[Allowed]:
         """The permissions in each database that a privilege names, as home and as non-home."""
@@ -179,10 +184,12 @@ class Permissions:
     def is_administrator(self) -> bool:
         """Whether the holder may manage users, roles and privileges, and so can grant any right."""
         managed = (_P.ALL_DBMS, _P.USER_MANAGEMENT, _P.ROLE_MANAGEMENT, _P.PRIVILEGE_MANAGEMENT)
+        # ALL_DBMS itself, and every action that the three management privileges include.
         needed = {managed[0]}.union(*map(included_in, managed[1:]))
         return all(map(self.general.allows, needed))
 
     def _sum(self, places: Collection[int]) -> Allowed:
+        """Combine the privileges that all roles have on these places, and translate Memgraph's."""
         by_role = [
             [
                 each
@@ -192,14 +199,15 @@ class Permissions:
             ]
             for role in self._roles
         ]
-        held = [each for privileges in by_role for each in privileges]
-        if all(each.action is not _P.MEMGRAPH for each in held):
-            return Allowed(held)
+        all_privileges = [each for privileges in by_role for each in privileges]
+        if all(each.action is not _P.MEMGRAPH for each in all_privileges):
+            return Allowed(all_privileges)
         manages = may_manage(each for role in self._roles for each in role.privileges)
         return Allowed(translated(by_role, self._own, manages=manages))
 
 
 def _covers(action: PrivilegeAction, names: Collection[str], name: str) -> bool:
+    """Whether ``names`` includes ``name``: as "" (all), literally, or for EXECUTE by a pattern."""
     if "" in names or name in names:
         return True
     return action in _EXECUTE and any(_pattern(each).match(name) for each in names)

@@ -7,6 +7,11 @@ request, after all graphs.
 
 A user's login number is the index of the log entry that sets a password, so one change creates one
 user at most.
+
+In this module, ``saved`` is the backup's users and roles, and ``present`` is this cluster's. A
+``record`` is a database as the backup describes it, and its ``target`` is the database here into
+which it is restored. A *namesake* is a user of the other cluster with the same name, who may be
+another person.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -121,9 +126,14 @@ def decide_access(
         saved = decode_access(request.saved) if request.saved else Users()
     except ValueError as error:
         raise refused(f"The backup's users and roles cannot be read: {error}") from None
-    named = ((directory.named(name), uuid) for name, uuid in request.uuids.items())
-    elsewhere = (structs.replace(r, uuid=uuid) for r, uuid in named if r and not directory.holds(r))
-    directory = directory.changed(DirectoryChange(tuple(elsewhere)))
+    # Bring the UUIDs of other groups' databases up to date, for this decision only.
+    with_uuid = ((directory.named(name), uuid) for name, uuid in request.uuids.items())
+    in_other_groups = (
+        structs.replace(r, uuid=uuid) for r, uuid in with_uuid if r and not directory.holds(r)
+    )
+    directory = directory.changed(DirectoryChange(tuple(in_other_groups)))
+    # Pair each of the backup's databases with its target: by the requested name, or else by its own
+    # name if the UUID shows that it was restored earlier.
     pairs = []
     for record, name in request.databases:
         target = directory.named(name or record.name)
@@ -137,12 +147,15 @@ def decide_access(
     merge = _AccessMerge(users, is_same_cluster=request.cluster_id == cluster_id)
     if request.with_users:
         merge.add_users(saved, numbers)
+        # A copy under other names may not be covered by the restored denials ON HOME, or by those
+        # on the backup's names, so it gets denials of its own.
         for record, target in (*pairs, *_copies(request, pairs, directory)):
             if record.names != target.names:
                 merge.add_denials(saved, record, target)
     else:
         for record, target in pairs:
             merge.add_denials(saved, record, target)
+            # The target also gets the denials that the backed-up database has here now.
             for original in merge.originals(record, target, directory):
                 merge.add_denials(users, original, target)
     if names_successors and request.cluster_id != cluster_id:
@@ -201,7 +214,7 @@ def _exposed(
     """
     readers = [user for user in before if not before.is_administrator(user)]
     homes = {DEFAULT_DATABASE, *(user.home for user in saved)}
-    holders: dict[int, set[str]] = {}  # the roles that have denials, by place
+    holders: dict[int, set[str]] = {}  # the roles that have denials, by database number
     for name, role in saved.roles.items():
         if name != PUBLIC:
             for place in role.by_database:
@@ -209,19 +222,25 @@ def _exposed(
                     holders.setdefault(place, set()).add(name)
     for record, name in request.planned:
         target = directory.named(name) or DatabaseRecord(directory.next_number, name)
+        # Denials ON HOME count if the database was somebody's home in the backup.
         places = [record.number, EVERY_DATABASE, *[HOME_DATABASE] * bool(homes & {*record.names})]
-        denying = set().union(*(holders.get(place, ()) for place in places))
-        absent = {role for role in denying if not after.knows_role(role)}
-        if denying:
+        denying_roles = set().union(*(holders.get(place, ()) for place in places))
+        absent_roles = {role for role in denying_roles if not after.knows_role(role)}
+        if denying_roles:
             for user in readers:
-                lost = absent
+                # The denying roles that this user may have had in the backup, and lacks here.
+                lost_roles = absent_roles
                 if request.lists_members:
-                    had = namesake.roles if (namesake := saved.named(user.name)) else ()
+                    saved_roles = namesake.roles if (namesake := saved.named(user.name)) else ()
                     roles = (after.named(user.name) or user).roles
-                    has = {n for role in roles for n in (role, *after.roles[role].former_names)}
-                    lost = denying.intersection(had) - has
+                    present_roles = {
+                        n for role in roles for n in (role, *after.roles[role].former_names)
+                    }
+                    lost_roles = denying_roles.intersection(saved_roles) - present_roles
                 is_home = (user.home or DEFAULT_DATABASE) in target.names
-                if lost and _reads(before.permissions(user).in_database(target.number, is_home)):
+                if lost_roles and _reads(
+                    before.permissions(user).in_database(target.number, is_home)
+                ):
                     yield user.name
 
 
@@ -249,15 +268,18 @@ class _AccessMerge:
         self._present = present
         self._is_same_cluster = is_same_cluster
         self._by_identity = {user.identity: user for user in present}
+        # For each former name of a role, the present names of the roles that had it.
         self._renamed: dict[str, list[str]] = {}
         for name, role in present.roles.items():
             for former in role.former_names:
                 self._renamed.setdefault(former, []).append(name)
+        # The result so far: the changes of roles, and the new states of users, by name.
         self._roles: dict[str, RoleChange] = {}
         self._users: dict[str, User] = {}
         self._retired: tuple[str, ...] = ()
 
     def change(self) -> UserChange:
+        """Return all that has been collected as one change for the log."""
         users = tuple(one for one in self._users.values() if one != self._present.named(one.name))
         return UserChange(users, roles=tuple(self._roles.values()), retired=self._retired)
 
@@ -270,39 +292,44 @@ class _AccessMerge:
         # The database may have been dropped, but privileges on its number remain.
         numbered = directory.numbered(record.number) or record
         if self._is_same_cluster and numbered.created_ms == record.created_ms:
+            # The database is known by its number. Add those that have one of its names now.
             heirs = filter(None, map(directory.named, {*record.names, *numbered.names}))
-            found = [*dict.fromkeys([numbered, *sorted(heirs, key=lambda one: one.number)])]
+            candidates = [*dict.fromkeys([numbered, *sorted(heirs, key=lambda one: one.number)])]
         elif (target.uuid, target.name) == (record.uuid, record.name):
-            found = []
+            candidates = []
         else:
+            # The database is known only by its UUID. Prefer the copy that has its name, too.
             copies = [one for one in directory if one.uuid == record.uuid and not one.is_branch]
-            found = [one for one in copies if one.name == record.name] or copies
-        return [one for one in found if one.number != target.number]
+            candidates = [one for one in copies if one.name == record.name] or copies
+        return [one for one in candidates if one.number != target.number]
 
     def add_denials(self, source: Users, record: DatabaseRecord, target: DatabaseRecord) -> None:
         """Copy the denials that ``source`` has on the database ``record`` to ``target``."""
         # For users with one of these home databases, denials ON HOME would not apply to the target.
-        homes = set(record.names) - set(target.names)
-        left_home = {role for one in source if one.home in homes for role in (PUBLIC, *one.roles)}
+        lost_names = set(record.names) - set(target.names)
+        roles_leaving_home = {
+            role for one in source if one.home in lost_names for role in (PUBLIC, *one.roles)
+        }
         for name, role in source.roles.items():
             places = [record.number, EVERY_DATABASE]
-            if name in left_home or DEFAULT_DATABASE in homes:
+            if name in roles_leaving_home or DEFAULT_DATABASE in lost_names:
                 places.append(HOME_DATABASE)
             if denials := [*denials_of(role, places), *denials_on_names(role, record.names)]:
                 holders = [name] if source is self._present else self._roles_called(name)
                 self.report.absent += [] if holders else [name]
                 for holder in holders:
-                    held = self._present.roles.get(holder, UserRole()).privileges
-                    if self._give(holder, _moved(denials, held, target)):
+                    holder_privileges = self._present.roles.get(holder, UserRole()).privileges
+                    if self._give(holder, _moved(denials, holder_privileges, target)):
                         self.report.denied.append(holder)
+        # Then do the same for the denials that users hold directly.
         for user in (one for one in source if one.privileges):
             role = UserRole(user.privileges)
             denials = denials_of(role, (record.number, EVERY_DATABASE))
             if denials := [*denials, *denials_on_names(role, record.names)]:
-                if (own := self._user_for(user)) is None:
+                if (local_user := self._user_for(user)) is None:
                     self.report.absent.append(user.name)
-                elif self._extend(own, (), _moved(denials, own.privileges, target)):
-                    self.report.denied.append(own.name)
+                elif self._extend(local_user, (), _moved(denials, local_user.privileges, target)):
+                    self.report.denied.append(local_user.name)
 
     def _roles_called(self, name: str) -> list[str]:
         """The roles of this cluster that are called ``name``, or were before a rename."""
@@ -312,8 +339,8 @@ class _AccessMerge:
     def _user_for(self, saved: User) -> User | None:
         """Find a backup's user by identity, or also by name if it is from another cluster."""
         namesake = None if self._is_same_cluster else self._present.named(saved.name)
-        found = self._by_identity.get(saved.identity) or namesake
-        return found and self._users.get(found.name, found)
+        local_user = self._by_identity.get(saved.identity) or namesake
+        return local_user and self._users.get(local_user.name, local_user)
 
     def _give(self, name: str, privileges: Iterable[RolePrivilege]) -> bool:
         """Add privileges to a role, and return whether it lacked any."""
@@ -350,11 +377,13 @@ class _AccessMerge:
         for user in saved:
             roles = [name for role in user.roles for name in self._roles_called(role)[:1]]
             privileges = list(renumbered(user.privileges, numbers))
-            own = self._user_for(user)
-            if own is not None:
-                self.report.kept.append(own.name)
-                if not (self._is_same_cluster or (user.id and own.id == user.id)):
-                    self._restrict_namesake(own, roles, privileges)
+            # Four cases: the user exists here; its name is taken by another user; it must wait for
+            # a later request; or it is created now.
+            local_user = self._user_for(user)
+            if local_user is not None:
+                self.report.kept.append(local_user.name)
+                if not (self._is_same_cluster or (user.id and local_user.id == user.id)):
+                    self._restrict_namesake(local_user, roles, privileges)
                     continue
                 # Grant only roles that this restore creates, so that a role revoked since the
                 # backup stays revoked.
@@ -364,30 +393,31 @@ class _AccessMerge:
             elif has_created:
                 self.report.waiting.append(user.name)
             else:
-                own = replace(user, login=0, roles=(), privileges=())
+                local_user = replace(user, login=0, roles=(), privileges=())
                 has_created = True
-                self._by_identity[own.identity] = own
-            if own is not None:
-                self._extend(own, roles, privileges)
+                self._by_identity[local_user.identity] = local_user
+            if local_user is not None:
+                self._extend(local_user, roles, privileges)
 
     def add_successors(self, saved: Users) -> None:
         """Pass the identities of another cluster's renamed users to the users of the same name.
 
         Any other user who has inherited one of these identities loses it.
         """
-        names = {
-            identity: own.name
+        # The name of the local user who is to inherit each identity.
+        heir_names = {
+            identity: local_user.name
             for user in saved
-            if (own := self._user_for(user)) is not None
+            if (local_user := self._user_for(user)) is not None
             for identity in user.other_identities
-            if identity != own.identity
+            if identity != local_user.identity
         }
-        gained: dict[str, list[str]] = {}
-        for identity, name in names.items():
-            gained.setdefault(name, []).append(identity)
-        for user in (self._users.get(one.name, one) for one in self._present if names):
-            kept = [identity for identity in user.succeeds if identity not in names]
-            succeeds = (*kept, *gained.get(user.name, ()))[-_SUCCEEDED_MAX:]
+        gained_by_name: dict[str, list[str]] = {}
+        for identity, name in heir_names.items():
+            gained_by_name.setdefault(name, []).append(identity)
+        for user in (self._users.get(one.name, one) for one in self._present if heir_names):
+            kept_identities = [identity for identity in user.succeeds if identity not in heir_names]
+            succeeds = (*kept_identities, *gained_by_name.get(user.name, ()))[-_SUCCEEDED_MAX:]
             if set(succeeds) != set(user.succeeds):
                 self._users[user.name] = replace(user, succeeds=succeeds)
 
@@ -439,6 +469,7 @@ def _moved(
 
 
 def _check(before: Users, after: Users) -> None:
+    """Raise ``GraphError`` if the restore would exceed a limit, or leave no administrator."""
     too_large = after.roles_bytes > max(ROLES_BYTES_MAX, before.roles_bytes)
     if too_large or len(after) > USERS_MAX or len(after.roles) > ROLES_MAX:
         raise refused(
@@ -460,14 +491,15 @@ def readers_of(users: Users, database: DatabaseRecord) -> list[str]:
     for name in sorted(users.roles.keys() - BUILT_IN.keys()):
         permissions = Permissions([users.roles[PUBLIC], users.roles[name]])
         holders.append((f"the role {name}", permissions, DEFAULT_DATABASE))
-    found = []
+    readers = []
     for name, permissions, home in holders:
         if _reads(allowed := permissions.in_database(database.number, home in database.names)):
-            found.append(name if allowed.sees_all else f"{name} (in part)")
-    return found
+            readers.append(name if allowed.sees_all else f"{name} (in part)")
+    return readers
 
 
 def _reads(allowed: Allowed) -> bool:
+    """Whether these permissions give access to a database, and let the user find any data in it."""
     finding = (PrivilegeAction.TRAVERSE, PrivilegeAction.MATCH, PrivilegeAction.ALL_GRAPH)
     finds = any(one.action in finding and not one.denied for one in allowed.privileges)
     return finds and allowed.allows(PrivilegeAction.ACCESS)

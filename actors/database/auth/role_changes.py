@@ -1,6 +1,9 @@
 """Requests to change roles and privileges, and the leader's decision on each.
 
 ``user_changes.decide`` calls the functions in ``DECIDERS``, and checks what must hold afterwards.
+
+In the functions about privileges, ``named`` holds the privileges that a statement mentions, and
+``held`` those that the grantee already has. ``default`` is the number of the default database.
 """
 
 import json
@@ -55,8 +58,8 @@ class CreateRole(Struct, frozen=True):
 
     name: str
     original: str | None = None  # AS COPY OF
-    replaces: bool = False
-    if_absent: bool = False
+    replaces: bool = False  # OR REPLACE
+    if_absent: bool = False  # IF NOT EXISTS
 
 
 class RenameRole(Struct, frozen=True):
@@ -64,20 +67,20 @@ class RenameRole(Struct, frozen=True):
 
     name: str
     new_name: str
-    if_there: bool = False
+    if_there: bool = False  # IF EXISTS
 
 
 class DropRole(Struct, frozen=True):
     """A request to drop a role."""
 
     name: str
-    if_there: bool = False
+    if_there: bool = False  # IF EXISTS
 
 
 class ChangePrivileges(Struct, frozen=True):
     """A GRANT, DENY or REVOKE: ``commands.ChangePrivileges`` with its parameters resolved."""
 
-    verb: str
+    verb: str  # "GRANT", "GRANT ONLY", "DENY", "REVOKE", "REVOKE GRANT" or "REVOKE DENY"
     action: str
     grantees: tuple[str, ...]
     databases: tuple[str, ...] = ()
@@ -87,7 +90,7 @@ class ChangePrivileges(Struct, frozen=True):
     keys: tuple[str, ...] = ()
     to_roles: bool = True
     to_users: bool = False
-    of_memgraph: bool = False
+    of_memgraph: bool = False  # whether the statement is in Memgraph's syntax
     is_label_set: bool = False
     condition: str = ""
 
@@ -179,6 +182,7 @@ def _members(users: Users, role: str, *instead: str) -> tuple[User, ...]:
 def _change_privileges(
     change: ChangePrivileges, users: Users, directory: DatabaseDirectory
 ) -> UserChange | None:
+    """Decide a GRANT, DENY or REVOKE for each grantee, which is a role or a user."""
     named = _privileges_of(change, users, directory)
     roles = []
     changed_users = []
@@ -187,25 +191,30 @@ def _change_privileges(
         held: Collection[RolePrivilege] = (
             role_named(users, name).privileges if user is None else set(user.privileges)
         )
-        given, taken = ((), named) if change.verb.startswith("REVOKE") else (named, ())
+        to_add, to_remove = ((), named) if change.verb.startswith("REVOKE") else (named, ())
         if change.of_memgraph and change.action == PrivilegeAction.ACCESS:
-            given, taken = _access_as_in_memgraph(change, named, held, directory.default.number)
+            to_add, to_remove = _access_as_in_memgraph(
+                change, named, held, directory.default.number
+            )
         elif change.of_memgraph:
-            given, taken = _rules_as_in_memgraph(change, named, held, directory.default.number)
-            if any(map(is_access, given)):
+            to_add, to_remove = _rules_as_in_memgraph(change, named, held, directory.default.number)
+            if any(map(is_access, to_add)):
                 _check_opens_nothing_else(name, user, users, directory)
-        if any(each.condition for each in taken):
-            taken = tuple(dict.fromkeys([*taken, *zoned_conditions.held_as(taken, held)]))
+        # Also revoke conditions that differ only because a time zone's rules have changed.
+        if any(each.condition for each in to_remove):
+            to_remove = tuple(
+                dict.fromkeys([*to_remove, *zoned_conditions.held_as(to_remove, held)])
+            )
         difference = RoleChange(
             name,
-            tuple(each for each in given if each not in held),
-            tuple(each for each in taken if each in held),
+            tuple(each for each in to_add if each not in held),
+            tuple(each for each in to_remove if each in held),
         )
         if difference == RoleChange(name):
             continue
         if user is not None:
-            own = UserRole(user.privileges).changed(difference).privileges
-            changed_users.append(replace(user, privileges=_living(own, directory)))
+            user_privileges = UserRole(user.privileges).changed(difference).privileges
+            changed_users.append(replace(user, privileges=_living(user_privileges, directory)))
         elif name in BUILT_IN:
             raise _built_in(name)
         else:
@@ -224,8 +233,15 @@ def _access_as_in_memgraph(
     if change.verb == "DENY" or not named:
         return named, ()
     grants = [one for one in held if one.action is PrivilegeAction.ACCESS and not one.denied]
+    # A grant on a list of databases narrows an earlier GRANT DATABASE *.
     narrows = change.verb == "GRANT" and RolePrivilege(PrivilegeAction.ACCESS) in grants
-    replaced = tuple(o for o in grants if o not in named) if narrows or not change.databases else ()
+    replaced = (
+        tuple(grant for grant in grants if grant not in named)
+        if narrows or not change.databases
+        else ()
+    )
+    # The marker ``NO_DEFAULT_DATABASE`` is removed when the default database is granted, and added
+    # when it is revoked or left out of a narrowing grant.
     names_default = any(one.database in (default, EVERY_DATABASE) for one in named)
     if change.verb == "GRANT" and names_default:
         return named, (*replaced, NO_DEFAULT_DATABASE)
@@ -241,19 +257,20 @@ def _rules_as_in_memgraph(
 ) -> tuple[_Privileges, _Privileges]:
     """The privileges that a statement about Memgraph's clauses or labels adds and removes."""
     subjects = {_subject(change, one) for one in named}
-    theirs = [one for one in held if one.action is PrivilegeAction.MEMGRAPH]
-    replaced = tuple(one for one in theirs if _subject(change, one) in subjects)
+    held_rules = [one for one in held if one.action is PrivilegeAction.MEMGRAPH]
+    replaced = tuple(one for one in held_rules if _subject(change, one) in subjects)
     if change.verb == "REVOKE" and change.is_label_set:
         replaced += _granted_singly(named, held)
     if change.verb == "REVOKE" and not replaced:
-        _check_no_other_rule_grants(named, theirs)
+        _check_no_other_rule_grants(named, held_rules)
     if change.verb.startswith("REVOKE"):
         return (), replaced
-    given = tuple(one for one in named if not (one.denied and one.key in NEVER_DENIED))
-    has_places = NO_DEFAULT_DATABASE in held or any(map(is_access, held))
-    if change.verb.startswith("GRANT") and not has_places:
-        given += (RolePrivilege(PrivilegeAction.ACCESS, database=default),)
-    return given, tuple(one for one in replaced if one not in given)
+    to_add = tuple(one for one in named if not (one.denied and one.key in NEVER_DENIED))
+    # As in Memgraph, a grantee about whose databases nothing was said may use the default one.
+    has_access_rule = NO_DEFAULT_DATABASE in held or any(map(is_access, held))
+    if change.verb.startswith("GRANT") and not has_access_rule:
+        to_add += (RolePrivilege(PrivilegeAction.ACCESS, database=default),)
+    return to_add, tuple(one for one in replaced if one not in to_add)
 
 
 def _subject(change: ChangePrivileges, one: RolePrivilege) -> tuple[object, ...]:
@@ -304,6 +321,7 @@ def _check_opens_nothing_else(
     default = directory.default
 
     def waits_for_access(allowed: Allowed) -> bool:
+        """Whether there are grants on the database that lack only ACCESS to take effect."""
         scopes = {DEFINITIONS[one.action].scope for one in allowed.privileges if not one.denied}
         is_decided = any(map(is_access, allowed.privileges))
         return not (
@@ -311,6 +329,7 @@ def _check_opens_nothing_else(
         )
 
     members = [user] if user else [one for one in users if name in (PUBLIC, *one.roles)]
+    # The permissions of each affected user, and whether the default database is that user's home.
     holders = {(users.permissions(one), one.home in ("", *default.names)) for one in members}
     if user is None:
         holders.add((Permissions([users.roles[name]]), True))
@@ -350,27 +369,30 @@ def _privileges_of(
     names = change.names
     if DEFINITIONS[action].qualifier is Qualifier.PATTERNS:
         names = tuple("" if name == "*" else name for name in names)
-    kinds = (False, True) if change.verb == "REVOKE" else (change.verb.endswith("DENY"),)
-    parts: list[Any] = [
-        kinds,
+    # The values of ``denied``. A plain REVOKE removes both grants and denials.
+    denied_values = (False, True) if change.verb == "REVOKE" else (change.verb.endswith("DENY"),)
+    # The possible values of each field of ``RolePrivilege`` after the action, in their order.
+    field_values: list[Any] = [
+        denied_values,
         _places(change, users, directory),
         *(each or ("",) for each in (change.elements, names, change.keys)),
         [_digest(names) if change.is_label_set else ""],
         [change.condition],
     ]
-    if prod(map(len, parts[1:])) * len(change.grantees) > AT_ONCE_MAX:
+    if prod(map(len, field_values[1:])) * len(change.grantees) > AT_ONCE_MAX:
         raise refused(
             f"One statement can name {AT_ONCE_MAX} privileges at most. Divide it into several "
             "statements"
         )
     named = (
         placed(RolePrivilege(action, denied, EVERY_DATABASE, *rest), place)
-        for denied, place, *rest in product(*parts)
+        for denied, place, *rest in product(*field_values)
     )
     return tuple(dict.fromkeys(named))
 
 
 def _digest(names: Iterable[str]) -> str:
+    """A short hash that identifies a set of labels or types, in whatever order they are written."""
     return blake2b(json.dumps(sorted(set(names))).encode(), digest_size=8).hexdigest()
 
 
@@ -406,6 +428,7 @@ def _places(
 def _living(
     privileges: Iterable[RolePrivilege], directory: DatabaseDirectory
 ) -> tuple[RolePrivilege, ...]:
+    """The privileges without those on dropped databases."""
     return tuple(each for each in privileges if not _is_dropped(each.database, directory))
 
 
@@ -418,11 +441,17 @@ def without_dropped_databases(users: Users, directory: DatabaseDirectory) -> Use
     roles = []
     for name, role in users.roles.items():
         places = role.by_database.items()
-        dead = [p for number, held in places if _is_dropped(number, directory) for p in held]
-        if dead:
-            roles.append(RoleChange(name, removed=tuple(dead)))
+        obsolete = [
+            p for number, privileges in places if _is_dropped(number, directory) for p in privileges
+        ]
+        if obsolete:
+            roles.append(RoleChange(name, removed=tuple(obsolete)))
     living = ((user, _living(user.privileges, directory)) for user in users if user.privileges)
-    changed = (replace(user, privileges=own) for user, own in living if own != user.privileges)
+    changed = (
+        replace(user, privileges=remaining)
+        for user, remaining in living
+        if remaining != user.privileges
+    )
     return UserChange(tuple(changed), roles=tuple(roles))
 
 

@@ -39,8 +39,10 @@ def encode_access(users: Users) -> str:
 def decode_access(text: str) -> Users:
     """Decode what ``encode_access`` wrote. Raises ``ValueError`` if it is damaged."""
     try:
-        found = json.loads(text)
-        return Users.of(found["users"], found[_CONDITIONAL if _CONDITIONAL in found else "roles"])
+        fields = json.loads(text)
+        return Users.of(
+            fields["users"], fields[_CONDITIONAL if _CONDITIONAL in fields else "roles"]
+        )
     except (AttributeError, KeyError, TypeError) as error:
         raise ValueError(f"the users and roles are damaged: {error!r}") from error
 
@@ -59,10 +61,12 @@ def renumbered(
 
 def denials_of(role: UserRole, places: Iterable[int]) -> list[RolePrivilege]:
     """A role's denials on the databases with these numbers, without those on the DBMS."""
-    held = (one for place in places for one in role.by_database.get(place, ()) if one.denied)
-    held = (one for one in held if one != NO_DEFAULT_DATABASE)  # only a marker; it denies nothing
+    denials = (one for place in places for one in role.by_database.get(place, ()) if one.denied)
+    denials = (
+        one for one in denials if one != NO_DEFAULT_DATABASE
+    )  # only a marker; it denies nothing
     scopes = PrivilegeScope.DATABASE, PrivilegeScope.GRAPH
-    return [one for one in held if DEFINITIONS[one.action].scope in scopes]
+    return [one for one in denials if DEFINITIONS[one.action].scope in scopes]
 
 
 def denials_on_names(role: UserRole, names: Collection[str]) -> list[RolePrivilege]:
@@ -87,22 +91,24 @@ def denials_on(
     all databases needs the denials on free names, which a database may get in the archived log.
     """
     places = {EVERY_DATABASE, HOME_DATABASE, *(record.number for record in databases)}
-    places.update([FREE_NAME] * with_free_names)
+    places.update([FREE_NAME] * with_free_names)  # adds nothing if the flag is false
     names = {name for record in databases for name in record.names}
 
     def denials(role: UserRole) -> tuple[RolePrivilege, ...]:
         return tuple(denials_of(role, filter(places.__contains__, role.by_database)))
 
     roles = {
-        name: UserRole(found) for name, role in users.roles.items() if (found := denials(role))
+        name: UserRole(role_denials)
+        for name, role in users.roles.items()
+        if (role_denials := denials(role))
     }
-    kept = []
+    kept_users = []
     for user in users:
-        own = denials(UserRole(user.privileges)) if user.privileges else ()
-        if own or user.home in names:
+        user_denials = denials(UserRole(user.privileges)) if user.privileges else ()
+        if user_denials or user.home in names:
             password = blank_hashes(user.password.encode()).decode()
-            kept.append(replace(user, password=password, privileges=own))
+            kept_users.append(replace(user, password=password, privileges=user_denials))
         elif user.other_identities:
             password = blank_hashes(user.password.encode()).decode()
-            kept.append(User(user.name, password, id=user.id, succeeds=user.succeeds))
-    return Users(kept, roles)
+            kept_users.append(User(user.name, password, id=user.id, succeeds=user.succeeds))
+    return Users(kept_users, roles)

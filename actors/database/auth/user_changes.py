@@ -139,6 +139,7 @@ def change_from(record: Mapping[str, Any]) -> Change:
 def privileges_for(change: Change) -> list[PrivilegeAction]:
     """The privileges that a user needs in order to make ``change``."""
     p = PrivilegeAction
+    # ``needed`` maps each privilege that may apply to whether this request needs it.
     match change:
         case CreateUser():
             needed = {p.CREATE_USER: True, p.DROP_USER: change.replaces}
@@ -214,6 +215,7 @@ def decide(
 def _decided(
     change: Change, users: Users, directory: DatabaseDirectory, asker: User | None, unique: str
 ) -> UserChange | None:
+    """Compute a request's ``UserChange``, without the checks that ``decide`` makes afterwards."""
     if isinstance(change, RoleRequest):
         return role_changes.DECIDERS[type(change)](change, users, directory)
     decided = _DECIDERS[type(change)](change, users, asker)
@@ -327,6 +329,7 @@ def _own(change: OwnPassword, users: Users, asker: User | None) -> UserChange | 
 
 
 def _find(users: Users, name: str, if_there: bool) -> User | None:
+    """Look up a user. If there is none, return None with IF EXISTS, and otherwise refuse."""
     user = users.named(name)
     if user is None and not if_there:
         raise refused(f"There is no user '{name}'")
@@ -334,6 +337,7 @@ def _find(users: Users, name: str, if_there: bool) -> User | None:
 
 
 def _known(roles: Iterable[str], users: Users) -> set[str]:
+    """Return the role names as a set. Raises ``GraphError`` if one does not exist."""
     for role in roles:
         role_named(users, role)
     return set(roles)
@@ -349,6 +353,7 @@ def _checked_home(name: str) -> str:
 def _with_roles(
     names: Iterable[str], users: Users, roles: Callable[[set[str]], set[str]]
 ) -> UserChange | None:
+    """Give each named user the roles that ``roles`` computes from the user's present ones."""
     changed = []
     for name in dict.fromkeys(names):
         before = _find(users, name, if_there=False)

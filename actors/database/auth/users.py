@@ -10,6 +10,10 @@ server looks it up among its current users. So a new password, a suspension or a
 existing connections on every server as soon as it is applied, and a new user never inherits an old
 one's connections. Two numbers belong to no user: ``NOBODY``, and ``CLUSTER``, which is the cluster
 itself (the Python handle, and every client where authentication is off).
+
+A user's *identity* marks what the user owns, such as branches and triggers, and survives a rename.
+It is the user's id, or the name of an old user who has no id. A *token user* has logged on with a
+token instead of a password, and is not stored here.
 """
 
 import json
@@ -49,6 +53,7 @@ _PERMISSIONS_MAX = 20_000
 # unique suffix.
 _ID_SEPARATOR = "\x1f"
 _CLUSTER_CHARS = 8  # the length of the cluster id prefix in the unique part of a user's id
+# The id of a token user ends with this word, if it has one.
 _OF_TOKEN = "token"  # noqa: S105  # the end of an id
 # The permissions from which those of an agent are narrowed, if its login is ``CLUSTER``.
 _OF_CLUSTER = Permissions([FIRST_ROLES[PUBLIC], FIRST_ROLES["architect"]])
@@ -121,6 +126,7 @@ class User:
         return user
 
 
+# The fields of ``User`` that are always stored, and those that are stored only if they are set.
 _SINCE_FORMAT_2 = ("name", "password", "login", "roles", "suspended", "change_required")
 _IF_SET = ("home", "id", "home_dropped", "succeeds")
 
@@ -193,6 +199,8 @@ class Users:
 
     def of_token(self, name: str, roles: tuple[str, ...]) -> User:
         """Build the ``User`` for a client that logged on with a token. It is never stored."""
+        # A retired name is still the identity of its former user, whose property this user must not
+        # get. So the token user needs an id then.
         own_id = user_id(name, _OF_TOKEN) if name in self.retired else ""
         return User(name, "", NOBODY, roles, id=own_id)
 
@@ -223,6 +231,7 @@ class Users:
         return is_foreign and self.acting_for(identity, cluster_id) is None
 
     def _is_own(self, identity: str, cluster_id: str) -> bool:
+        """Whether ``identity`` is that of a user of this cluster, by its id or retired name."""
         name, _, unique = identity.partition(_ID_SEPARATOR)
         return unique.startswith(cluster_id[:_CLUSTER_CHARS]) if unique else name in self.retired
 
@@ -241,13 +250,13 @@ class Users:
     @cached_property
     def _former_denials(self) -> Mapping[str, list[UserRole]]:
         """Map each former role name to the denials of the roles that had it."""
-        found: dict[str, list[UserRole]] = {}
+        denials_by_name: dict[str, list[UserRole]] = {}
         for role in self.roles.values():
             if role.former_names:
                 denials = UserRole(each for each in role.privileges if each.denied)
                 for name in role.former_names:
-                    found.setdefault(name, []).append(denials)
-        return found
+                    denials_by_name.setdefault(name, []).append(denials)
+        return denials_by_name
 
     def knows_role(self, name: str) -> bool:
         """Whether a role has this name, or had it.
@@ -265,19 +274,28 @@ class Users:
         if user.confinement is not None and user.login == CLUSTER:
             return _OF_CLUSTER
         has_token = not user.password
-        who = user.name if USERNAME in self._personal_operands else ""
-        key = (user.login,) if user.privileges else (user.roles, has_token, user.home_dropped, who)
-        found = self._permissions.get(key)
-        if found is None:
+        # The name matters only if some privilege's condition refers to the user's name.
+        user_name = user.name if USERNAME in self._personal_operands else ""
+        # A user with direct privileges has a cache entry of its own.
+        key = (
+            (user.login,)
+            if user.privileges
+            else (user.roles, has_token, user.home_dropped, user_name)
+        )
+        permissions = self._permissions.get(key)
+        if permissions is None:
             roles = [self.roles[name] for name in (PUBLIC, *user.roles) if name in self.roles]
             if has_token:
+                # A token may still name a role by a former name, whose denials hold.
                 for name in user.roles:
                     roles += self._former_denials.get(name, ())
-            roles = [role.for_user(who, user.roles) for role in roles]
+            roles = [role.for_user(user_name, user.roles) for role in roles]
             if len(self._permissions) >= _PERMISSIONS_MAX:
                 self._permissions.clear()  # cachetools would need a lock between threads
-            found = self._permissions[key] = Permissions(roles, user.home_dropped, user.privileges)
-        return found
+            permissions = self._permissions[key] = Permissions(
+                roles, user.home_dropped, user.privileges
+            )
+        return permissions
 
     @cached_property
     def condition_keys(self) -> frozenset[str]:
@@ -287,15 +305,15 @@ class Users:
     @cached_property
     def tested_names(self) -> Mapping[int, frozenset[str]]:
         """The labels and keys that privileges test, by database number or special value."""
-        found: dict[int, set[str]] = {}
+        names_by_database: dict[int, set[str]] = {}
         for holder in (*self.roles.values(), *self):
             for each in holder.privileges:
                 if each.element == NODE and each.name:
-                    found.setdefault(each.database, set()).add(each.name)
+                    names_by_database.setdefault(each.database, set()).add(each.name)
                 if each.condition:
                     key = PropertyCondition.decode(each.condition).key
-                    found.setdefault(each.database, set()).add(key)
-        return {place: frozenset(names) for place, names in found.items()}
+                    names_by_database.setdefault(each.database, set()).add(key)
+        return {place: frozenset(names) for place, names in names_by_database.items()}
 
     @cached_property
     def free_names(self) -> frozenset[str]:
@@ -306,6 +324,7 @@ class Users:
 
     @cached_property
     def _personal_operands(self) -> frozenset[str]:
+        """The facts about a user (``USERNAME``, ``ROLES``) to which any condition refers."""
         return frozenset(each for role in self.roles.values() for each in role.personal_operands)
 
     def is_administrator(self, user: User) -> bool:
@@ -314,6 +333,7 @@ class Users:
 
     @cached_property
     def has_administrator(self) -> bool:
+        """Whether any user is an administrator. Members of ``admin`` are tried first."""
         likely = (user for user in self if "admin" in user.roles)
         return any(map(self.is_administrator, likely)) or any(map(self.is_administrator, self))
 
@@ -363,13 +383,13 @@ class Users:
 
     def role_records(self) -> list[dict[str, Any]]:
         """The snapshot records of all roles except the unchanged default ones."""
-        own = (
+        changed_roles = (
             (name, role) for name, role in self.roles.items() if role is not FIRST_ROLES.get(name)
         )
         return [
             {"name": name, "privileges": role.encoded}
             | ({"former_names": role.former_names} if role.former_names else {})
-            for name, role in own
+            for name, role in changed_roles
         ]
 
     @staticmethod
@@ -377,11 +397,11 @@ class Users:
         """Build users and roles from a snapshot's maps. Raises ``ValueError`` if one is damaged."""
         stored = list(records)
         try:
-            own = {str(role["name"]): _role_of(role) for role in roles}
+            stored_roles = {str(role["name"]): _role_of(role) for role in roles}
             retired = stored.pop()["retired"] if stored and "retired" in stored[-1] else ()
         except (KeyError, TypeError) as error:
             raise ValueError(f"a role's record is damaged: {error!r}") from error
-        return Users(map(User.of, stored), {**FIRST_ROLES, **own}, frozenset(retired))
+        return Users(map(User.of, stored), {**FIRST_ROLES, **stored_roles}, frozenset(retired))
 
 
 def _role_of(record: Mapping[str, Any]) -> UserRole:

@@ -30,6 +30,10 @@ def held_as(named: Iterable[RolePrivilege], held: Collection[RolePrivilege]) -> 
 
 
 def _forms(privilege: RolePrivilege) -> list[RolePrivilege]:
+    """Two comparable forms of a privilege: with its zoned times as local times, and as instants.
+
+    The result is empty if the privilege's condition has no date-time in a named zone.
+    """
     if (condition := zoned_condition(privilege)) is None:
         return []
     constant = condition.value
@@ -46,6 +50,7 @@ def _forms(privilege: RolePrivilege) -> list[RolePrivilege]:
 
 
 def zoned_condition(privilege: RolePrivilege) -> PropertyCondition | None:
+    """A privilege's condition, if its constant has a date-time in a named zone; else None."""
     if not privilege.condition:
         return None
     condition = PropertyCondition.decode(privilege.condition)
@@ -60,5 +65,6 @@ def zoned_condition(privilege: RolePrivilege) -> PropertyCondition | None:
 def with_constant(
     privilege: RolePrivilege, condition: PropertyCondition, constant: object
 ) -> RolePrivilege:
+    """A copy of a privilege whose condition compares with ``constant`` instead."""
     changed = condition._replace(operand=operand_of(constant))
     return structs.replace(privilege, condition=changed.encode())

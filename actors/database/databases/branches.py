@@ -44,13 +44,18 @@ def find_branch(
 
     The branch need not exist. Raises ``GraphError`` if the parent does not.
     """
-    prefix, _, short = change.name.lower().rpartition(SEPARATOR)
-    session = home if change.session in ("", SYSTEM_DATABASE) else change.session
-    given = [name for name in (change.parent, prefix) if name]
-    parents = [_parent(name, directory) for name in given or [session.partition(SEPARATOR)[0]]]
+    prefix, _, short_name = change.name.lower().rpartition(SEPARATOR)
+    session_database = home if change.session in ("", SYSTEM_DATABASE) else change.session
+    # The parent may be named apart, as a prefix of the branch's name, or both; the two must then
+    # agree. If neither is given, the parent is the session's database.
+    parent_names = [name for name in (change.parent, prefix) if name]
+    parents = [
+        _parent(name, directory)
+        for name in parent_names or [session_database.partition(SEPARATOR)[0]]
+    ]
     if parents[0] != parents[-1]:
         raise refused(f"'{change.name[:100]}' is not a branch of '{parents[0].name}'")
-    return parents[0], f"{parents[0].name}{SEPARATOR}{short}"
+    return parents[0], f"{parents[0].name}{SEPARATOR}{short_name}"
 
 
 def _parent(name: str, directory: DatabaseDirectory) -> DatabaseRecord:
@@ -76,18 +81,19 @@ def decide_branch(
     ``parent`` and ``name`` are from ``find_branch``. Raises ``GraphError`` if the statement is
     refused.
     """
-    found = directory.named(name)
+    branch = directory.named(name)
     if isinstance(change, CreateBranch):
         return _create(change, parent, name, directory, given)
-    if found is None:
+    if branch is None:
         if isinstance(change, DropBranch) and change.if_exists:
             return None
         text = f"There is no branch '{name[:200]}'. SHOW BRANCHES lists the branches"
         raise refused(text, codes.DATABASE_NOT_FOUND)
     if isinstance(change, DropBranch):
-        return DirectoryChange(dropped=(found.number,))
+        return DirectoryChange(dropped=(branch.number,))
+    # A reset, a merge or an update: store the branch under a new number, which forks it anew.
     renewed = structs.replace(
-        found,
+        branch,
         number=new_number(directory),
         created_ms=given.now_ms,
         capture="OFF",
@@ -95,9 +101,9 @@ def decide_branch(
         reverts=None,
         hidden_by=(),
         # Merged writes stay committed, so a retry must not repeat them.
-        key_scope=(found.key_scope or found.number) if change.keeps_writes else 0,
+        key_scope=(branch.key_scope or branch.number) if change.keeps_writes else 0,
     )
-    return DirectoryChange((renewed,), (found.number,))
+    return DirectoryChange((renewed,), (branch.number,))
 
 
 def _create(
@@ -107,8 +113,8 @@ def _create(
     directory: DatabaseDirectory,
     given: Circumstances,
 ) -> DirectoryChange | None:
-    found = directory.named(name)
-    if found is None:
+    existing = directory.named(name)
+    if existing is None:
         _check_new(parent, name.partition(SEPARATOR)[2], directory, given)
     elif change.if_taken is IfTaken.SKIP:
         return None
@@ -129,7 +135,7 @@ def _create(
         expires_ms=change.lifetime_ms and given.now_ms + change.lifetime_ms,
         hidden_by=(),
     )
-    return DirectoryChange((record,), () if found is None else (found.number,))
+    return DirectoryChange((record,), () if existing is None else (existing.number,))
 
 
 def _check_new(
@@ -156,9 +162,9 @@ def expired(
 
     ``earliest_ms`` takes a branch's lifetime, and returns the time without the clock's steps in it.
     """
-    over = tuple(
+    expired_numbers = tuple(
         one.number
         for one in directory.branches
         if one.expires_ms and one.expires_ms <= earliest_ms(one.expires_ms - one.created_ms)
     )
-    return DirectoryChange(dropped=over) if over else None
+    return DirectoryChange(dropped=expired_numbers) if expired_numbers else None

@@ -3,6 +3,9 @@
 A gateway sends a statement as one of the structs here. The leader checks it against the committed
 directory of databases, and computes the records to store or drop. Only that result goes through the
 log.
+
+In the functions below, ``found`` is the database that has the statement's name, as its own name or
+as an alias, and ``given`` holds the leader's inputs, such as the time.
 """
 
 import re
@@ -31,6 +34,7 @@ _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{1,61}[a-z0-9_]")
 _ALIAS_CHARS_MAX: Final = 255
 # The limit on names and aliases together, as a multiple of the limit on databases.
 _NAMES_PER_DATABASE_MAX: Final = 4
+# The fields of ``AlterDatabase`` that are copied to the database's record unless they are None.
 _ALTERED: Final = (
     "online",
     "read_only",
@@ -39,6 +43,7 @@ _ALTERED: Final = (
     "past_seconds",
     "past_bytes_max",
 )
+# The refusal of CREATE DATABASE while ``DatabaseDirectory.inherited`` is set.
 _INHERITED: Final = (
     "This cluster has data from a release with one database. Some programs, such as LightRAG, keep "
     "their data in 'neo4j' only because CREATE DATABASE fails, and would now find an empty "
@@ -281,10 +286,12 @@ def decide(
     decided = _decide(change, directory, given)
     if decided is None:
         return None
-    named = change.branches if isinstance(change, CreateDatabase | DropDatabase) else []
+    # A database with branches cannot be dropped or replaced. If another group holds it, this
+    # directory lacks its branches, and the request names them.
+    remote_branches = change.branches if isinstance(change, CreateDatabase | DropDatabase) else []
     for record in filter(None, map(directory.numbered, decided.dropped)):
-        own = [branch.name for branch in directory.branches_of(record)]
-        if branches := own or named:
+        local_branches = [branch.name for branch in directory.branches_of(record)]
+        if branches := local_branches or remote_branches:
             raise refused(
                 f"The database '{record.name}' has the branches {', '.join(branches[:10])}. Drop "
                 "them first, with DROP BRANCH"
@@ -330,6 +337,7 @@ def _decide(
         raise not_found(change.name)
     if isinstance(change, AlterDatabase):
         return _alter(change, found, directory)
+    # Only RENAME and DROP remain.
     _check_removable(name, found)
     if isinstance(change, RenameDatabase):
         new_name = _checked_name(change.new_name.lower())
@@ -360,6 +368,7 @@ def _create(
         return None
     elif change.if_taken is IfTaken.FAIL or name not in (found.name, DEFAULT_ALIAS):
         raise _exists(name, found)
+    # A replacement keeps the name and aliases, but gets a new number and UUID.
     record = DatabaseRecord(
         new_number(directory),
         name if found is None else found.name,
@@ -470,6 +479,7 @@ def _change_alias(
     directory: DatabaseDirectory,
     given: Circumstances,
 ) -> DirectoryChange | None:
+    """Decide CREATE, ALTER or DROP ALIAS. ``holder`` is the database that has ``name`` now."""
     is_alias = holder is not None and holder.name != name
     if not isinstance(change, CreateAlias):
         if not is_alias:
@@ -484,6 +494,7 @@ def _change_alias(
         raise _exists(name, holder)
     if name == DEFAULT_ALIAS:
         raise refused(f"The alias '{name}' always stands for the default database")
+    # Take the alias from its present database, and give it to the target unless it is dropped.
     stored = []
     if holder is not None:
         others = tuple(alias for alias in holder.aliases if alias != name)
@@ -497,6 +508,7 @@ def _change_alias(
 
 
 def _target(name: str, directory: DatabaseDirectory) -> DatabaseRecord:
+    """Look up the database at which an alias is to point. Raises ``GraphError`` if none may."""
     if name == SYSTEM_DATABASE:
         raise refused("The database 'system' cannot have an alias", codes.UNSUPPORTED_COMMAND)
     target = directory.named(name)

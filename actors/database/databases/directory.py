@@ -105,8 +105,12 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
         return (self.name, *self.aliases)
 
     def stored_fields(self) -> tuple[Any, ...]:
-        """The fields to store. The last eight are omitted until they are used."""
-        fields = structs.astuple(self)[:-2]
+        """The fields to store, in the order of their declaration.
+
+        The last eight fields were added later, and are omitted until they are used. Each ``return``
+        below cuts the tuple after the last of them that is set.
+        """
+        fields = structs.astuple(self)[:-2]  # up to ``restored_state``
         reverts = self.reverts and structs.astuple(self.reverts)
         if self.hidden_by is not None:
             return *fields, reverts, self.hidden_by
@@ -114,11 +118,12 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
             return *fields, reverts
         if self.restored_state:
             return fields
-        fields = fields[:-1]
+        fields = fields[:-1]  # up to ``is_of_past``
         if self.is_of_past:
             return fields
         if self.closed_schema:
             return fields[:-1]
+        # Up to ``lost_group`` (-2), ``move_count`` (-3) or ``dialect`` (-5).
         return fields[: -2 if self.lost_group else -3 if self.group or self.move_count else -5]
 
     def with_graph_fields_of(self, other: DatabaseRecord) -> DatabaseRecord:
@@ -286,14 +291,15 @@ class DatabaseDirectory:
     def named(self, name: str) -> DatabaseRecord | None:
         """Look up a database by name or alias, ignoring case. ``alias@name`` finds a branch."""
         name = name.lower()
-        found = self._exactly(name)
-        if found is None and SEPARATOR in name:
+        record = self._exactly(name)
+        if record is None and SEPARATOR in name:
             alias, _, branch = name.partition(SEPARATOR)
             parent = self._exactly(alias)
             return parent and self._exactly(f"{parent.name}{SEPARATOR}{branch}")
-        return found
+        return record
 
     def _exactly(self, name: str) -> DatabaseRecord | None:
+        """Look up a lower-case name or alias as it is, without resolving ``alias@branch``."""
         part = self._by_name.get(hash(name) % _PARTS)
         return part.get(name) if part else None
 
@@ -308,6 +314,7 @@ class DatabaseDirectory:
             (), self.next_number, inherited, change.catalog or self.catalog, self.group
         )
         new._by_number, new._by_name = self._by_number.copy(), self._by_name.copy()
+        # Remove the old names first, because a name may pass from one database to another.
         for number in (*change.dropped, *(record.number for record in change.stored)):
             if (before := self.numbered(number)) is not None:
                 for name in before.names:
@@ -318,6 +325,7 @@ class DatabaseDirectory:
             _put(new._by_number, record.number // _PARTS, record.number, record)
             for name in record.names:
                 _put(new._by_name, hash(name) % _PARTS, name, record)
+            # With several groups, each counts only the numbers of its own range.
             if not new.catalog.version or record.number in numbers_of(self.group):
                 new.next_number = max(new.next_number, record.number + 1)
         # Sort again, because the databases of other groups may arrive in any order.
@@ -328,6 +336,7 @@ class DatabaseDirectory:
         return new
 
     def _head(self) -> dict[str, Any]:
+        """The directory's fields other than the records. They are the first of its pages."""
         head: dict[str, Any] = {"next_number": self.next_number, "inherited": self.inherited}
         if self.catalog != NO_GROUPS:
             head |= {"catalog": to_builtins(self.catalog, str_keys=True), "group": self.group}

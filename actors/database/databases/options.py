@@ -88,6 +88,7 @@ def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
 
 
 def _switch(option: str, value: Any) -> bool | None:
+    """Validate a Boolean option. None removes it."""
     if not isinstance(value, bool | None):
         raise _wrong(f"The option {option} must be true or false, not {value!r:.100}")
     return value
@@ -114,8 +115,8 @@ def _past_seconds(value: Any) -> int:
         return 0
     if isinstance(value, driver.Duration) and not value.months:
         seconds = value.days * _SECONDS["d"] + value.seconds
-    elif found := _TIME.fullmatch(str(value).lower()):
-        seconds = float(found[1]) * _SECONDS[(found[2] or "s")[0]]
+    elif matched := _TIME.fullmatch(str(value).lower()):
+        seconds = float(matched[1]) * _SECONDS[(matched[2] or "s")[0]]
     if not 1 <= seconds <= _PAST_SECONDS_MAX:
         raise _wrong(
             "pastRetention must be a duration from one second to 100 years, such as '30 minutes', "
@@ -129,8 +130,8 @@ def _bytes(option: str, value: Any) -> int:
     text = str(value).lower()
     if value is None or text in ("0", "unlimited"):
         return 0
-    found = _SIZE.fullmatch(text)
-    size = int(float(found[1]) * _UNITS[found[2]]) if found else 0
+    matched = _SIZE.fullmatch(text)
+    size = int(float(matched[1]) * _UNITS[matched[2]]) if matched else 0
     if not _MEMORY_BYTES_MIN <= size <= _MEMORY_BYTES_MAX:
         raise _wrong(
             f"{option} must be a size of at least 64KB, such as '500MB', '2GB' or a number of "

@@ -2,7 +2,7 @@
 
 ``shop@2026-12-26T14:05:00Z`` and ``shop@rayft:v1:815`` name states of the database ``shop``. Both
 forms have a colon, which the name of a branch never has. A bookmark may also be its bare number, as
-the handle has it. ``shop@815`` is such a state unless ``shop`` has a branch of that name.
+the Python client has it. ``shop@815`` is such a state unless ``shop`` has a branch of that name.
 """
 
 import re
@@ -77,6 +77,8 @@ def split_position(
     database, separator, text = name.rpartition(SEPARATOR)
     if not separator:
         return name, None
+    # Without a colon, this is a position only if it is a number, no branch has that name, and the
+    # database keeps its past.
     if ":" not in text:
         if directory is None or number_of(text) is None or directory.named(name) is not None:
             return name, None
@@ -91,8 +93,8 @@ def past_name(name: str | None, position: object) -> str:
     Without ``name``, the result refers to the home database.
     """
     try:
-        found = position_of(position)
-        return found.in_database(split_position(name or "")[0])
+        parsed = position_of(position)
+        return parsed.in_database(split_position(name or "")[0])
     except GraphError as error:
         raise ValueError(error.message) from None
 

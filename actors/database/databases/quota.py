@@ -48,7 +48,7 @@ class _QuotaMeasurement(Struct):
     # The bytes added since the measurement; if ``size`` is over the limit, the bytes that the
     # refused write would add.
     growth: int
-    refusals: int = 0
+    refusals: int = 0  # how many more writes may be refused without measuring again
 
 
 class Quota:
@@ -86,7 +86,8 @@ class Quota:
     ) -> None:
         """Raise ``GraphError`` if ``write_sets`` have made ``root`` too large.
 
-        ``write_sets`` is None if ``root`` is an entirely new graph.
+        ``write_sets`` is None if ``root`` is an entirely new graph. ``pending`` is the size of the
+        triggers' backlogs, in bytes.
         """
         limit = record.memory_bytes_max
         if write_sets is None or (self._last is not None and self._last.limit != limit):
@@ -94,21 +95,25 @@ class Quota:
             self._known_bytes = inf
         if not limit:
             return
+        # Projections have a budget of their own.
         projects = any(change.added for each in write_sets or () for change in each.projections)
         if projects and (size := root.projections.size_bytes) > limit:
             raise _exceeded(record, "The projections of the", size, "Drop some with gds.graph.drop")
         changes = [change for each in write_sets or () for change in each.triggers]
+        # The size of each trigger run that this write adds to a backlog.
         added = [len(change.firing.events) for change in changes if type(change) is Enqueue]
         growth = sum([growth_bytes(root, each) for each in write_sets or () if each.steps])
         if write_sets is not None and not growth and self._last is not None and self._last.refusals:
             self._last = None  # something was deleted
         if added and pending > limit:
             raise _backlogs_exceed(record, pending, may_pass=sum(added) < limit)
+        # A trigger's run (``Dequeue``) and a new graph are checked without the backlogs.
         if write_sets is None or any(type(change) is Dequeue for change in changes):
             pending = 0
         if (growth or write_sets is None) and (
             size := self._size_beyond(limit, limit - pending, root, growth)
         ):
+            # If the graph alone fits, the backlogs are the cause.
             if size <= limit:
                 raise _backlogs_exceed(record, size + pending, may_pass=size + sum(added) < limit)
             raise _exceeded(record, "The", size, "Delete data")
@@ -118,6 +123,7 @@ class Quota:
 
         ``growth`` estimates the bytes that the current write has added to ``root``.
         """
+        # A cheap upper bound, from the counts of the columns.
         shared = shared_bytes(root)
         last = self._last
         unchecked = self._unchecked_bytes
@@ -136,6 +142,7 @@ class Quota:
                 self._known_bytes = size
                 return 0
         elif last is not None and 0 < last.growth <= growth and last.refusals:
+            # The last measurement refused a write that was no larger than this one.
             last.refusals -= 1
             return last.size
         size = measured_bytes(root)

@@ -15,6 +15,10 @@ _OWNED: Final = b"\xfe"
 
 
 def scoped_key(record: DatabaseRecord, key: bytes, *, with_owner: bool) -> bytes:
+    """The form in which a client's key for the database ``record`` is stored.
+
+    ``with_owner`` adds the prefix that names the database, or the parent of a branch.
+    """
     number = record.key_scope or record.number
     if not (number and key):
         return key
@@ -30,4 +34,5 @@ def owner_prefix(database: int) -> bytes:
 
 def without_owner(scoped: bytes) -> bytes:
     """Strip the database prefix, which keys have only once their cluster has several groups."""
+    # One marker byte, four of the number.
     return scoped[5:] if scoped.startswith(_OWNED) else scoped

@@ -3,6 +3,11 @@
 ``Gateway`` builds the gateway's components, listens for clients, and watches the servers and the
 other gateways. All of it is asyncio code in one event loop, which ``GatewayActor`` runs.
 ``DESIGN.md`` follows one request through the package.
+
+Each process announces itself with an *introduction* (``rpc/introduction.py``). The *roster*
+(``hosts/roster.py``) chooses which of the introduced processes this gateway works with. A gateway
+may consist of several processes; the first accepts the connections, and passes some to its
+*siblings*. A *handle* is the Python client (``rayft.connect``).
 """
 
 import asyncio
@@ -111,7 +116,7 @@ class Gateway:
         self._home = home
         self._directory = directory
         self._supervisor_pid = supervisor_pid
-        self.key = secrets.randbits(63) | 1
+        self.key = secrets.randbits(63) | 1  # identifies this process to the servers; never 0
         self._router = Router(
             home,
             self._send,
@@ -136,7 +141,7 @@ class Gateway:
         self._audit: AuditLog | None = None  # only if logins are required
         # The servers whose gateways require logins, although nobody may be able to log on.
         self._provisional: set[int] = set()
-        self._process = 0
+        self._process = 0  # this process's number among those of the gateway
         self._listener: Listener | None = None
         self._sibling: Sibling | None = None
         self._handles: HandleListener | None = None
@@ -257,6 +262,7 @@ class Gateway:
             self._audit.sweep(all_of_them=True)
 
     async def _drain(self) -> None:
+        """Refuse new work, and wait for a limited time until all sessions are idle."""
         self._view.leaving = True
         loop = asyncio.get_running_loop()
         begun = loop.time()
@@ -348,6 +354,7 @@ class Gateway:
         return self._home in self._router.in_group(group).view.responsive
 
     def _admit(self, newcomer: Introduction) -> None:
+        """Start using a chosen process, and watch it unless it is this gateway itself."""
         if self._meet(newcomer):
             log.info("met", kind=newcomer.kind, id=newcomer.server_id)
             if newcomer.key != self.key or newcomer.kind == "server":
@@ -356,17 +363,19 @@ class Gateway:
     def _expel(self, foreigner: Introduction) -> None:
         """Send neither requests nor clients to a process that has left the roster."""
         view = self._router.in_group(foreigner.group).view
-        for known in (*view.introductions(), *view.gateway_processes.values()):
-            if known.process_key == foreigner.process_key:
-                self._lose(known)
+        for introduction in (*view.introductions(), *view.gateway_processes.values()):
+            if introduction.process_key == foreigner.process_key:
+                self._lose(introduction)
         is_listed = view.addresses.get(foreigner.server_id) == foreigner.address
         if foreigner.kind == "gateway" and is_listed:
             del view.addresses[foreigner.server_id]
 
     def _leave(self, group: int) -> None:
+        """Forget what a group has announced, because the gateway now serves another cluster."""
         self.announcements.start_over(group)
 
     def _lose(self, gone: Introduction) -> None:
+        """Tell the router that a process is gone, and close the channel if it still leads to it."""
         self._router.lose(gone)
         if self._channels.get((gone.group, gone.server_id), (None,))[0] is gone:
             self._close_channel(gone)
@@ -535,11 +544,12 @@ class Gateway:
             log.info("first administrator", notice=self.notice)
         elif self.notice:
             log.warning("first administrator", notice=self.notice)
-        elif self._audit is not None and (named := self._bolt.authentication.administrator):
-            event = {"event": "first administrator", "outcome": "done", "user": named[0]}
+        elif self._audit is not None and (name_and_hash := self._bolt.authentication.administrator):
+            event = {"event": "first administrator", "outcome": "done", "user": name_and_hash[0]}
             self._audit.note(event)
 
     def _background(self, work: Any) -> None:
+        """Run a coroutine as a task, and keep a reference to it until it ends."""
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -596,6 +606,7 @@ class Gateway:
         self._roster.set_own_groups(self._cluster_binding.own_groups, self._stored_incarnations)
 
     def _stored_incarnations(self, group: int) -> list[IncarnationName]:
+        """The incarnations of its peers that the host's server in a group has last accepted."""
         directory = group_directory(Path(self._directory), group)
         return [seen[:4] for seen in stored_last_seen(directory)]
 

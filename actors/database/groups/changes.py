@@ -2,6 +2,8 @@
 
 A gateway sends the statement as one of the structs here. The leader of the first group checks it
 against the catalog (``databases/catalog.py``), and computes the new one. The functions are pure.
+
+A host has the same server id in every group, so these ids also stand for hosts.
 """
 
 from collections import Counter
@@ -80,14 +82,20 @@ class GroupMembers(Struct, frozen=True):
 
         Servers that are still joining stay in the record.
         """
+        # The catalog does not list the witnesses of the first group.
         left_out = self.witnesses if group.number == FIRST_GROUP else ()
-        wanted = {one: address for one, address in self.addresses.items() if one not in left_out}
-        listed = [one for one in group.servers if one not in group.joining]
-        added = {one: address for one, address in wanted.items() if one not in listed}
-        gone = tuple(one for one in listed if one not in wanted and one <= self.last_used_id)
+        wanted = {
+            server: address for server, address in self.addresses.items() if server not in left_out
+        }
+        listed = [server for server in group.servers if server not in group.joining]
+        added = {server: address for server, address in wanted.items() if server not in listed}
+        # A server whose id is above all that the group's log has used cannot have been removed.
+        removed = tuple(
+            server for server in listed if server not in wanted and server <= self.last_used_id
+        )
         started = group.started or self.last_used_id > 0
-        is_right = started == group.started and not added and not gone
-        return None if is_right else ChangeHosts(group.number, added, gone, started)
+        is_unchanged = started == group.started and not added and not removed
+        return None if is_unchanged else ChangeHosts(group.number, added, removed, started)
 
 
 def decide_group(
@@ -116,12 +124,14 @@ def decide_group(
 
 def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog:
     """Add a group to the catalog, on the named hosts or on the least loaded ones."""
-    load = Counter(server for group in catalog.groups for server in group.servers)
-    by_load = sorted(change.hosts, key=lambda one: (load[one], one))
+    group_counts = Counter(server for group in catalog.groups for server in group.servers)
+    by_load = sorted(change.hosts, key=lambda one: (group_counts[one], one))
     servers = change.servers or spread(by_load, change.zones, _SERVERS)
     if len(set(servers)) < len(servers) or not 1 <= len(servers) <= SERVERS_MAX:
         raise refused(f"A group must have 1 to {SERVERS_MAX} different servers")
-    if not change.servers and (len(servers) == 2 or len(servers) < min(len(load), _SERVERS)):
+    if not change.servers and (
+        len(servers) == 2 or len(servers) < min(len(group_counts), _SERVERS)
+    ):
         raise refused(
             f"Fewer than {_SERVERS} hosts are running, not counting witnesses, so the new group "
             "would not survive the loss of one. Start more hosts, or name the group's servers: "
@@ -133,28 +143,32 @@ def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog
                 f"Server {server} is not running, or is a witness. To bring a new host in, start "
                 f"it with: rayft --server_id {server} --join"
             )
-        if load[server] >= _GROUPS_PER_HOST_MAX:
-            raise refused(f"Server {server} is in {load[server]} groups, which is the limit")
-    leading = Counter(
+        if group_counts[server] >= _GROUPS_PER_HOST_MAX:
+            raise refused(
+                f"Server {server} is in {group_counts[server]} groups, which is the limit"
+            )
+    # How many groups each host leads or is the first server of. The new group's hosts are ordered
+    # by that count.
+    leader_counts = Counter(
         [first_leader, *(one for g in catalog.additional_groups for one in g.servers[:1])]
     )
-    hosts = {one: change.hosts[one] for one in sorted(servers, key=leading.__getitem__)}
+    hosts = {one: change.hosts[one] for one in sorted(servers, key=leader_counts.__getitem__)}
     group = GroupRecord(catalog.next_group, change.uuid, tuple(sorted(servers)))
     return _with_hosts(catalog, group, ChangeHosts(group.number, hosts))
 
 
 def _with_hosts(catalog: Catalog, group: GroupRecord, change: ChangeHosts) -> Catalog:
     """Return the catalog in which a group has gained or lost hosts."""
-    known = {server: address for server, address in change.added.items() if address}
+    new_addresses = {server: address for server, address in change.added.items() if address}
     servers = dict.fromkeys((*group.servers, *change.added))
-    kept = tuple(server for server in servers if server not in change.removed)
+    remaining = tuple(server for server in servers if server not in change.removed)
     waiting = (
         {*group.joining, *change.added} if change.joining else {*group.joining} - {*change.added}
     )
-    joining = tuple(sorted(waiting & {*kept}))
+    joining = tuple(sorted(waiting & {*remaining}))
     started = group.started or change.started
-    group = structs.replace(group, servers=kept, joining=joining, started=started)
-    return _with_addresses(catalog.with_group(group), catalog.addresses | known)
+    group = structs.replace(group, servers=remaining, joining=joining, started=started)
+    return _with_addresses(catalog.with_group(group), catalog.addresses | new_addresses)
 
 
 def _with_addresses(catalog: Catalog, addresses: dict[int, str]) -> Catalog:
@@ -171,9 +185,9 @@ def _drop(group: GroupRecord, directory: DatabaseDirectory) -> Catalog:
         raise refused(
             "The first group stores the users and the default database, and cannot be dropped"
         )
-    if held := [one.name for one in directory if one.group == number and not one.is_branch]:
+    if names := [one.name for one in directory if one.group == number and not one.is_branch]:
         raise refused(
-            f"Group {number} has the databases {', '.join(held[:10])}. Move them away first: "
+            f"Group {number} has the databases {', '.join(names[:10])}. Move them away first: "
             f"DEALLOCATE DATABASES FROM GROUP {number}. If the group is lost, run: "
             f"rayft restore BACKUPS --lost_group {number}"
         )

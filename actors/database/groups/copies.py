@@ -81,10 +81,15 @@ def versioned_catalog(
 
     Otherwise return None. Each server computes this itself when it applies the entry, so changing
     this logic requires a new format version.
+
+    Each group that must apply the change before it is acknowledged gets ``index`` as its ``needed``
+    version: the holders of changed databases, or all groups if a right or a function is taken away
+    or a function is replaced.
     """
     catalog, records = after.directory.catalog, _records(before.directory, after.directory)
     users = _users(before.users, after.users)
     functions = _functions(before, after)
+    # After a recovery, the cluster has a new id. Remember which database numbers it knew then.
     if cluster_id and (former := before.directory.catalog.cluster_id) not in ("", cluster_id):
         recovered = catalog.recovered | {former: before.directory.next_number}
         catalog = structs.replace(catalog, recovered=recovered)
@@ -165,6 +170,7 @@ def _users(before: Users, after: Users) -> UserChange:
         tuple(one for one in after if (old := before.named(one.name)) is not one and old != one),
         tuple(user.name for user in before if after.named(user.name) is None),
         tuple(RoleChange(n, tuple(role.privileges), (), role.former_names) for n, role in roles),
+        # An altered role is dropped, and then stored whole.
         tuple(altered),
         tuple(sorted(after.retired - before.retired)),
     )
@@ -185,6 +191,7 @@ def _records(before: DatabaseDirectory, after: DatabaseDirectory) -> DirectoryCh
         )
 
     def unshared_pages(one: DatabaseDirectory, other: DatabaseDirectory) -> list[Any]:
+        """The databases in the pages of ``one`` that ``other`` does not share. They may differ."""
         common = set(map(id, other.pages()[1:]))
         pages = (page for page in one.pages()[1:] if id(page) not in common)
         return [record for page in pages for record in page.values() if not record.is_branch]
@@ -224,11 +231,14 @@ def adapted_delta(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta 
         )
     if version and (was is None or was.uuid != now.uuid):
         raise diverged(copy.group)
+    # ``copy`` holds the whole state. Reduce it to what this group lacks.
     if not copy.since:
         listed = DatabaseDirectory(copy.databases.stored, copy.next_number, catalog=copy.catalog)
         whole = SharedState(copy.users_after(_NOTHING.users), listed, copy.functions)
         copy = difference(own, whole, copy.group)
     gone = list(filter(None, map(directory.numbered, copy.databases.dropped)))
+    # The first group never knew the database numbers from ``known`` on, so it cannot have dropped
+    # such a database. It has lost it.
     known = copy.catalog.recovered.get(directory.catalog.cluster_id, copy.next_number)
     if any(record.number >= known and directory.holds(record) for record in gone):
         raise diverged(copy.group)
@@ -257,6 +267,7 @@ def _placed(record: DatabaseRecord, directory: DatabaseDirectory, group: int) ->
             "Drop that database, and restore a backup of it",
             codes.DATABASE_UNAVAILABLE,
         )
+    # Only a move changes whether this group holds a database, and the later placement wins.
     if group in (own.group, record.group) or own.move_count > record.move_count:
         return structs.replace(record, group=own.group, move_count=own.move_count)
     return record

@@ -6,6 +6,9 @@
 A server is *hung* if it answers, but stores nothing or has a blocked network. It then counts for no
 majority. A server is *slow* if it is much slower than the best other one. So a fault that all
 servers share, such as an overloaded laptop, singles out none of them.
+
+A *figure* is a measured value, such as the time of a disk sync. A *link* is the network path
+between two servers, which they measure with small probe messages.
 """
 
 from collections.abc import Callable, Mapping
@@ -132,18 +135,22 @@ def _blocked(
     voter. Among equals, the leader comes last, and stays if all links are alike. Of a single link,
     the receiving end is named.
     """
+    # The blocked links: for how long messages from a sender to a receiver have been overdue.
     links = {
         (sender, receiver): overdue_ms
         for sender, figures in evidence.figures.items()
         for receiver, overdue_ms in figures.overdue_ms.items()
         if overdue_ms >= thresholds.blocked_ms
     }
+    # The servers that the previous decision already blamed for a blocked network.
     known = {server for server, one in before.items() if one.cause == Cause.BLOCKED_NETWORK}
 
     def peers(server: int) -> list[int]:
+        """The other ends of a server's blocked links that are not explained yet."""
         return sorted({end for link in links if server in link for end in link} - {server})
 
     def suspicion(server: int) -> tuple[int, ...]:
+        """The sort key by which the server to blame is chosen; the greatest is blamed first."""
         receives = any(receiver == server for _, receiver in links)
         is_known, others = server in known, peers(server)
         voters = sum(is_known or other not in evidence.learners for other in others)
@@ -157,6 +164,7 @@ def _blocked(
         *first, last = map(str, others)
         named = f"servers {', '.join(first)} and {last}" if first else f"server {last}"
         what = f"some messages between it and {named} have not arrived for {_time(longest_ms)}"
+        # With several blocked links, the server is at fault. With one, either end may be.
         if first or server in known:
             remedy = "Check its network: the MTU, tunnels and firewalls"
             found[server] = HealthProblem(Cause.BLOCKED_NETWORK, f"{what}. {remedy}")

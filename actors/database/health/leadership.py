@@ -92,6 +92,8 @@ def ranking(situation: Situation) -> list[Candidate]:
     def key(one: Candidate) -> tuple[object, ...]:
         rank = health_and_preference(one)
         equals = (other for other in situation.others if health_and_preference(other) == rank)
+        # Count the equally ranked candidates that are clearly nearer, so that small differences of
+        # distance do not decide.
         nearer = sum(
             _is_much_less(other.distance_ms, one.distance_ms, thresholds.distance_gain_ms)
             for other in equals
@@ -110,6 +112,11 @@ def better_leader(situation: Situation) -> Move | None:
 
 
 def _advantage(candidate: Candidate, situation: Situation) -> Reason | None:
+    """The reason for which ``candidate`` should replace the leader; None if there is none.
+
+    The reasons are tried in the order of ``Reason``. Below, ``own`` is the leader's health problem,
+    and ``theirs`` is the candidate's.
+    """
     leader = situation.leader
     problems = situation.problems
     evidence = situation.evidence
@@ -129,6 +136,7 @@ def _advantage(candidate: Candidate, situation: Situation) -> Reason | None:
     # A busy leader answers probes late, which makes it seem far away.
     gain_ms = situation.thresholds.distance_gain_ms + noise_ms(evidence.figures[leader.server])
     chosen_at_ms = situation.chosen_at_ms
+    # A leader that an operator chose stays, unless it has since become much farther away.
     if chosen_at_ms is not None and not _is_much_less(chosen_at_ms, leader.distance_ms, gain_ms):
         return None
     if _is_much_less(candidate.distance_ms, leader.distance_ms, gain_ms):
@@ -145,6 +153,7 @@ def _advantage(candidate: Candidate, situation: Situation) -> Reason | None:
 def _is_much_less(
     one_ms: float | None, other_ms: float | None, gain_ms: float, part: float = DISTANCE_GAIN_PART
 ) -> bool:
+    """Whether ``one_ms`` is below ``other_ms`` by both ``gain_ms`` and the fraction ``part``."""
     if one_ms is None or other_ms is None:
         return False
     return other_ms - one_ms >= max(gain_ms, part * other_ms)
@@ -160,11 +169,12 @@ class TransferBackoff:
 
     def __init__(self, thresholds: Thresholds = THRESHOLDS) -> None:
         self._thresholds = thresholds
-        self._wanted: tuple[object, float] | None = None  # the lasting wish, and since when
-        self._moves = 0
-        self._moved_ms = 0.0
+        # The move or reason that has been proposed without a break, and the time when that began.
+        self._wanted: tuple[object, float] | None = None
+        self._moves = 0  # the number of recent transfers; each doubles the wait
+        self._moved_ms = 0.0  # the time of the last transfer
         self._failures = 0  # of transfers in this term
-        self._retry_ms = -inf
+        self._retry_ms = -inf  # no transfer is tried before this time
         self.tried = 0  # the target of the last transfer in this term
 
     def is_due(self, move: Move | None, now_ms: float, *, is_busy: bool) -> bool:
@@ -205,9 +215,11 @@ class TransferBackoff:
         self._moves = 0
 
     def _recent_moves(self, now_ms: float) -> int:
+        """The number of earlier transfers, of which one is forgotten every ``forget_ms``."""
         return max(self._moves - int((now_ms - self._moved_ms) / self._thresholds.forget_ms), 0)
 
     def _wait_ms(self, reason: Reason, now_ms: float) -> float:
+        """How long a reason must last before the leadership moves for it."""
         thresholds = self._thresholds
         first_ms = {
             Reason.HUNG: 0.0,

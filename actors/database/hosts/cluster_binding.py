@@ -6,6 +6,9 @@ cluster of its host's own data directory, unless that directory was refused.
 If the host has no log of some group, the gateway binds to the first cluster that it hears of and
 that is not foreign to the host. It changes that binding only to a cluster that was recovered from
 the bound one, or when the host gets a log.
+
+Each group's log has a cluster id of its own. A *family* (``ClusterName.family``) consists of ids of
+the first group's log, and tells which cluster the log of an additional group belongs to.
 """
 
 from collections.abc import Callable
@@ -32,10 +35,12 @@ class ClusterBinding:
         self._home = home
         self._on_left = on_left
         self._catalog = NO_GROUPS
-        self._own: dict[int, ClusterName] = {}  # as the directories say, by group
-        self._served: dict[int, ClusterName] = {}  # the own ones, and the followed ones
+        # By group: the cluster that the host's own data directory names.
+        self._own: dict[int, ClusterName] = {}
+        # By group: the cluster that is served, which is the own one or one that was heard of.
+        self._served: dict[int, ClusterName] = {}
         self._family: tuple[str, ...] = ()
-        self.own_groups = {0}  # those in which this host has a server
+        self.own_groups = {0}  # the groups in which this host has a server
 
     @property
     def own(self) -> ClusterName:
@@ -59,6 +64,7 @@ class ClusterBinding:
             *(one.number for one in catalog.additional_groups if self._home in one.servers),
         }
         names = {group: self._own.get(group) or self._stored_name(group) for group in groups}
+        # A refused directory of an additional group does not count. Group 0 always counts.
         self.own_groups = {one for one in groups if not (one and self._is_refused(one, names[one]))}
         self._own = {one: names[one] for one in self.own_groups if names[one].cluster_id}
         for group, name in self._own.items():
@@ -69,25 +75,29 @@ class ClusterBinding:
 
     def hear(self, group: int, theirs: ClusterName) -> bool:
         """Consider the cluster of a group's server, and return whether the binding has changed."""
-        before = self.cluster_id(group)
-        if group in self._own or theirs.cluster_id in ("", before):
+        served_id = self.cluster_id(group)
+        if group in self._own or theirs.cluster_id in ("", served_id):
             return False
+        # The host may have got a log of this group since it last looked.
         self.read(self._catalog)
-        is_free = not before and not is_foreign(self.name(group), theirs)
-        if group not in self._own and (is_free or before in theirs.recovered_from):
+        may_bind = not served_id and not is_foreign(self.name(group), theirs)
+        if group not in self._own and (may_bind or served_id in theirs.recovered_from):
             self._serve(group, theirs)
-        return self.cluster_id(group) != before
+        return self.cluster_id(group) != served_id
 
     def _stored_name(self, group: int) -> ClusterName:
         with suppress(DirectoryRefused):  # the server reports what is wrong
-            if found := DataDirectory.inspect(group_directory(self._directory, group), self._home):
-                return ClusterName(found.cluster_id, found.recovered_from)
+            if identity := DataDirectory.inspect(
+                group_directory(self._directory, group), self._home
+            ):
+                return ClusterName(identity.cluster_id, identity.recovered_from)
         return NO_NAME
 
     def _is_refused(self, group: int, name: ClusterName) -> bool:
         return bool(stored_refusal(group_directory(self._directory, group), name.cluster_id))
 
     def _serve(self, group: int, name: ClusterName) -> None:
+        """Bind a group to a cluster, and call ``on_left`` if it was bound to another one."""
         before = self.cluster_id(group)
         self._served[group] = name
         if before not in ("", name.cluster_id):

@@ -8,6 +8,10 @@ where its newest data is, and what an operator does next. Three callers decide f
 * An empty host bootstraps no cluster while another has data, or may have (``start_decision.py``).
 
 Nothing here acts. The next step is only printed.
+
+A *replica* here is one data directory's log, together with the report of its host. A member's
+*outlook* says whether it votes, can return, is lost or is unknown (``states.py``). A *refused* host
+has declined to start its server, and only reports.
 """
 
 from collections.abc import Sequence
@@ -79,6 +83,7 @@ class Diagnosis(Struct, frozen=True):
 
     @property
     def last_used_id(self) -> int:
+        """The highest server id that any log or member of the group has used."""
         logs = (one.log for one in (*self.replicas, *self.recovered_logs))
         used = (max(log.last_used_id, log.server_id) for log in logs)
         return max([0, *used, *(one.server_id for one in self.members)])
@@ -87,6 +92,7 @@ class Diagnosis(Struct, frozen=True):
         return [one for one in self.members if one.outlook in outlooks]
 
     def is_majority(self, members: Sequence[MemberState]) -> bool:
+        """Whether the voters among ``members`` are a majority of the group's voters."""
         voter_count = sum(one.member.votes for one in self.members)
         return sum(one.member.votes for one in members) >= majority(max(voter_count, 1))
 
@@ -98,7 +104,9 @@ class Diagnosis(Struct, frozen=True):
     def newest(self) -> Replica | None:
         """The replica from which a recovery loses least; None if none can be recovered."""
         candidates = [one for one in self.replicas if one.log.is_recoverable]
-        if self.group:  # a host starts no further server while its first one is refused
+        if self.group:
+            # A host starts no server of an additional group while its server of the first group is
+            # refused. So prefer the replicas on other hosts.
             startable = [
                 one for one in candidates if RULES[one.host.state].outlook is not Outlook.LOST
             ]
@@ -113,7 +121,8 @@ def diagnose(reports: Sequence[HostReport], cluster_id: str = "", group: int = 0
     logs = [one for one in logs if one.log.cluster_id]
     cluster_id = cluster_id or next((one.log.cluster_id for one in logs), "")
     replicas = [one for one in logs if one.log.cluster_id == cluster_id]
-    # A leader has the configuration in force, even if a server that it has left has a longer log.
+    # The members are taken from a leader's log if there is one. It has the configuration in force,
+    # even if a removed server has a longer log.
     leading = [one for one in replicas if one.log.leader == one.log.server_id]
     configured = _newest(leading or [one for one in replicas if one.log.members], replicas)
     members = configured.log.members if configured else ()
@@ -128,12 +137,13 @@ def diagnose(reports: Sequence[HostReport], cluster_id: str = "", group: int = 0
 
 
 def _is_unreadable(log: LogReport) -> bool:
+    """Whether a directory cannot be recovered, and does not even show where its log ends."""
     return not (log.is_recoverable or log.last_index)
 
 
 def _newer_than(log: LogReport, replicas: Sequence[Replica]) -> list[NewerData]:
-    found = (NewerData(one, surplus(one.log, log)) for one in replicas)
-    newer = [one for one in found if one.surplus.entry_count]
+    compared = (NewerData(one, surplus(one.log, log)) for one in replicas)
+    newer = [one for one in compared if one.surplus.entry_count]
     return sorted(newer, key=lambda one: -one.surplus.entry_count)
 
 
@@ -165,21 +175,22 @@ def _member_state(
     """
 
     def rank(replica: Replica) -> tuple[bool, bool, bool]:
+        """Prefer a running replica, then one at the member's address, then one not stopped."""
         state = replica.log.state
         is_elsewhere = replica.host.address != member.address
         return state is not State.RUNNING, is_elsewhere, state is State.STOPPED
 
-    own = [one for one in replicas if one.log.server_id == member.server_id]
-    there = [one for one in reports if _is_host_of(one, member)]
-    host = min(there, key=lambda one: one.is_silent, default=None)
-    if own:
-        replica = min(own, key=rank)
+    with_its_id = [one for one in replicas if one.log.server_id == member.server_id]
+    at_its_address = [one for one in reports if _is_host_of(one, member)]
+    host = min(at_its_address, key=lambda one: one.is_silent, default=None)
+    if with_its_id:
+        replica = min(with_its_id, key=rank)
         # A refused copy on another host says nothing about the original.
-        is_copy = replica.log.state is State.OUTDATED and replica.host not in there
+        is_copy = replica.log.state is State.OUTDATED and replica.host not in at_its_address
         if not (is_copy and host):
             return MemberState(member, replica.host, replica.log, replica.log.state)
     for replica in nameless:
-        if replica.log.server_id == member.server_id and replica.host in there:
+        if replica.log.server_id == member.server_id and replica.host in at_its_address:
             return MemberState(member, replica.host, replica.log, State.DAMAGED)
     if host is None:
         return MemberState(member, HostReport(member.address, State.SILENT), None, State.SILENT)
@@ -203,6 +214,7 @@ def _state_without_log(member: ConfiguredMember, host: HostReport) -> State:
     if host.state is State.STARTING and host.has_data and not host.logs:
         return State.STARTING  # it runs release 0.13.0
     for log in host.logs:
+        # A server that runs under the member's id, but knows no cluster id yet.
         is_new = (log.server_id, log.state, log.cluster_id) == (member.server_id, State.RUNNING, "")
         if is_new and (log.last_index or not member.votes):
             return State.STARTING  # it has yet to apply the entry with the cluster's id

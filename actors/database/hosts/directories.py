@@ -73,11 +73,15 @@ def read_directories(root: Path, own_id: int = 0) -> tuple[Directory, ...]:
     ids = {*ids_of_directories(root), own_id} - {0}
     for group in root.glob("group_*"):
         ids.update(ids_of_directories(group))
-    found = (_read_directory(root / f"server_{one}", one) for one in sorted(ids))
-    return tuple(one for one in found if one.name or one.has_data)
+    directories = (_read_directory(root / f"server_{one}", one) for one in sorted(ids))
+    return tuple(one for one in directories if one.name or one.has_data)
 
 
 def _read_directory(path: Path, server_id: int) -> Directory:
+    """Read the facts about one directory ``server_N``, and the host's additional groups.
+
+    An unreadable or rolled-back directory is no error here. The reason is returned as ``problem``.
+    """
     members = {one.server_id: member_address(one) for one in known_members(path)}
     address = members.get(server_id, "")
     try:
@@ -89,6 +93,7 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         check_not_rolled_back(path, server_id)
     except DirectoryRefused as error:
         problem = str(error)
+    # A directory without a readable identity gets a blank one, which has no cluster id.
     blank = ServerIdentity(0, server_id, "", 0)
     first = identity or blank
     additional = dict.fromkeys(group_directories(path), blank)
@@ -114,6 +119,7 @@ def _read_directory(path: Path, server_id: int) -> Directory:
         cluster_name=stored_name(path),
         refusals={group: reason for group, reason in refusals.items() if reason},
         members=members,
+        # Slicing turns each named tuple into a plain one.
         last_seen=tuple(seen[:] for seen in last_seen),
     )
 
@@ -126,17 +132,24 @@ def retired_state(path: Path, server_id: int) -> State | None:
 
 
 def with_current_ids(listed: Coordination, own: Member, known: Iterable[Member]) -> Coordination:
-    """The coordination file, with the newest known id at each address, and ``own`` at its own."""
+    """The coordination file, with the newest known id at each address, and ``own`` at its own.
+
+    For example, the file lists server 2 at ``b:7000``, and server 4 has replaced it there. The
+    result lists server 4 at that address. ``known`` are the members as the cluster has them.
+    """
+    # The highest known id at each address. This host's id counts only at its own address.
     newest = {_place(one): one.server_id for one in sorted(known, key=lambda one: one.server_id)}
     newest = {place: one for place, one in newest.items() if one != own.server_id}
     newest[_place(own)] = own.server_id
-    ids = {one: newest.get(_place(one), one.server_id) for one in listed.members}
+    current_ids = {one: newest.get(_place(one), one.server_id) for one in listed.members}
     # A file that has grown may list a new host under the id that a replacement has got.
-    replacements = {now for one, now in ids.items() if now != one.server_id}
+    replacements = {
+        current_id for one, current_id in current_ids.items() if current_id != one.server_id
+    }
     members = [
-        replace(one, server_id=now)
-        for one, now in ids.items()
-        if _place(one) in newest or now not in replacements
+        replace(one, server_id=current_id)
+        for one, current_id in current_ids.items()
+        if _place(one) in newest or current_id not in replacements
     ]
     if not replacements:
         return listed
@@ -155,4 +168,5 @@ def with_unlisted(listed: Coordination, known: Iterable[Member]) -> Coordination
 
 
 def _place(member: Member) -> tuple[str, int]:
+    """A member's host and port, in a form in which addresses can be compared."""
     return host_key(member.host), member.rpc_port

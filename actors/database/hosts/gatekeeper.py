@@ -4,6 +4,10 @@ A process writes its introduction when it starts, which may be before it belongs
 the gatekeeper asks such a process for its current cluster before admitting it, and asks again
 periodically until the process has one. It goes on asking foreign processes, too, and reports the
 foreign servers that still answer.
+
+An *introduction* is the record in which a process says who it is and how to reach it
+(``rpc/introduction.py``). A process is *foreign* if it belongs to another cluster. A *sweep* is one
+of the periodic calls of ``Gatekeeper.sweep``.
 """
 
 from collections.abc import Callable
@@ -24,7 +28,7 @@ SILENT_SWEEPS_MAX = 10
 class _Candidate:
     """One incarnation of a server or gateway that has asked to be admitted."""
 
-    introduction: Introduction  # with the newest known name
+    introduction: Introduction  # with the newest cluster name known for the process
     is_admitted: bool = False
     is_asked: bool = False  # a call of ``describe`` is pending
     silent_sweeps: int | None = None  # since its last answer; None before the first
@@ -62,11 +66,12 @@ class Gatekeeper:
         if candidate is None:
             self._forget_earlier(newcomer)
             candidate = self._candidates[newcomer.process_key] = _Candidate(newcomer)
+        # An introduction from before the process had a cluster must not erase the known one.
         is_outdated = _is_named(candidate.introduction) and not newcomer.cluster_id
         name = candidate.introduction.cluster if is_outdated else newcomer.cluster
         candidate.introduction = newcomer.with_cluster(name)
         if candidate.is_admitted and self.accepts(newcomer):
-            self._admit(candidate.introduction)  # it may have been lost since
+            self._admit(candidate.introduction)  # the connection to the process may have been lost
         self._judge(candidate)
         if not candidate.is_admitted:
             self._ask(candidate)
@@ -90,11 +95,12 @@ class Gatekeeper:
 
     def accepts(self, other: Introduction) -> bool:
         """Whether nothing says that a process is of another cluster. Any thread may ask."""
-        known = self._candidates.get(other.process_key)
-        if known is not None:
-            other = known.introduction
+        candidate = self._candidates.get(other.process_key)
+        if candidate is not None:
+            other = candidate.introduction
         ours = self._ours(other.group)
-        # Names decide only until both have a log, so that a mistyped one splits no cluster.
+        # Different values of ``--cluster_name`` count only until both processes have a log. So a
+        # mistyped name cannot split a cluster that exists.
         names = {self._cluster_name(), other.cluster_name} - {""}
         if len(names) > 1 and not (ours.cluster_id and other.cluster_id):
             return False
@@ -117,12 +123,13 @@ class Gatekeeper:
         return max([ours.recovered_from, *(one.recovered_from for one in peers)], key=len)
 
     def _servers(self, group: int) -> list[Introduction]:
-        known = (one.introduction for one in self._candidates.copy().values())
-        return [one for one in known if (one.kind, one.group) == ("server", group)]
+        introductions = (one.introduction for one in self._candidates.copy().values())
+        return [one for one in introductions if (one.kind, one.group) == ("server", group)]
 
     def _forget_earlier(self, newcomer: Introduction) -> None:
         """Forget the earlier incarnations of a process that has just been introduced."""
         for key in list(self._candidates):
+            # The first five fields of a key name the process, and the next is its incarnation.
             is_same_process = key[:5] == newcomer.process_key[:5]
             incarnation = key[5]
             if is_same_process and incarnation < newcomer.incarnation:
@@ -144,11 +151,14 @@ class Gatekeeper:
         if candidate.is_admitted or not self.accepts(other):
             return
         has_answered = candidate.silent_sweeps is not None
+        # A process without a cluster is admitted once it has confirmed that, or if this process has
+        # none either.
         if _is_named(other) or has_answered or self._ours(other.group) == NO_NAME:
             candidate.is_admitted = True
             self._admit(other)
 
     def _ask(self, candidate: _Candidate) -> None:
+        """Ask a process for its current cluster, unless such a call is pending."""
         if candidate.is_asked:
             return
         candidate.is_asked = True
@@ -156,6 +166,7 @@ class Gatekeeper:
         look.add_done_callback(lambda _: self._run(partial(self._answered, candidate, look)))
 
     def _answered(self, candidate: _Candidate, look: Future[Introduction | None]) -> None:
+        """Handle the result of ``_ask``: judge the process again, or forget it if it has ended."""
         other = candidate.introduction
         candidate.is_asked = False
         if look.exception():

@@ -34,7 +34,8 @@ from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import Restored, SnapshotMark
 from rayft.graph.errors import CorruptionError
 
-# The terms in a report. A log that diverged before them is compared by its last terms only.
+# The maximum number of terms in a report. A log that diverged before them is compared by its last
+# terms only.
 RUNS_MAX = 64
 _CHECKSUM_BYTES_MAX = 65_536
 _CACHED_LOGS_MAX = 256
@@ -66,13 +67,17 @@ def configured_members(membership: Membership) -> tuple[ConfiguredMember, ...]:
 
 
 def _term_runs(raft_log: RaftLog) -> tuple[TermRun, ...]:
-    """The newest runs. The server loop may change the log meanwhile, so no read here can fail."""
+    """The newest runs of entries with equal terms, in the order of the log.
+
+    The server loop may change the log meanwhile, so this uses only reads that cannot fail.
+    """
     (base_index, base_term), *later = raft_log.term_starts()[-RUNS_MAX:] or [(0, 0)]
     runs = (TermRun(index, term, _checksum(raft_log, index, term)) for index, term in later)
     return TermRun(base_index, base_term), *runs
 
 
 def _checksum(raft_log: RaftLog, first_index: int, term: int) -> int:
+    """The checksum of a term's first command, by which forks show; 0 if none is found."""
     for index in range(first_index, first_index + FIRST_COMMAND_OFFSET_MAX):
         entry = raft_log.find_entry(index)
         if entry is None or entry.term != term:
@@ -93,9 +98,11 @@ def stored_logs(
     for group in sorted({0, *directory.groups}.difference(skipped_groups)):
         path = group_directory(Path(directory.path).absolute(), group)
         report = read_log(path, directory.server_id, group)
+        # If the first group's log names no members, use those that the host has noted.
         if not (report.members or group):
             hinted = sorted(directory.members.items())
             report = structs.replace(report, members=tuple(ConfiguredMember(*m) for m in hinted))
+        # Any other state comes from the directory itself, and stays.
         if report.state is State.STOPPED:
             if refusal := directory.refusals.get(group, ""):
                 report = structs.replace(report, state=State.OUTDATED, reason=refusal)
@@ -118,8 +125,8 @@ def unused_logs(host: Host, current: Directory | None) -> list[LogReport]:
 def host_logs(host: Host, state: State, reason: str) -> tuple[LogReport, ...]:
     """Report all directories of a host that runs no server, and is in ``state``."""
     current = current_directory(host)
-    own = stored_logs(current, state, reason) if current else []
-    return *own, *unused_logs(host, current)
+    current_logs = stored_logs(current, state, reason) if current else []
+    return *current_logs, *unused_logs(host, current)
 
 
 def _state_beside(directory: Directory, current: Directory | None, address: str) -> State:
@@ -153,8 +160,8 @@ def read_log(path: Path, server_id: int, group: int) -> LogReport:
 
 def remember_origin(path: Path, origin: LogReport) -> None:
     """Record in a recovered directory where its old log has ended, unless the disk is full."""
-    kept = structs.replace(origin, origin=None, members=(), reason="")
-    write_hints(path / _ORIGIN_FILE, to_builtins(kept))
+    to_store = structs.replace(origin, origin=None, members=(), reason="")
+    write_hints(path / _ORIGIN_FILE, to_builtins(to_store))
 
 
 def stored_origin(path: Path) -> LogReport | None:
@@ -179,7 +186,10 @@ def _file_signatures(path: Path) -> Iterator[tuple[str, int, int]]:
 
 @lru_cache(maxsize=_CACHED_LOGS_MAX)
 def _with_stored_log(report: LogReport, _signatures: object) -> LogReport:
-    """Read a whole log, which is repeated only if its files have changed."""
+    """Read a whole log, which is repeated only if its files have changed.
+
+    ``_signatures`` is not read. It is only a part of the cache's key.
+    """
     # These load the engine, which a host needs only when somebody asks for its logs.
     from rayft.actors.database.state_machine.without_graph.quarantine import is_open_case
     from rayft.actors.database.storage.overlay_disk import OverlayDisk
@@ -197,6 +207,8 @@ def _with_stored_log(report: LogReport, _signatures: object) -> LogReport:
             meta = snapshots.meta(name)
             mark = SnapshotMark(meta.index, meta.term)
             membership = meta.decoded_membership()
-    kept = stored.salvage(mark)
-    restored = Restored.from_disk(kept.hard_state, mark, kept.entries, membership, kept.committed)
+    salvaged = stored.salvage(mark)
+    restored = Restored.from_disk(
+        salvaged.hard_state, mark, salvaged.entries, membership, salvaged.committed
+    )
     return with_log(report, RaftLog(restored))

@@ -2,6 +2,12 @@
 
 The order protects data. A recovery is advised only when every member has reported, and only for the
 replica that lacks least. No step deletes a directory, or has the flag that discards newer data.
+
+Throughout, ``found`` is the group's diagnosis (``diagnosis.py``). A *replica* is one data
+directory's log. A member's *outlook* (``states.py``) is VOTES if it runs, RETURNS if an operator
+can start it, LOST if it must never vote again, and UNKNOWN if its host gives no usable report. A
+*recovery* is ``rayft recover``, which makes a new cluster from one replica. To *renew* a host is to
+give it an empty server in place of its lost one.
 """
 
 from collections.abc import Iterable, Sequence
@@ -52,6 +58,8 @@ class Step(Struct, frozen=True):
 
 def next_step(found: Diagnosis) -> Step | None:
     """The next step for a group; None if all its members run, and one of them leads."""
+    # The cases in order: the cluster was already recovered elsewhere; the running servers lack data
+    # that can still be saved; there is no leader; a member is missing from a working group.
     if found.recovered_logs and not found.leaders and (step := _follow_recovery(found)):
         return step
     if step := _save_newer_data(found):
@@ -110,12 +118,14 @@ def _follow_recovery(found: Diagnosis) -> Step | None:
     rule = RULES[recovered.log.state]
     if rule.outlook is not Outlook.VOTES:
         return Step(f"{explanation} {rule.remedy}", _on(recovered.host, rule.command))
-    joined = {recovered.host.address, *(one.address for one in recovered.log.members)}
-    left = found.members_with(Outlook.LOST, Outlook.VOTES)
-    old = next((one for one in left if one.member.address not in joined), None)
+    # The recovered cluster runs. Find a host of the old cluster that has not joined it yet.
+    joined_addresses = {recovered.host.address, *(one.address for one in recovered.log.members)}
+    old_members = found.members_with(Outlook.LOST, Outlook.VOTES)
+    old = next((one for one in old_members if one.member.address not in joined_addresses), None)
     if old is None or not recovered.log.leader:
         return Step(explanation, _on(recovered.host, STATUS), can_wait=True)
-    if recovered.host.address not in old.host.seeds:  # once empty, it would not find that server
+    if recovered.host.address not in old.host.seeds:
+        # Once empty, this host would not find the recovered server, so it must be added by hand.
         old = structs.replace(old, host=structs.replace(old.host, replaces=False))
     step = _renewal(found, old, is_member=False)
     commands = (Command(one.host or _host_of(recovered.host), one.line) for one in step.commands)
@@ -143,7 +153,10 @@ def _keep_text(newer: NewerData) -> str:
 
 
 def _save_newer_data(found: Diagnosis) -> Step | None:
-    """Recover a refused replica that has all entries of the others, which go on without some."""
+    """Advise a recovery from a lost member whose log has entries that all voters lack.
+
+    This applies only if that log also has all entries of the voters, so that nothing is lost.
+    """
     newest = found.newest
     if newest is None or RULES[newest.log.state].outlook is not Outlook.LOST:
         return None
@@ -156,6 +169,7 @@ def _save_newer_data(found: Diagnosis) -> Step | None:
     # Without its terms, as from release 0.13.0, a log may have writes of its own that do not show.
     if not logs or not all(log.runs and found.newer_than(log) for log in logs):
         return None
+    # The smallest number of entries that a voter lacks; ``surplus[1]`` is that count.
     lacking = min((found.newer_than(log)[0] for log in logs), key=lambda one: one.surplus[1])
     stops = [command for one in voting for command in _on(one.host, STOP)]
     return Step(
@@ -167,6 +181,7 @@ def _save_newer_data(found: Diagnosis) -> Step | None:
 
 def _complete(found: Diagnosis) -> Step | None:
     """Bring back one member of a group that has a leader."""
+    # Each loop returns for its first member, so the loops are in the order of priority.
     for member in found.members_with(Outlook.RETURNS, Outlook.UNKNOWN):
         renewal = _renewal(found, member, is_member=True)
         otherwise = f"If its data is lost for good: {renewal.explanation}"
@@ -198,6 +213,7 @@ def _regain_majority(found: Diagnosis) -> Step | None:
     if can_return and not _needs_lost_replica(found):
         # The newest log goes first, so that no majority forms without it.
         return _remedy(max(returning, key=lambda one: (one.member.votes, one.log and one.log.end)))
+    # A recovery is the last resort. First advise to reach a host that may have newer data.
     recovery = _recovery(found)
     for member in found.members_with(Outlook.UNKNOWN):
         explanation = (
@@ -227,6 +243,7 @@ def _needs_lost_replica(found: Diagnosis) -> bool:
 
 
 def _recovery(found: Diagnosis) -> Step:
+    """The step that recovers the cluster from its newest replica, with any warning."""
     newest = found.newest
     if newest is None:
         return Step("No directory can be recovered. Restore a backup into a new cluster.")
@@ -248,6 +265,7 @@ def _recovery(found: Diagnosis) -> Step:
 
 
 def _remedy(member: MemberState, if_lost: Step | None = None) -> Step:
+    """The step that ``RULES`` prescribes for a member's state."""
     rule = RULES[member.state]
     return Step(f"{_sentence(member)} {rule.remedy}", _on(member.host, rule.command), if_lost)
 
@@ -270,6 +288,7 @@ def _renewal(found: Diagnosis, old: MemberState, *, is_member: bool) -> Step:
         return _automatic_renewal(old)
     address = old.member.address or "HOST:RPC_PORT"
     running = [log.server_id for log in old.host.logs if log.state is State.RUNNING]
+    # In an additional group, a server has the id of its host, so no new id is chosen.
     if found.group and running and old.server_id not in running:
         commands = _admission(found, old, running[0], address, is_member=is_member)
         return Step("Replace it by the server that its host runs now.", commands)
@@ -286,6 +305,7 @@ def _renewal(found: Diagnosis, old: MemberState, *, is_member: bool) -> Step:
         f"{new_id} --join. Then add that server."
     )
     if _is_local(old.host):
+        # All servers are on one machine, so the new one gets the next port.
         places = [parse_address(one.member.address) for one in found.members if one.member.address]
         if places:
             host, port = max(places, key=lambda place: place[1])
@@ -317,6 +337,7 @@ def _automatic_renewal(old: MemberState) -> Step:
     logs = old.host.logs
     if not logs:
         return Step("Its host joins under a new id by itself. Wait.", (Command("", STATUS),))
+    # The path is ROOT/server_N, or ROOT/group_G/server_N in an additional group.
     first = PurePath(logs[0].path)
     root = first.parents[1] if logs[0].group else first.parent
     names = sorted({PurePath(log.path).relative_to(root).parts[0] for log in logs})
@@ -351,4 +372,5 @@ def _host_of(host: HostReport) -> str:
 
 
 def _is_local(host: HostReport) -> bool:
+    """Whether a report is from a cluster whose servers all run on one machine."""
     return not host.address or is_loopback(_host_of(host))

@@ -2,6 +2,8 @@
 
 The decision follows from the diagnosis of the directory's group (``diagnosis.py``). A recovery is
 refused while that group still works, and when another host has data that the directory lacks.
+
+In the functions below, ``found`` is that diagnosis, and ``own`` is the log of the directory.
 """
 
 from msgspec import Struct
@@ -36,26 +38,29 @@ def check_recovery(
         before_entry: the index from which on the operator discards all entries anyway, or 0.
     """
     running = [one.log.server_id for one in found.replicas if one.log.state is State.RUNNING]
+    # The directory's server runs elsewhere, so this is a copy, and nothing is given up.
     if own.server_id in running:
         return RecoveryCheck(is_copy=True)
     if refusal := _fork_refusal(found, own):
         return RecoveryCheck(refusal)
     newer = found.newer_than(own)
     if before_entry:
+        # Entries from ``before_entry`` on are discarded anyway, and need no further consent.
         newer = [one for one in newer if one.surplus.after_index < before_entry - 1]
     unread = _unread_texts(found, own)
     losses = [f"{newer_text(one)} that this directory lacks" for one in newer] + unread
     if not losses:
         return RecoveryCheck()
-    # The value names both kinds of loss, so that consent to one does not cover the other.
+    # The value names both kinds of loss, as in "120+unknown", so that consent to one does not cover
+    # the other.
     amounts = [str(one.surplus.entry_count) for one in newer[:1]] + [UNKNOWN] * bool(unread)
-    needed = "+".join(amounts)
-    if discards.replace(",", "") == needed:
+    required_value = "+".join(amounts)
+    if discards.replace(",", "") == required_value:
         return RecoveryCheck(discarded=tuple(losses))
     return RecoveryCheck(
         f"Acknowledged writes could be lost: {'; '.join(losses)}. Nothing was changed. "
         f"{_better_way(found, own, newer, is_unread=bool(unread))}\n"
-        f"To give up that data for good, add --discard-newer={needed}."
+        f"To give up that data for good, add --discard-newer={required_value}."
     )
 
 

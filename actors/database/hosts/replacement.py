@@ -44,6 +44,7 @@ def next_change(
     voters = membership.voters
     if len(set(voters).difference(silent)) < majority(len(voters)):
         return "too few of the voting servers answer"
+    # The members at the replacement's address. All of them must be silent.
     former = [one for one in membership.members if _is_at(one, replacement.address)]
     for member in former:
         if member.server_id not in silent:
@@ -62,12 +63,14 @@ def next_change(
         if newest.role is MemberRole.JOINING:
             return RemoveMember(newest.server_id)
         return f"server {newest.server_id} is still replacing another at this address"
+    # The usual case: replace the one member at this address.
     if former:
         old = former[0]
         role = MemberRole.JOINING
         return AddMember(
             replacement.server_id, role, replacement.address, old.server_id, old.witness
         )
+    # No member has this address. Add the host only to complete a cluster that is too small.
     if absent := [one for one in voters if one in silent]:
         return (
             f"no member has the address {replacement.address}, and server {absent[0]} does not "
@@ -108,6 +111,7 @@ def _is_at(member: MemberEntry, address: str) -> bool:
 
 
 def _place(address: str) -> tuple[str, int]:
+    """A host and port, in a form in which addresses can be compared."""
     host, port = parse_address(address)
     return host_key(host), port
 
@@ -117,7 +121,7 @@ class Offers:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._last = Replacement(0, "", 0)
+        self._last = Replacement(0, "", 0)  # the latest offer
         self._expires = 0.0
 
     def offer(
@@ -141,6 +145,7 @@ class Offers:
             return reason
         with self._lock:
             last = self._last
+            # An offer is open until its id is in the membership, or its time is up.
             is_open = last.server_id > membership.last_used_id and now < self._expires
             if is_open and last.address != asker.address:
                 return f"the host at {last.address} is about to join, and only one joins at a time"

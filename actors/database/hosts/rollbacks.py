@@ -27,6 +27,9 @@ also sends the suspect its last-seen record. One of two things follows:
 
 A starting host collects its peers' last-seen records, and its server checks them before it can
 elect itself.
+
+In the code, an ``IncarnationRecord`` is the tuple (number, random id, last log index at its start),
+and ``seen`` is a last-seen record.
 """
 
 import threading
@@ -68,11 +71,14 @@ def _contradicts(
     seen: LastSeen, incarnation: int, incarnations: Sequence[IncarnationRecord]
 ) -> bool:
     """Whether a directory with these incarnations cannot be the continuation of what was seen."""
+    # The directory has had fewer runs than a peer has seen.
     if incarnation < seen.incarnation:
         return True
+    # The list reaches back to the incarnation that was seen, but has another id for it.
     is_covered = seen.incarnation_id and incarnations and incarnations[0][0] <= seen.incarnation
     if is_covered and _incarnation_id(incarnations, seen.incarnation) != seen.incarnation_id:
         return True
+    # The next incarnation began with a shorter log than the peer knows to have been durable.
     next_index = next(
         (index for number, _, index in incarnations if number > seen.incarnation), None
     )
@@ -87,11 +93,15 @@ def _incarnation_id(incarnations: Sequence[IncarnationRecord], incarnation: int)
 
 
 def _found_after_rollback(seen: LastSeen, incarnations: Sequence[IncarnationRecord]) -> int | None:
-    """The last index at the first incarnation that is certainly after the rollback in ``seen``."""
+    """Where the log ended at the start of the first incarnation after a rollback.
+
+    That is the first incarnation that certainly began after the rollback which ``seen`` shows, or
+    else the newest one.
+    """
     is_shared = _incarnation_id(incarnations, seen.incarnation) == seen.incarnation_id
-    first = seen.incarnation + 1 if is_shared else seen.incarnation
-    found = [index for number, _, index in incarnations if number >= first]
-    return next(iter(found or [index for _, _, index in incarnations[-1:]]), None)
+    first_number = seen.incarnation + 1 if is_shared else seen.incarnation
+    last_indexes = [index for number, _, index in incarnations if number >= first_number]
+    return next(iter(last_indexes or [index for _, _, index in incarnations[-1:]]), None)
 
 
 def committed_terms(raft_log: RaftLog) -> tuple[tuple[int, int], ...]:
@@ -108,11 +118,12 @@ def committed_terms(raft_log: RaftLog) -> tuple[tuple[int, int], ...]:
 def _has_other_commits(raft_log: RaftLog, history: History) -> bool:
     """Whether a log and a leader have committed different entries, which Raft alone never does."""
     index = min(raft_log.commit_index, history.commit_index)
-    theirs = next((term for first, term in history.terms if first <= index), None)
-    if theirs is None:
+    their_term = next((term for first, term in history.terms if first <= index), None)
+    if their_term is None:
         return False
-    own = raft_log.term_at(index)
-    return raft_log.base_term < theirs if own == UNKNOWN_TERM else own != theirs
+    own_term = raft_log.term_at(index)
+    # If the entry was compacted away, its term was at most that of the snapshot.
+    return raft_log.base_term < their_term if own_term == UNKNOWN_TERM else own_term != their_term
 
 
 class RollbackGuard:
@@ -124,16 +135,16 @@ class RollbackGuard:
         stored = _read(disk, identity.directory)
         self.incarnations = tuple(stored.incarnations)
         self._last_seen = {seen.server_id: seen for seen in stored.last_seen}
-        self._saved = dict(self._last_seen)
+        self._saved = dict(self._last_seen)  # the records as they were last written
         self._save_at = 0.0
         self._peer_incarnations = dict(stored.peer_incarnations)
         self.has_had_leader = False  # in this process; the server loop sets it
-        # The incarnation and incarnation id of each ignored peer, unless that incarnation is a past
-        # one.
+        # The incarnation's number and random id for each ignored peer, by server id. A late
+        # introduction of a peer's past incarnation makes no entry.
         self._ignored: dict[int, tuple[int, str]] = {}
         self._suspects: dict[int, int] = {}  # the incarnation that was refused last, by server id
         self._lock = threading.Lock()
-        self._writing = threading.Lock()
+        self._writing = threading.Lock()  # is held while the file is written
 
     def record_incarnation(self, incarnation_id: str, last_index: int | None) -> None:
         """Make this incarnation durable. Call this before the server is introduced."""
@@ -171,6 +182,7 @@ class RollbackGuard:
                     incarnation=incarnation, incarnation_id=incarnation_id
                 )
                 self._save_at = 0.0
+            # The records are in the order in which their incarnations were met.
             for oldest in list(self._last_seen)[:-LAST_SEEN_MAX]:
                 del self._last_seen[oldest]
                 self._peer_incarnations.pop(oldest, None)
@@ -191,7 +203,11 @@ class RollbackGuard:
     def is_certain(
         self, seen: LastSeen, incarnation: int, incarnations: Sequence[IncarnationRecord]
     ) -> bool:
-        """Whether an introduction that contradicts ``seen`` proves a rollback, and is not late."""
+        """Whether an introduction that contradicts ``seen`` proves a rollback.
+
+        An older incarnation may just be a late message. It proves a rollback only if its random id
+        differs from the one that is known for that number.
+        """
         known = _incarnation_id(self._peer_incarnations.get(seen.server_id, ()), incarnation)
         return incarnation >= seen.incarnation or known not in (
             "",
@@ -203,6 +219,7 @@ class RollbackGuard:
         seen = self._last_seen.get(server_id)
         if seen is None or seen.directory != directory:
             return True
+        # It must be the incarnation that was last seen, and not one that was refused.
         return incarnation == seen.incarnation != self._suspects.get(server_id)
 
     def observe(self, durable: Mapping[int, int]) -> tuple[LastSeen, ...]:
@@ -220,6 +237,7 @@ class RollbackGuard:
             return list(self._last_seen.values())
 
     def own_last_seen(self, stored_index: int = 0) -> LastSeen:
+        """The last-seen record that describes this server's present incarnation."""
         own = self._identity
         incarnation_id = _incarnation_id(self.incarnations, own.incarnation)
         return LastSeen(own.server_id, own.directory, own.incarnation, incarnation_id, stored_index)
@@ -239,22 +257,29 @@ class RollbackGuard:
             for seen in last_seen:
                 self._pardon(seen)
                 self._raise(seen)
-        against = [
+        contradicting = [
             seen
             for seen in last_seen
             if (seen.server_id, seen.directory) == (own.server_id, own.directory)
             and _contradicts(seen, own.incarnation, self.incarnations)
         ]
-        if not against:
+        if not contradicting:
             return
-        found = {_found_after_rollback(seen, self.incarnations) for seen in against}
-        has_gone_on = self.has_had_leader or found - {None, last_index}
+        # The server has gone on if it has had a leader, or if its log's end has changed since the
+        # first start after the rollback.
+        ends_after_rollback = {
+            _found_after_rollback(seen, self.incarnations) for seen in contradicting
+        }
+        has_gone_on = self.has_had_leader or ends_after_rollback - {None, last_index}
+        # A leader's own record is the last. The server is outvoted if it has no other leader.
         speaker = last_seen[-1].server_id
         is_outvoted = speaker != own.server_id and leader in (0, speaker)
         if has_gone_on and not (is_outvoted or is_only_voter):
-            log.warning("a peer has seen another state of this directory", seen=against)
+            log.warning("a peer has seen another state of this directory", seen=contradicting)
             return
-        log.error("the directory was rolled back", seen=against, incarnation=self.incarnations[-1:])
+        log.error(
+            "the directory was rolled back", seen=contradicting, incarnation=self.incarnations[-1:]
+        )
         self._retire(rolled_back_text(own.server_id))
 
     def hear_history(self, history: History, raft_log: RaftLog, leader: int) -> None:
@@ -263,6 +288,7 @@ class RollbackGuard:
         ``leader`` is the one that this server follows or is, or 0.
         """
         sender = history.leader
+        # The message is meant for another incarnation or directory of this server.
         if history.receiver._replace(stored_index=0) != self.own_last_seen():
             return
         if self._ignored.get(sender.server_id) == (sender.incarnation, sender.incarnation_id):
@@ -276,18 +302,19 @@ class RollbackGuard:
             self._retire(forked_text(self._identity.server_id))
 
     def _retire(self, text: str) -> NoReturn:
+        """Mark this directory as unusable for good, and raise ``RolledBack``."""
         self._disk.replace(ROLLED_BACK_FILE, f"{text}\n".encode())
         raise RolledBack(text)
 
     def _pardon(self, seen: LastSeen) -> None:
         """Admit a suspect again, if the leader says that it has stored all that it had lost."""
-        known = self._last_seen.get(seen.server_id)
+        current = self._last_seen.get(seen.server_id)
         if (
-            known
+            current
             and self._ignored.get(seen.server_id) == (seen.incarnation, seen.incarnation_id)
-            and seen.directory == known.directory
-            and seen.incarnation >= known.incarnation
-            and seen.stored_index >= max(known.stored_index, 1)
+            and seen.directory == current.directory
+            and seen.incarnation >= current.incarnation
+            and seen.stored_index >= max(current.stored_index, 1)
         ):
             self._last_seen[seen.server_id] = seen
             del self._ignored[seen.server_id]
@@ -295,11 +322,11 @@ class RollbackGuard:
 
     def _raise(self, seen: LastSeen) -> None:
         """Raise the index of a last-seen record, if ``seen`` is of the same incarnation."""
-        known = self._last_seen.get(seen.server_id)
+        current = self._last_seen.get(seen.server_id)
         if (
-            known
-            and known.stored_index < seen.stored_index
-            and known._replace(stored_index=seen.stored_index) == seen
+            current
+            and current.stored_index < seen.stored_index
+            and current._replace(stored_index=seen.stored_index) == seen
         ):
             self._last_seen[seen.server_id] = seen
 

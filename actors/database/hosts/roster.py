@@ -8,6 +8,12 @@ with the gateways that were started together with those.
 The gateway keeps that list while its own server is down or hangs. A server that restarts meanwhile
 counts as soon as another server has accepted it. In a group in which the host has no server, and
 for an id that the list lacks, it is enough that nobody has refused the server.
+
+An *incarnation* is one run of a server. In the code it is an ``IncarnationName``, a tuple whose
+first two fields are the server id and the id of the data directory. Each server announces its
+*decisions* (``PeerDecisions``): the incarnations of its peers that it has accepted or refused.
+``decisions.judge`` is the incarnation that has made them. A ``command`` identifies one run of the
+``rayft`` command, which starts a server together with its gateways.
 """
 
 from collections import defaultdict
@@ -30,8 +36,9 @@ class _Group:
     """The decisions that the servers of one group have announced about one another."""
 
     own: PeerDecisions | None = None  # the latest decisions of the gateway's own server
-    # By server id: what that server has accepted in any of its incarnations, and what the gateway
-    # has accepted provisionally since, on the decisions of others.
+    # Both by server id. ``accepted`` has what the own server has accepted in any of its
+    # incarnations. ``provisional`` has what the gateway has accepted since, on the decisions of
+    # other servers.
     accepted: dict[int, IncarnationName] = field(default_factory=dict)
     provisional: dict[int, IncarnationName] = field(default_factory=dict)
     # The latest decisions of the other servers, by server id and directory.
@@ -69,12 +76,13 @@ class Roster:
     ) -> None:
         """Take the groups in which the host has a server.
 
-        ``stored`` reads what a group's directory has accepted. That counts until its server speaks.
+        ``stored`` reads what a group's directory has accepted. That counts until the group's own
+        server announces its decisions.
         """
         self._own_groups = groups
         for group in groups:
-            if (known := self._groups[group]).own is None:
-                known.accepted = {incarnation[0]: incarnation for incarnation in stored(group)}
+            if (state := self._groups[group]).own is None:
+                state.accepted = {incarnation[0]: incarnation for incarnation in stored(group)}
 
     def introduce(self, newcomer: Introduction) -> None:
         """Record a process as a candidate. Only the newest few of each position are kept."""
@@ -99,20 +107,22 @@ class Roster:
 
     def hear(self, group: int, name: ClusterName, decisions: PeerDecisions) -> bool:
         """Record a server's decisions and its cluster, and return whether they are new."""
-        known = self._groups[group]
+        state = self._groups[group]
+        # The decisions of other servers are only stored, for when the own server is down.
         if not self._is_own(decisions.judge[0], decisions.command):
-            before = known.others.get(decisions.judge[:2])
-            known.others[decisions.judge[:2]] = name, decisions
+            before = state.others.get(decisions.judge[:2])
+            state.others[decisions.judge[:2]] = name, decisions
             return before != (name, decisions)
-        if decisions == known.own:
+        if decisions == state.own:
             return False
-        known.own = decisions
+        state.own = decisions
+        # A new decision of the own server replaces the provisional one for that server id.
         for incarnation in decisions.accepted:
-            if known.accepted.get(incarnation[0]) != incarnation:
-                known.accepted[incarnation[0]] = incarnation
-                known.provisional.pop(incarnation[0], None)
-        known.provisional = {
-            server: one for server, one in known.provisional.items() if one not in decisions.refused
+            if state.accepted.get(incarnation[0]) != incarnation:
+                state.accepted[incarnation[0]] = incarnation
+                state.provisional.pop(incarnation[0], None)
+        state.provisional = {
+            server: one for server, one in state.provisional.items() if one not in decisions.refused
         }
         return True
 
@@ -124,20 +134,23 @@ class Roster:
         accepted = list(filter(self._is_accepted, servers))
         for one in accepted:
             self._cluster_binding.hear(one.group, self._name_of(one))
+        # The list is in ascending rank, so the best server of each group and id is stored last.
         ours = sorted((one for one in accepted if not self._is_foreign(one)), key=self._rank)
         best = {(one.group, one.server_id): one for one in ours}
-        for group, known in self._groups.items():
-            known.chosen = {
+        # An earlier choice is remembered unless it is now refused or foreign.
+        for group, state in self._groups.items():
+            state.chosen = {
                 server: one
-                for server, one in known.chosen.items()
+                for server, one in state.chosen.items()
                 if not self.is_refused(group, one.incarnation_name) and not self._is_foreign(one)
             }
         for (group, server_id), one in best.items():
-            known = self._groups[group]
-            known.chosen[server_id] = one
-            if one.incarnation_name != known.accepted.get(server_id):
-                known.provisional[server_id] = one.incarnation_name
-        # If a clock was set back, the process that has ended is chosen until that is noticed.
+            state = self._groups[group]
+            state.chosen[server_id] = one
+            if one.incarnation_name != state.accepted.get(server_id):
+                state.provisional[server_id] = one.incarnation_name
+        # Of each gateway process, the highest incarnation is used. If a clock was set back, that
+        # may be a process that has ended, until its end is noticed.
         gateways = (one for one in self._candidates.values() if one.kind == "gateway")
         in_use = sorted(filter(self._is_in_use, gateways), key=lambda one: one.incarnation)
         newest = {(one.server_id, one.process): one for one in in_use}
@@ -152,8 +165,8 @@ class Roster:
 
     def is_refused(self, group: int, incarnation: IncarnationName) -> bool:
         """Whether the own server refuses an incarnation or, while it is down, the others do."""
-        known = self._groups[group]
-        if known.own is not None and incarnation in known.own.refused:
+        state = self._groups[group]
+        if state.own is not None and incarnation in state.own.refused:
             return True
         if (
             self._can_own_server_decide(group)
@@ -167,16 +180,17 @@ class Roster:
         )
 
     def _is_accepted(self, server: Introduction) -> bool:
+        """Whether the gateway may use a server, by the rules in the module's docstring."""
         group = server.group
         incarnation = server.incarnation_name
         if server.server_id == self._home:
             return server.command == self._command
         if self.is_refused(group, incarnation):
             return False
-        known = self._groups[group]
+        state = self._groups[group]
         if incarnation in (
-            known.accepted.get(incarnation[0]),
-            known.provisional.get(incarnation[0]),
+            state.accepted.get(incarnation[0]),
+            state.provisional.get(incarnation[0]),
         ):
             return True
         if self._can_own_server_decide(group):
@@ -189,11 +203,11 @@ class Roster:
 
         The others have ended, even if the gateway has not noticed that yet.
         """
-        known = self._groups[server.group]
+        state = self._groups[server.group]
         if server.server_id == self._home:
             return True, server.incarnation
         if self._can_own_server_decide(server.group):
-            is_provisional = server.incarnation_name == known.provisional.get(server.server_id)
+            is_provisional = server.incarnation_name == state.provisional.get(server.server_id)
             return is_provisional, server.incarnation
         return self._is_accepted_by_peers(server.group, server.incarnation_name), server.incarnation
 
@@ -218,13 +232,14 @@ class Roster:
 
     def _peer_decisions(self, group: int) -> list[PeerDecisions]:
         """Return the decisions of the other servers whose directories the own server accepts."""
-        known = self._groups[group]
+        state = self._groups[group]
         listed = self._accepted_by_own_server(group)
-        refused = known.own.refused if known.own else ()
+        refused = state.own.refused if state.own else ()
         return [
             decisions
-            for (server_id, directory), (name, decisions) in known.others.items()
+            for (server_id, directory), (name, decisions) in state.others.items()
             if server_id != self._home and decisions.judge not in refused
+            # Index 1 is the directory. A server id that is not listed passes.
             if directory == listed.get(server_id, decisions.judge)[1]
             if not is_foreign(self._cluster_binding.name(group), name)
         ]

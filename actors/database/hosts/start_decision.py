@@ -11,6 +11,12 @@ next start and the test with a randomized operator call the same function, ``dec
   cluster only if nothing hints at an earlier one. Otherwise it waits to be called, or with
   ``--replace_if_empty`` asks the leader for a new id (``replacement.py``).
 * What a host has learnt stays: a refusal of its directory, and which hosts have had data.
+
+Terms: a host is *empty* if it has no data of a cluster. A *listed* host is in the coordination
+file. A running member periodically *calls* the addresses of missing members, and such a *caller*
+appears among the peers even if it is not listed. A *holder* is a host that has, or has had, data. A
+*rehearsal* is a run with ``--check_only`` beside the running server. ``found`` is the diagnosis of
+the peers' reports (``diagnosis.py``).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -149,6 +155,7 @@ def decide(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> 
         return Wait(host.missing_volume)
     if directory is not None and directory.has_data:
         return _as_member(host, directory, peers, listened_seconds)
+    # From here on, the host is empty. Its directory may still record a removal or a refusal.
     if directory is not None and not host.replaces:
         if directory.is_removed:
             return _as_removed(host, directory)
@@ -209,6 +216,7 @@ def own_report(host: Host, decision: Decision | None = None) -> HostReport:
 def holders_after(host: Host, peers: Sequence[HostReport]) -> tuple[str, ...]:
     """The ``holders`` that an empty host remembers after a survey. Only an answer clears one."""
     namesakes = _namesakes(host, peers)
+    # Ignore unlisted callers from a cluster with another name.
     heeded = (one for one in peers if one.is_listed or one in namesakes)
     suspected = {one.endpoint for one in heeded if one.has_data or one.is_closed}
     reported = {endpoint for one in peers for endpoint in one.holders}
@@ -261,6 +269,8 @@ def may_bootstrap(server_id: int, directories: Sequence[Directory]) -> bool:
 def _as_member(
     host: Host, directory: Directory, peers: Sequence[HostReport], listened_seconds: float
 ) -> Decision:
+    """Decide for a host whose directory has data: start it, unless something shows it outdated."""
+    # First, what the directory itself shows.
     if directory.problem:
         instead = f" With --replace_if_empty, do this instead: {_EMPTY_IT}"
         return Refuse(directory.problem + instead * host.replaces, directory.problem_state)
@@ -271,14 +281,16 @@ def _as_member(
     recorded = _recorded_refusals(directory)
     if 0 in recorded:
         return Refuse(_remembered_text(directory, recorded[0]))
-    own = ClusterName(directory.cluster_id)
-    ours = [one for one in peers if speaks_for(own, ClusterName(one.cluster_id))]
-    # A recovered copy that calls must not keep down a member that has peers of its own.
+    # Then, what the peers report.
+    own_cluster = ClusterName(directory.cluster_id)
+    same_cluster = [one for one in peers if speaks_for(own_cluster, ClusterName(one.cluster_id))]
+    # Unlisted callers count only if the directory knows no other member. Otherwise somebody's
+    # recovered copy could keep a member of a working cluster from starting.
     heeded = [one for one in peers if one.is_listed or directory.is_alone]
     for peer in heeded:
         if _is_recovered(directory.cluster_id, peer):
             return Refuse(_recovered_text(host, directory, peer), is_lasting=True)
-    for peer in ours:
+    for peer in same_cluster:
         if _is_succeeded(host, directory, peer):
             return Refuse(replaced_text(host, directory), is_lasting=True)
         if _is_copy(host, directory, peer):
@@ -288,6 +300,7 @@ def _as_member(
             return Refuse(_copy_text(directory, peer), is_lasting=True)
     if _listens_first(directory) and listened_seconds < LISTEN_SECONDS:
         return Wait()
+    # An additional group that was recovered elsewhere is withheld, and the rest starts.
     refusals = recorded | {
         group: _withheld_text(directory, group)
         for group, cluster_id in directory.groups.items()
@@ -308,14 +321,22 @@ def _recorded_refusals(directory: Directory) -> dict[int, str]:
 
 
 def _listens_first(directory: Directory) -> bool:
-    """A server that is alone needs no vote. If its cluster has grown since, only callers know."""
+    """Whether to listen for calls before the server starts.
+
+    A cluster's only server needs no vote. If its directory is an old snapshot and the cluster has
+    grown since, only the calls of the other members reveal that.
+    """
     return directory.is_alone
 
 
 def _last_seen_of(directory: Directory, peers: Sequence[HostReport]) -> tuple[Seen, ...]:
-    """A last-seen record names the id of a directory, so one of another cluster says nothing."""
-    seen = {one for peer in peers for one in peer.last_seen if one[0] == directory.server_id}
-    return tuple(sorted(seen))
+    """The peers' last-seen records of this directory's server id (``rollbacks.py``).
+
+    The peers need no filter by cluster: a record also names a directory's id, so a record from
+    another cluster matches nothing.
+    """
+    records = {one for peer in peers for one in peer.last_seen if one[0] == directory.server_id}
+    return tuple(sorted(records))
 
 
 def _withheld_text(directory: Directory, group: int) -> str:
@@ -342,21 +363,30 @@ def _renamed_text(host: Host, directory: Directory) -> str:
 
 
 def _as_removed(host: Host, directory: Directory) -> Decision:
+    """Refuse a removed server's directory, unless the host is the first one in the file."""
     if host.entry == host.listed.members[0] and not host.replaces:
-        return Start(directory.server_id)  # only as Ray's head
+        return Start(directory.server_id)  # the host goes on only as Ray's head
     return Refuse(replaced_text(host, directory))
 
 
 def _is_recovered(cluster_id: str, peer: HostReport) -> bool:
-    """Old directories that return together would be a majority of the cluster that was given up."""
+    """Whether a peer runs a cluster that was recovered from the cluster ``cluster_id``.
+
+    The old cluster's directories must not start then. Together they could form a majority of it.
+    """
     return cluster_id in peer.recovered_from
 
 
 def _is_succeeded(host: Host, directory: Directory, peer: HostReport) -> bool:
     """Whether a peer lacks the directory's server, and has a later one at its address."""
-    places = peer.members if directory.cluster_id else peer.hosts
-    there = [server_id for server_id, address in places.items() if address == host.address]
-    return directory.server_id not in places and max(there, default=0) > directory.server_id
+    addresses = peer.members if directory.cluster_id else peer.hosts
+    ids_at_address = [
+        server_id for server_id, address in addresses.items() if address == host.address
+    ]
+    return (
+        directory.server_id not in addresses
+        and max(ids_at_address, default=0) > directory.server_id
+    )
 
 
 def _is_copy(host: Host, directory: Directory, peer: HostReport) -> bool:
@@ -409,13 +439,14 @@ def _copy_text(directory: Directory, peer: HostReport) -> str:
 def _name_mismatch(host: Host, peers: Sequence[HostReport]) -> str:
     """Why the name keeps an empty host out of the cluster that it finds, or "".
 
-    A host that an operator adds by hand only needs no other name. One that a leader would admit by
-    itself needs the same. A cluster has a name if any of its hosts has.
+    A host that an operator adds by hand is kept out only by a different ``--cluster_name``. A host
+    that a leader would admit by itself must have exactly the cluster's name. A cluster has a name
+    if any of its hosts has.
     """
-    ours = _namesakes(host, peers)
-    members = [one for one in ours if one.cluster_id]
+    namesakes = _namesakes(host, peers)
+    members = [one for one in namesakes if one.cluster_id]
     names = {one.cluster_name for one in members} - {""}
-    others = [one for one in peers if one.is_listed and one not in ours]
+    others = [one for one in peers if one.is_listed and one not in namesakes]
     if others and not members:
         return (
             f"it has the --cluster_name {host.cluster_name}, and {_addresses(others)} has another. "
@@ -442,6 +473,7 @@ def _namesakes(host: Host, peers: Sequence[HostReport]) -> Sequence[HostReport]:
 
 
 def _as_initial_voter(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
+    """Decide for an empty host without ``--replace_if_empty``."""
     if host.joins:
         return Start(host.entry.server_id)
     found = diagnose(peers)
@@ -491,6 +523,10 @@ def _unanswered_holders(host: Host, peers: Sequence[HostReport]) -> str:
 
 
 def _as_replacement(host: Host, peers: Sequence[HostReport], listened_seconds: float) -> Decision:
+    """Decide for an empty host with ``--replace_if_empty``.
+
+    It joins if there is a leader. It bootstraps only if all listed hosts answer, and are empty.
+    """
     if _is_forked(peers):
         return Wait(
             f"the hosts at {_addresses(one for one in peers if one.cluster_id)} belong to "
@@ -541,10 +577,12 @@ def _admitted_id(host: Host, peers: Sequence[HostReport]) -> int:
 
 
 def _with_leader(host: Host, peer: HostReport) -> Decision:
+    """Decide for an empty host that has found a leader, which ``peer`` names."""
     if host.joins and host.address not in (*peer.members.values(), *peer.hosts.values()):
         return Start(host.entry.server_id)  # it waits for ADD SERVER, as without the flag
     if not peer.members.get(peer.leader):
         return Wait("the leader has just been elected")
+    # The host is only in additional groups. The size 0 tells the leader not to add it to the first.
     is_outside = host.address in peer.hosts.values() and host.address not in peer.members.values()
     size = 0 if is_outside else host.cluster_size
     return AskLeader(peer.leader, _recorded(peer.members), size)
@@ -563,9 +601,11 @@ def _earlier_cluster(host: Host, found: Diagnosis) -> str:
 
 def _exchanged_text(host: Host, peers: Sequence[HostReport]) -> str:
     """The remedy for an empty host that has the data which another listed host lacks, or ""."""
+    # The addresses that need no directory from here: this host's, and those that have data.
     supplied = {host.address, *(peer.address for peer in peers if peer.cluster_id)}
     listed = {one.server_id: member_address(one) for one in host.listed.members}
     for directory in host.directories:
+        # A directory belongs where it last ran, or else to the file's entry with its id.
         is_listed = directory.address in listed.values()
         home = directory.address if is_listed else listed.get(directory.server_id, host.address)
         if directory.has_data and not directory.is_removed and home not in supplied:
@@ -590,6 +630,7 @@ def _silent(found: Diagnosis) -> str:
 
 
 def _found(host: Host, listened_seconds: float) -> Decision:
+    """Found (bootstrap) a new cluster, once the host has listened for long enough."""
     is_alone = len(host.listed.members) == 1
     if listened_seconds < (LISTEN_ALONE_SECONDS if is_alone else LISTEN_SECONDS):
         return Wait()
@@ -602,4 +643,5 @@ def _addresses(peers: Iterable[HostReport]) -> str:
 
 
 def _recorded(places: Mapping[int, str]) -> dict[int, str]:
+    """The entries of ``places`` that have an address."""
     return {server_id: address for server_id, address in places.items() if address}

@@ -3,6 +3,9 @@
 A host without a server answers the call ``vacant_address`` (``report_listener.py``). A running
 server answers ``status`` and ``introductions``, from which a report is built here. All these calls
 need the cluster's token, so a host with another token only shows that it is there.
+
+An *address* is a member's host:rpc_port, as in the coordination file. An *endpoint*, such as
+``tcp:HOST:PORT``, is the channel port at which that host can be asked.
 """
 
 import socket
@@ -133,17 +136,18 @@ def gather_reports(
     reports = list(known)
     asked = {one.address for one in known}
     wanted = set(addresses)
+    # Each round asks the members that the logs of the earlier rounds name.
     for _ in range(ROUNDS_MAX):
         wanted |= {one.address for host in reports for log in host.logs for one in log.members}
         # Servers on loopback addresses have no channel port.
-        new = {one for one in wanted - asked if one and not is_loopback(parse_address(one)[0])}
-        if not (new or endpoints):
+        unasked = {one for one in wanted - asked if one and not is_loopback(parse_address(one)[0])}
+        if not (unasked or endpoints):
             break
-        candidates = {address: endpoints_at(address, ports) for address in sorted(new)}
-        found = ask_hosts(candidates, endpoints, seconds)
+        candidates = {address: endpoints_at(address, ports) for address in sorted(unasked)}
+        new_reports = ask_hosts(candidates, endpoints, seconds)
         answered = {one.address for one in reports if not one.is_silent}
-        reports += [one for one in found if one.address not in answered]
-        asked |= new | {one.address for one in found}
+        reports += [one for one in new_reports if one.address not in answered]
+        asked |= unasked | {one.address for one in new_reports}
         endpoints = ()
     return reports
 
@@ -161,12 +165,17 @@ def ask_hosts(
     endpoints = {*additional, *(one for each in candidates.values() for one in each)}
     calls = {endpoint: ask(endpoint, None) for endpoint in sorted(endpoints)}
     wait([call for each in calls.values() for call in each], seconds)
-    answers = {at: report for at, each in calls.items() if (report := report_in(each))}
+    answers = {
+        answering_endpoint: report
+        for answering_endpoint, each in calls.items()
+        if (report := report_in(each))
+    }
     reports = _with_additional_groups(answers, calls, seconds)
+    # An address without a report is CLOSED if something accepts connections there, else SILENT.
     closed = accepting(calls.keys() - answers.keys())
-    claimed = {one.address for one in reports}
+    reported_addresses = {one.address for one in reports}
     for address, each in candidates.items():
-        if address not in claimed:
+        if address not in reported_addresses:
             state = State.CLOSED if closed.intersection(each) else State.SILENT
             reports.append(HostReport(address, state))
     return reports
@@ -187,11 +196,15 @@ def _with_additional_groups(
     for endpoint, report in answers.items():
         additional = [
             running_log(status, group)
-            for (at, group), call in statuses.items()
-            if at == endpoint and (status := result_of(call))
+            for (call_endpoint, group), call in statuses.items()
+            if call_endpoint == endpoint and (status := result_of(call))
         ]
         # A server that does not answer must not pass for one that has lost its data.
-        is_whole = all(call.done() for (at, _), call in statuses.items() if at == endpoint)
+        is_whole = all(
+            call.done()
+            for (call_endpoint, _), call in statuses.items()
+            if call_endpoint == endpoint
+        )
         state = report.state if is_whole else State.CLOSED
         logs = (*report.logs, *additional)
         reports.append(structs.replace(report, state=state, endpoint=endpoint, logs=logs))

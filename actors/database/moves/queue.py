@@ -4,6 +4,8 @@ The queue is stored in the catalog of groups (``databases/catalog.py``).
 
 The first group's leader applies these rules. A move gets its id, and so begins, once neither of its
 groups has another move under way. It stays in the queue until both groups are done with it.
+
+In a ``Move``, the ``id`` is 0 while the move waits, and ``database`` is the database's number.
 """
 
 from collections.abc import Iterable, Mapping
@@ -77,6 +79,7 @@ def decide_moves(change: MoveChange, directory: DatabaseDirectory) -> DirectoryC
     elif isinstance(change, FailMove):
         catalog = _failed(catalog, move, change.reason)
     else:
+        # ``EndMove``: the move leaves the queue. If it succeeded, the database has a new group.
         catalog = _with(catalog, (one for one in catalog.moves if one is not move))
         if not move.failure and (record := directory.numbered(move.database)) is not None:
             stored.append(structs.replace(record, group=move.target, move_count=move.count))
@@ -90,11 +93,12 @@ def settle_moves(
 
     ``moved`` maps the id of each running move to whether it counts as completed.
     """
-    kept = (m for m in directory.catalog.moves if m.id or lost not in (m.source, m.target))
-    catalog = structs.replace(directory.catalog, moves=tuple(kept))
+    # The lost group's moves that have not begun are simply removed.
+    kept_moves = (m for m in directory.catalog.moves if m.id or lost not in (m.source, m.target))
+    catalog = structs.replace(directory.catalog, moves=tuple(kept_moves))
     stored = []
-    for identity, is_done in moved.items():
-        end = EndMove(identity) if is_done else FailMove(identity, f"Group {lost} was given up")
+    for move_id, is_done in moved.items():
+        end = EndMove(move_id) if is_done else FailMove(move_id, f"Group {lost} was given up")
         decided = decide_moves(end, directory.changed(DirectoryChange(catalog=catalog)))
         if decided is not None:
             catalog = decided.catalog or catalog
@@ -112,6 +116,7 @@ def without_group(directory: DatabaseDirectory, number: int) -> Catalog:
                 f"The database '{record.name}' is moving from group {move.source} to group "
                 f"{move.target}. Wait for that; SHOW MOVES lists the moves"
             )
+    # Of the group's moves, only a running one that leaves it stays, so that its target cleans up.
     moves = (
         structs.replace(one, failure="Its group was dropped") if one.source == number else one
         for one in catalog.moves
@@ -126,6 +131,7 @@ def _added(catalog: Catalog, directory: DatabaseDirectory, number: int, target: 
         raise no_group(target)
     if (record := directory.numbered(number)) is None:  # the database was dropped just now
         return catalog
+    # A running move cannot be replaced. Naming one of its own two groups changes nothing here.
     if (earlier := catalog.move_of(number)) is not None and earlier.id:
         if target in (earlier.source, earlier.target):
             return catalog
@@ -166,10 +172,10 @@ def _with(catalog: Catalog, queue: Iterable[Move]) -> Catalog:
     """Return the catalog with a new queue, and start each move whose groups are free."""
     moves = list(queue)
     last_id = catalog.last_move
-    busy = {one.target for one in moves if one.id}
-    busy |= {one.source for one in moves if one.id and not one.failure}
-    for place, move in enumerate(moves):
-        if not move.id and busy.isdisjoint((move.source, move.target)):
-            moves[place] = structs.replace(move, id=(last_id := last_id + 1))
-            busy |= {move.source, move.target}
+    busy_groups = {one.target for one in moves if one.id}
+    busy_groups |= {one.source for one in moves if one.id and not one.failure}
+    for position, move in enumerate(moves):
+        if not move.id and busy_groups.isdisjoint((move.source, move.target)):
+            moves[position] = structs.replace(move, id=(last_id := last_id + 1))
+            busy_groups |= {move.source, move.target}
     return structs.replace(catalog, moves=tuple(moves), last_move=last_id)

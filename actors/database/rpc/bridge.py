@@ -9,6 +9,9 @@ The bridge carries only the calls that introduce and watch actors; requests and 
 their own channels. A caller proves that it knows the cluster's Ray token, which would let it run
 programs through Ray. Here it can call only a few methods, and only plain values and the two classes
 below are unpickled.
+
+A call is the pickled tuple (key, method, arguments). Its answer is the pair (end, value), in which
+``end`` is "returned", "unavailable" or "died".
 """
 
 import asyncio
@@ -127,7 +130,7 @@ class _Line:
         self._endpoint = endpoint
         self._lock = threading.Lock()
         self._numbers = itertools.count(1)
-        self._calls: dict[int, Future[Any]] = {}
+        self._calls: dict[int, Future[Any]] = {}  # the pending calls, by number
         self._waiting: list[bytes] = []  # frames to send once the connection is open
         self._connection: Connection | None = None
         self._running = False
@@ -151,6 +154,7 @@ class _Line:
         return future
 
     def _run(self) -> None:
+        """Connect, and receive answers until the connection ends. Then fail the pending calls."""
         attempts = (
             dial([self._endpoint], one, Greeting.of_bridge(one)) for one in bridge_secrets()
         )
@@ -273,6 +277,8 @@ class BridgeServer:
             self._pass_on(connection, number, message)
 
     def _pass_on(self, connection: Connection, number: int, message: bytes) -> None:
+        """Forward one call to its actor, and send the answer when the call has ended."""
+
         def answer(end: str, value: Any = None) -> None:
             connection.send(encode_frame(FrameKind.RESULT, number, 0, pickle.dumps((end, value))))
 
@@ -289,12 +295,13 @@ class BridgeServer:
             answer("unavailable", f"there is no method {method}")
         elif method == "introductions":
             answer("returned", self._introductions())
+        # Only a host without a server has an answer to this. Here the result is None.
         elif method == "vacant_address":
             answer("returned")
         elif (actor := self._actor(key)) is None:
-            young = time.monotonic() - self._since < INTRODUCED_SECONDS_MAX
-            answer("unavailable" if young else "died", "not introduced yet")
-        elif (call := getattr(actor, method).remote(*arguments)) is None:
+            has_just_started = time.monotonic() - self._since < INTRODUCED_SECONDS_MAX
+            answer("unavailable" if has_just_started else "died", "not introduced yet")
+        elif (call := getattr(actor, method).remote(*arguments)) is None:  # a one-way method
             answer("returned")
         else:
             call.future().add_done_callback(ended)

@@ -30,6 +30,11 @@ _UNLISTED: Final = "The conflicts are in indexes or constraints, which this user
 
 
 def _rows(planned: BranchMerge, sees_schema: bool) -> Iterator[dict[str, Any]]:
+    """Yield a row for each conflict.
+
+    A user who may not list indexes and constraints (``sees_schema``) gets no conflicts between
+    their definitions, and no names of them.
+    """
     describer = Describer(planned.visible.views)
     for conflict in planned.conflicts:
         planned.check()
@@ -104,6 +109,7 @@ def revert_error(planned: BranchMerge, sees_schema: bool) -> GraphError:
 
 
 def _line(row: dict[str, Any], names: Sequence[str] = Sides._fields) -> str:
+    """Describe one conflict for an error message. ``names`` are the columns with its values."""
     subject = row["entity"]
     if row["key"] is not None:
         labels = "".join(f":{label}" for label in row["labels"])

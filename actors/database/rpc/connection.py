@@ -117,7 +117,7 @@ def is_same_user(accepted: socket.socket) -> bool:
         return True
     size = struct.calcsize("3i")
     credentials = accepted.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, size)
-    return struct.unpack("3i", credentials)[1] in (0, os.geteuid())
+    return struct.unpack("3i", credentials)[1] in (0, os.geteuid())  # the fields are pid, uid, gid
 
 
 # --- Encryption -----------------------------------------------------------------------------------
@@ -179,25 +179,25 @@ class Encryption:
 
         Raises ``OSError`` (with ``SSLError``) or ``HandshakeError``.
         """
-        came = 0
+        received_bytes = 0
         while True:
             try:
                 self._tls.do_handshake()
-                done = True
+                is_done = True
             except ssl.SSLWantReadError:
-                done = False
+                is_done = False
             except ssl.SSLError:
                 opened.sendall(self._out.read())  # sends the TLS alert to the peer
                 raise
             if data := self._out.read():
                 opened.sendall(data)
-            if done:
+            if is_done:
                 return
             data = opened.recv(RECEIVE_BYTES)
-            came += len(data)
+            received_bytes += len(data)
             if not data:
                 raise ConnectionResetError("the other end does not speak TLS")
-            if came > HANDSHAKE_BYTES_MAX:
+            if received_bytes > HANDSHAKE_BYTES_MAX:
                 raise HandshakeError("the TLS handshake of the other end is too long")
             self._in.write(data)
 
@@ -228,10 +228,10 @@ class Connection:
         self._socket = opened
         self._encryption = encryption
         self._lock = threading.Lock()
-        self._more = threading.Condition(self._lock)
-        self._backlog: deque[memoryview] = deque()
+        self._more = threading.Condition(self._lock)  # wakes the writer thread
+        self._backlog: deque[memoryview] = deque()  # data that the socket has not accepted yet
         self._backlog_bytes = 0
-        self._in_bulk = False
+        self._in_bulk = False  # the last read was large, so more is likely to come
         self._writer: threading.Thread | None = None
         self._closed = False
         # A reusable buffer. ``recv`` would allocate one for each message, which is slow in a
@@ -312,6 +312,7 @@ class Connection:
             return True
 
     def _put_off(self, rest: memoryview) -> None:
+        """Add data to the backlog, and start or wake the writer thread. The lock must be held."""
         self._backlog.append(rest)
         self._backlog_bytes += len(rest)
         if self._writer is None:
@@ -352,6 +353,7 @@ class Connection:
             self._shut()
 
     def _shut(self) -> None:
+        """Shut the socket down, and discard the backlog. The lock must be held."""
         if self._closed:
             return
         self._closed = True

@@ -32,11 +32,18 @@ def dial(endpoints: Sequence[str], secret: bytes, greeting: Greeting) -> Connect
 def _dial(
     endpoint: str, secret: bytes, greeting: Greeting, *, tries_tls: bool, is_retry: bool = False
 ) -> Connection | None:
+    """Connect to one endpoint; None if that fails.
+
+    A peer's certificate may be for its IP address or for its host name. If it does not match the
+    first of these, the second is tried (``is_retry``). If the peer does not speak TLS and plaintext
+    is allowed, the connection is tried without TLS.
+    """
     opened = open_socket(endpoint)
     if opened is None:
         return None
     encryption = None
-    subjects: list[str] = []  # what the certificate may be for, beginning with this host's way
+    # The IP address and the host name, in the order in which they are tried.
+    subjects: list[str] = []
     try:
         if tries_tls and is_encrypted(opened.family):
             subjects = [opened.getpeername()[0], parse_address(endpoint.removeprefix("tcp:"))[0]]

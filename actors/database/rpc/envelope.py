@@ -14,8 +14,8 @@ A server accepts no message
 * from an older incarnation of a peer than the newest that it has heard of, so two incarnations of
   one server cannot both take part;
 * from a directory that may have been rolled back (``hosts/rollbacks.py``);
-* from a member of another cluster (``cluster_name.py``). A server that has no cluster yet keeps to
-  the first that writes to it, and only servers that have it as a member listen to it;
+* from a member of another cluster (``cluster_name.py``). A server without a cluster adopts the
+  first one that it hears from, and only servers that list it as a member accept its messages;
 * from a release before the last one (``formats.OLDEST_PEER``);
 * from another data directory than the one that belongs to the sender's id: a server whose disk was
   lost or emptied has forgotten its votes and its acknowledgements, and would break promises that
@@ -90,6 +90,8 @@ class EnvelopeSealer:
         # The cluster whose messages count: this server's own, or else the first that it has heard.
         self.name = ClusterName(cluster_id)
         self._on_met = on_met
+        # The directory that each server id is bound to: as first seen, and as the membership
+        # declares it. A declared directory takes precedence.
         self._remembered = dict(peers or {})
         self._declared: dict[int, str] = {}
         self._members: frozenset[int] = frozenset()
@@ -110,8 +112,12 @@ class EnvelopeSealer:
     @property
     def known_directories(self) -> dict[int, str]:
         """The known data directory id of each member, keyed by server id."""
-        known = {**self._remembered, **self._declared}
-        return {i: d for i, d in known.items() if i in self._members}
+        directories = {**self._remembered, **self._declared}
+        return {
+            server_id: directory
+            for server_id, directory in directories.items()
+            if server_id in self._members
+        }
 
     def join(self, cluster_id: str) -> None:
         """Set the cluster's id, once it is known."""
@@ -188,9 +194,9 @@ class EnvelopeSealer:
         self._formats[server_id] = format
         for other, its_directory in peers:
             self._remember(other, its_directory)
-        news = self._newest.get(server_id) != (directory, incarnation)
+        is_new = self._newest.get(server_id) != (directory, incarnation)
         self._newest[server_id] = (directory, incarnation)
-        return news
+        return is_new
 
     def _remember(self, server_id: int, directory: str) -> None:
         """Bind a member's id to its data directory permanently, unless it is bound already."""
@@ -241,6 +247,7 @@ class EnvelopeSealer:
         If the sender is rejected, return an empty list, and record the reason in ``refusals``.
         """
         offset = _HEAD.size
+        # A header that was accepted before needs no second check.
         sender = self._taken_heads.get(data[:offset])
         if sender is None:
             sender = self.sender_of(data)
@@ -263,7 +270,7 @@ class EnvelopeSealer:
         if not self.sender_of(data):
             return 0
         # Read before the check, because another thread may ``join`` meanwhile.
-        taken = self._taken_heads
+        accepted_heads = self._taken_heads
         _, offset, sender, incarnation, cluster, name, format = _HEAD.unpack_from(data)
         if offset < _HEAD.size:
             return 0
@@ -277,21 +284,23 @@ class EnvelopeSealer:
             refusals[sender] = reason
             return 0
         self._formats[sender] = format
-        for head in [head for head, whose in taken.items() if whose == sender]:
-            del taken[head]
+        # Cache only the newest header of each member, and only if it has no unknown fields.
+        for head in [head for head, head_sender in accepted_heads.items() if head_sender == sender]:
+            del accepted_heads[head]
         if offset == _HEAD.size and sender in self._members:
-            taken[data[:offset]] = sender
+            accepted_heads[data[:offset]] = sender
         return int(offset)
 
     def _objection(self, sender: int, incarnation: int, cluster: bytes, directory: str) -> str:
-        known = "" if cluster == _NO_CLUSTER else cluster.hex()
-        reason = self.objection(sender, incarnation, directory, known)
+        """Return why a header is refused, or else record its sender and return ""."""
+        their_cluster_id = "" if cluster == _NO_CLUSTER else cluster.hex()
+        reason = self.objection(sender, incarnation, directory, their_cluster_id)
         if reason:
             return reason
-        if self.cluster_id and not known and sender not in self._members:
+        if self.cluster_id and not their_cluster_id and sender not in self._members:
             return "belongs to no cluster, and is no member of this one"
-        if known and not self.name.cluster_id:
-            self.name = ClusterName(known)
+        if their_cluster_id and not self.name.cluster_id:
+            self.name = ClusterName(their_cluster_id)
         self._remember(sender, directory)
         self._newest[sender] = (directory, incarnation)
         return ""

@@ -74,13 +74,13 @@ def entries_at(address: str) -> list[Entry]:
     with closing(init_grpc_channel(address)) as channel:
         table = services.InternalKVGcsServiceStub(channel)
         try:
-            asked = messages.InternalKVKeysRequest(prefix=PREFIX, namespace=NAMESPACE)
-            keys = sorted(table.InternalKVKeys(asked, **options).results)
-            wanted = messages.InternalKVMultiGetRequest(keys=keys, namespace=NAMESPACE)
-            found = table.InternalKVMultiGet(wanted, **options).results if keys else ()
+            keys_request = messages.InternalKVKeysRequest(prefix=PREFIX, namespace=NAMESPACE)
+            keys = sorted(table.InternalKVKeys(keys_request, **options).results)
+            values_request = messages.InternalKVMultiGetRequest(keys=keys, namespace=NAMESPACE)
+            pairs = table.InternalKVMultiGet(values_request, **options).results if keys else ()
         except grpc.RpcError as error:
             raise ConnectionError(f"{error.code().name}: {error.details()}") from error
-        return [_entry(one.value) for one in sorted(found, key=lambda one: bytes(one.key))]
+        return [_entry(one.value) for one in sorted(pairs, key=lambda one: bytes(one.key))]
 
 
 def uses_tls() -> bool:
@@ -89,8 +89,8 @@ def uses_tls() -> bool:
 
 
 def _entry(value: bytes) -> Entry:
-    known = json.loads(value)  # a later version may add fields
-    return Entry(known["address"], known["secret"], known.get("certificate", ""))
+    fields = json.loads(value)  # a later version may add fields
+    return Entry(fields["address"], fields["secret"], fields.get("certificate", ""))
 
 
 def ray_token() -> str:

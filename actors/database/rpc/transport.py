@@ -102,27 +102,27 @@ def look_up(other: Introduction) -> Future[Introduction | None]:
     The result is None if the process has ended. The future has a ``ConnectionError`` if the process
     is out of reach.
     """
-    found: Future[Introduction | None] = Future()
+    result: Future[Introduction | None] = Future()
 
     def ended(call: Future[Any]) -> None:
         try:
             description = call.result()
         except ActorUnavailableError as error:
-            found.set_exception(ConnectionError(str(error)))
+            result.set_exception(ConnectionError(str(error)))
         except RayError:
-            found.set_result(None)
+            result.set_result(None)
         else:
             present = Introduction.of(other.handle, description) if description else None
             # A call to another Ray cluster reaches whichever server has that port now.
-            found.set_result(
+            result.set_result(
                 present if present and present.process_key == other.process_key else None
             )
 
     try:
         other.handle.describe.remote().future().add_done_callback(ended)
     except RayError as error:  # too many calls are pending
-        found.set_exception(ConnectionError(str(error)))
-    return found
+        result.set_exception(ConnectionError(str(error)))
+    return result
 
 
 def _has_bulk_queue(peer: Introduction) -> bool:
@@ -166,6 +166,7 @@ class Transport:
         # The keys of the gateways that are unreachable.
         self._unreachable_gateways: set[int] = set()
         self._undelivered = _UndeliveredReplies()
+        # The open ``watch`` call of each reachable peer, which ends when that process does.
         self._watches: dict[Future[Any], Introduction] = {}
         self._probes: dict[Future[Any], Introduction] = {}  # pending probes of unreachable peers
         # The completed calls of ``_watches`` and ``_probes``.
@@ -180,7 +181,7 @@ class Transport:
 
     def meet(self, newcomer: Introduction) -> bool:
         """Record a server's or gateway's latest incarnation; return whether it is new."""
-        kept: list[Sequence[Reply]] = []
+        buffered: list[Sequence[Reply]] = []
         with self._lock:
             if newcomer.kind == "server":
                 if newcomer.server_id == self._server_id:
@@ -197,14 +198,14 @@ class Transport:
                 if newcomer.key in self._gateways:
                     return False
                 self._gateways[newcomer.key] = newcomer
-                kept = self._undelivered.take(newcomer.key)
+                buffered = self._undelivered.take(newcomer.key)
             self._probes[self._future(newcomer.handle.describe.remote())] = newcomer
         log.info("met", kind=newcomer.kind, id=newcomer.server_id, incarnation=newcomer.incarnation)
         # Calls to another Ray cluster would go to the same port, but all on one connection.
         dials = self._dials or isinstance(newcomer.handle, RemoteActor)
         if dials and self._channels is not None and newcomer.kind == "server":
             self._channels.connect(newcomer.server_id, newcomer.endpoints, newcomer.secret)
-        for replies in kept:
+        for replies in buffered:
             self.reply(newcomer.key, replies)
         return True
 
@@ -251,8 +252,8 @@ class Transport:
         """The (id, incarnation) of each server that has answered and has not been lost."""
         with self._lock:
             watched = filter(self._is_known, self._watches.values())
-            seen = [peer for peer in watched if peer.kind == "server"]
-        return tuple(sorted((peer.server_id, peer.incarnation) for peer in seen))
+            servers = [peer for peer in watched if peer.kind == "server"]
+        return tuple(sorted((peer.server_id, peer.incarnation) for peer in servers))
 
     def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
         """Tell all gateways who leads, as far as this server knows."""
@@ -277,6 +278,7 @@ class Transport:
                 getattr(known.handle, method).remote(*arguments, named)
 
     def _named(self, number: int) -> Named:
+        """Pair a group's or server's number with this server's cluster name, for a message."""
         return number, tuple(self._cluster())
 
     def refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
@@ -341,6 +343,7 @@ class Transport:
         except RayError:
             self._on_process_ended(peer)
         else:
+            # A ``watch`` call returns only when its process stops. A probe's result shows life.
             if probed is None:
                 self._on_process_ended(peer)
             else:
@@ -369,6 +372,7 @@ class Transport:
                     self._probes[self._future(peer.handle.describe.remote())] = peer
 
     def _is_known(self, peer: Introduction) -> bool:
+        """Whether ``peer`` is still the current introduction of its server or gateway."""
         if peer.kind == "gateway":
             return self._gateways.get(peer.key) is peer
         return self._peers.get(peer.server_id) is peer
@@ -380,8 +384,8 @@ class Transport:
             self._watches[self._future(peer.handle.watch.remote())] = peer
             is_back = peer.key in self._unreachable_gateways
             self._unreachable_gateways.discard(peer.key)
-            kept = self._undelivered.take(peer.key) if is_back else []
-        for replies in kept:
+            buffered = self._undelivered.take(peer.key) if is_back else []
+        for replies in buffered:
             self.reply(peer.key, replies)
         if is_back:
             self._on_gateway_back()
@@ -389,16 +393,16 @@ class Transport:
     def _on_process_ended(self, gone: Introduction) -> None:
         """Forget a peer whose process has died or stopped."""
         with self._lock:
-            known = self._is_known(gone)
+            was_current = self._is_known(gone)
             self._unreachable_gateways.discard(gone.key)
-            if known and gone.kind == "gateway":
+            if was_current and gone.kind == "gateway":
                 del self._gateways[gone.key]
-            elif known:
+            elif was_current:
                 del self._peers[gone.server_id]
         log.info("process ended", kind=gone.kind, id=gone.server_id, incarnation=gone.incarnation)
         if gone.kind == "gateway":
             self._on_gateway_down(gone.key)
-        elif known:  # otherwise its next incarnation is already known
+        elif was_current:  # otherwise its next incarnation is already known
             if self._channels is not None:
                 self._channels.forget(gone.server_id)
             self._on_down(gone.server_id)

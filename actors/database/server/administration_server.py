@@ -79,6 +79,7 @@ RETRY_SECONDS = 0.05
 PROPOSAL_RETRY_SECONDS = 1.0
 
 _PACKER = Packer()
+# The refusals of the Raft core after which a statement is tried again.
 _WAIT = (RefusalReason.CHANGE_IN_PROGRESS, RefusalReason.NOT_READY, RefusalReason.TRANSFERRING)
 
 
@@ -192,6 +193,7 @@ class Administrator:
         version = installed_version()
         me = PeerRecord(place, alive=True, incarnation=incarnation, version=version, zone=zone)
         me.installation = installation()
+        # What is known of each server that has introduced itself, and of this one, by server id.
         self.met: dict[int, PeerRecord] = {core.server_id: me}
         self.refusal = ""  # if set, the reason why all changes to servers are refused
         # The addresses, by id, of servers to be added that have not started.
@@ -222,8 +224,9 @@ class Administrator:
         elif isinstance(event, GatewayGone):
             for known in self.met.values():
                 known.gateways.pop(event.key, None)
-                last = next(reversed(known.gateways.values()), ("", known.open))
-                known.bolt_address, known.open = last
+                # The newest remaining gateway gives the server's Bolt address.
+                newest_gateway = next(reversed(known.gateways.values()), ("", known.open))
+                known.bolt_address, known.open = newest_gateway
         else:
             known = self.met.setdefault(event.server_id, PeerRecord())
             if isinstance(event, PeerMet):
@@ -234,6 +237,7 @@ class Administrator:
                 known.witness, known.format, known.zone = event.witness, event.format, event.zone
                 known.installation = event.installation
                 known.cluster_size = event.cluster_size
+                # The former process's connections no longer count.
                 known.connected = None if known.connected is None else {}
                 self._next_proposal_at = 0.0
             elif isinstance(event, GatewayMet):
@@ -279,6 +283,7 @@ class Administrator:
         if isinstance(statement, c.ShowServers):
             self._core.step(ReadIndex(self._keep(pending)))
             return
+        # An earlier leader may have made the change already (see the module's docstring).
         if pending.request.repeated:
             if not self._is_settled():
                 self._wait(pending, RefusalReason.NOT_READY)
@@ -297,6 +302,7 @@ class Administrator:
         self._core.step(ChangeMembership(self._keep(pending), change))
 
     def _transfer(self, pending: _Pending, target: int) -> None:
+        """Hand the leadership to ``target``, or with 0 to any server, as an operator's choice."""
         self.health.record_choice(target)
         if target == self._core.server_id:
             self._done(pending)
@@ -328,15 +334,15 @@ class Administrator:
         server_id = added.server_id
         if server_id <= membership.last_used_id and not added.any_id:
             return added  # the core will refuse it with the reason
-        known = self.met.get(server_id)
-        if known is None or not known.alive or not known.place.directory:
+        peer = self.met.get(server_id)
+        if peer is None or not peer.alive or not peer.place.directory:
             self.wanted[server_id] = added.address
             return None
-        if known.witness != added.witness:
+        if peer.witness != added.witness:
             self._send(server_id, KindWanted(added.witness))
             return None
         self.wanted.pop(server_id, None)
-        return replace(added, address=ServerLocation(added.address, known.place.directory).text())
+        return replace(added, address=ServerLocation(added.address, peer.place.directory).text())
 
     def _is_settled(self) -> bool:
         """Whether an entry of this leader's term, and the newest membership, are both committed."""
@@ -426,6 +432,11 @@ class Administrator:
             self._caught_up.clear()
 
     def _advance(self, token: int, pending: _Pending) -> None:
+        """Move one pending statement on, after a batch of events.
+
+        A transfer waits for the election, and a change in the log waits for its commit. A statement
+        that is not proposed yet is tried again, until its patience or the leadership ends.
+        """
         leads = self._core.role is Role.LEADER and self._core.term == pending.request.term
         if isinstance(pending.statement, c.TransferTo) and pending.proposed:
             self._advance_transfer(token, pending, leads)
@@ -465,6 +476,7 @@ class Administrator:
             )
 
     def _is_committed(self, pending: _Pending) -> bool:
+        """Whether a statement's entry is committed, and was not replaced by another leader's."""
         log_ = self._core.log
         index = pending.index
         return index <= self._core.commit_index and (
@@ -479,11 +491,11 @@ class Administrator:
             return
         self._next_proposal_at = self._now + PROPOSAL_RETRY_SECONDS
         for member in self._core.membership.members:
-            known = self.met.get(member.server_id)
-            if known is None or not known.alive or not known.place.directory:
+            peer = self.met.get(member.server_id)
+            if peer is None or not peer.alive or not peer.place.directory:
                 continue
             recorded = ServerLocation.of(member.address)
-            place = ServerLocation(known.place.address or recorded.address, known.place.directory)
+            place = ServerLocation(peer.place.address or recorded.address, peer.place.directory)
             # Never replace a recorded directory: a server with another one is not this member, and
             # is refused when it connects.
             if recorded == place or recorded.directory not in ("", place.directory):
@@ -503,16 +515,16 @@ class Administrator:
             )
             self._propose_own(removal)
             return
-        for server_id, known in sorted(self.met.items()):
-            is_waiting = known.alive and server_id > membership.last_used_id
-            if not (is_waiting and known.cluster_size) or self.refusal:
+        for server_id, peer in sorted(self.met.items()):
+            is_waiting = peer.alive and server_id > membership.last_used_id
+            if not (is_waiting and peer.cluster_size) or self.refusal:
                 continue
-            replacement = Replacement(server_id, known.place.address, known.cluster_size)
+            replacement = Replacement(server_id, peer.place.address, peer.cluster_size)
             change = next_change(membership, self.unheard, replacement)
             if isinstance(change, str):
-                known.note = f"waits to be admitted, because {change}"
+                peer.note = f"waits to be admitted, because {change}"
                 continue
-            known.note = ""
+            peer.note = ""
             if ready := self._addition(change) if isinstance(change, AddMember) else change:
                 log.warning("admitting an empty server", server=server_id, change=str(ready))
                 self._propose_own(ready)
@@ -540,6 +552,7 @@ class Administrator:
         log.info("membership", members=_described(membership))
 
     def _record_learners(self) -> None:
+        """Note the learners that have reached the commit index, and so may answer reads."""
         membership = self._core.membership
         if not membership.learners:
             self._caught_up.clear()
@@ -571,6 +584,7 @@ class Administrator:
     # ----------------------------------------------------------------- answers
 
     def _keep(self, pending: _Pending) -> int:
+        """Store a statement as pending under a new token, and return that token."""
         token = self._new_token()
         self._pending[token] = pending
         return token
@@ -580,11 +594,13 @@ class Administrator:
         return self._next_token
 
     def _wait(self, pending: _Pending, reason: RefusalReason | None) -> None:
+        """Keep a statement for a retry. ``reason`` is None while its new server is not ready."""
         pending.reason = reason
         pending.retry_at = self._now + RETRY_SECONDS
         self._keep(pending)
 
     def _done(self, pending: _Pending) -> None:
+        """Answer a statement that has succeeded: with the table of servers, or with a sentence."""
         statement = pending.statement
         if isinstance(statement, c.ShowServers):
             now_ms = int(self._now * 1000)

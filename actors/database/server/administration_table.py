@@ -71,54 +71,60 @@ def server_rows(
     membership = core.membership
     status = core.status()
     progress = {p.peer: p for p in status.progress}
-    up = [p.peer for p in status.progress if now_ms - p.heard_ms <= silent_ms]
+    answering = [p.peer for p in status.progress if now_ms - p.heard_ms <= silent_ms]
     # A blocked server has a note of its own, and the others are not to blame for its connections.
-    connectable = [one for one in up if one not in decision or not decision[one].is_blocked]
+    connectable = [one for one in answering if one not in decision or not decision[one].is_blocked]
     rows: list[list[Any]] = []
     for member in membership.members:
-        known = met.get(member.server_id, PeerRecord())
+        peer = met.get(member.server_id, PeerRecord())
+        # The columns for health, match index, lag and silence, as ``_follower`` returns them.
         if member.server_id == core.server_id:
-            numbers: list[Any] = ["up", status.last_index, 0, 0]
+            health_columns: list[Any] = ["up", status.last_index, 0, 0]
         else:
-            seen = progress.get(member.server_id)
-            numbers = _follower(seen, status.last_index, silent_ms, now_ms)
-        address = ServerLocation.of(member.address).address or known.place.address
+            its_progress = progress.get(member.server_id)
+            health_columns = _follower(its_progress, status.last_index, silent_ms, now_ms)
+        address = ServerLocation.of(member.address).address or peer.place.address
         texts = _member_notes(member, progress.get(member.server_id))
         if member.witness and member.server_id == core.server_id:
             texts.append("brings another server up to date, which will then lead")
         texts += _missing_connections(member.server_id, connectable, met)
-        if member.server_id in up and known.unapplied > UNAPPLIED_MAX:
+        if member.server_id in answering and peer.unapplied > UNAPPLIED_MAX:
             texts.append("is applying its log and could not lead yet")
         notes = [*unhealthy.get(member.server_id, ()), *_problems(*texts)]
         if problem := decision.get(member.server_id):
             notes.insert(0, problem.note)
-            if problem.is_hung and problem.cause != Cause.BLOCKED_LINK and numbers[0] == "up":
-                numbers[0] = "hung"
-        if has_users and known.open:
+            if (
+                problem.is_hung
+                and problem.cause != Cause.BLOCKED_LINK
+                and health_columns[0] == "up"
+            ):
+                health_columns[0] = "hung"
+        if has_users and peer.open:
             notes.append(_OPEN)
         rows.append(
             [
                 member.server_id,
                 address or None,
-                known.bolt_address or None,
+                peer.bolt_address or None,
                 _role(member, core),
-                *numbers,
-                _problems(known.note) or notes,
-                known.incarnation or None,
-                known.version or None,
+                *health_columns,
+                _problems(peer.note) or notes,
+                peer.incarnation or None,
+                peer.version or None,
             ]
         )
-    for server_id, known in sorted(met.items()):
-        if membership.get(server_id) is None and known.alive:
-            rows.append(_outsider(server_id, known, membership.last_used_id))
+    for server_id, peer in sorted(met.items()):
+        if membership.get(server_id) is None and peer.alive:
+            rows.append(_outsider(server_id, peer, membership.last_used_id))
+    # So far the note column holds a list. Join it, and add the columns that only YIELD shows.
     for row in rows:
         notes = row[_NOTE_COLUMN]
         row[_NOTE_COLUMN] = joined(notes)
         if with_notes:
             row.append([{"kind": str(kind), "text": text} for kind, text in notes])
-            known = met.get(row[0], PeerRecord())
-            row.append(known.zone or None)
-            row += [known.installation.get(column) or None for column in INSTALLATION_COLUMNS]
+            peer = met.get(row[0], PeerRecord())
+            row.append(peer.zone or None)
+            row += [peer.installation.get(column) or None for column in INSTALLATION_COLUMNS]
     return list(YIELDED_SERVER_COLUMNS if with_notes else SERVER_COLUMNS), rows
 
 
@@ -136,8 +142,11 @@ def _missing_connections(
     """
 
     def reaches(one: int, other: int) -> bool:
-        said = met.get(one, PeerRecord()).connected
-        return said is None or said.get(other, 0) >= met.get(other, PeerRecord()).incarnation
+        """Whether ``one`` reaches the present process of ``other``, or has not reported yet."""
+        reported = met.get(one, PeerRecord()).connected
+        return (
+            reported is None or reported.get(other, 0) >= met.get(other, PeerRecord()).incarnation
+        )
 
     if server_id not in up:
         return []
@@ -180,6 +189,7 @@ def _member_notes(member: MemberEntry, progress: ProgressStatus | None) -> list[
 
 
 def _outsider(server_id: int, known: PeerRecord, last_used_id: int) -> list[Any]:
+    """The row of a running server that is no member: it was removed, or waits to be added."""
     if server_id <= last_used_id:
         role = "removed"
         note = "was removed from the cluster, but still runs: stop it"
@@ -218,6 +228,7 @@ def refusal_text(
     return code, " ".join(texts) + _NOTHING
 
 
+# The reasons that may pass by themselves, and so get a transient error code.
 _PASSING = (
     RefusalReason.CHANGE_IN_PROGRESS,
     RefusalReason.NOT_READY,
@@ -275,10 +286,10 @@ def _not_running(statement: c.ServerAction, met: Mapping[int, PeerRecord]) -> st
     assert isinstance(statement, c.AddServer | c.ReplaceServer)
     server_id = statement.server_id
     address = statement.address
-    known = met.get(server_id)
-    was = "has ended again" if known is not None and known.place.directory else "did not come"
+    peer = met.get(server_id)
+    fate = "has ended again" if peer is not None and peer.place.directory else "did not come"
     return (
-        f"Server {server_id} {was}: a server must run before it is added. Start it at {address} "
+        f"Server {server_id} {fate}: a server must run before it is added. Start it at {address} "
         f"with rayft --server_id {server_id} --join, with entries for server 1 and for "
         f"itself in its coordination file, and run this again."
     )
@@ -303,9 +314,9 @@ def _unknown(statement: c.ServerAction, core: RaftCore) -> str:
     server_id = server_id or (0 if isinstance(statement, c.ShowServers) else statement.server_id)
     if core.membership.get(server_id) is not None:  # a non-voting member was asked to lead
         return f"Server {server_id} does not vote, so it cannot lead: PROMOTE SERVER {server_id}."
-    there = ", ".join(str(i) for i in core.membership.ids)
-    was = "is not" if server_id > core.membership.last_used_id else "is no longer"
-    return f"Server {server_id} {was} a member of the cluster; its members are {there}."
+    member_ids = ", ".join(str(i) for i in core.membership.ids)
+    verb = "is not" if server_id > core.membership.last_used_id else "is no longer"
+    return f"Server {server_id} {verb} a member of the cluster; its members are {member_ids}."
 
 
 def _behind(statement: c.ServerAction, server_id: int) -> str:

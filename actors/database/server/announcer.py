@@ -2,6 +2,9 @@
 
 Gateways route their requests by these announcements, and never poll for them. The server loop calls
 the announcer after each batch of events that may have changed one of these facts.
+
+The leader also sends the members its *last-seen records* and its history of terms, by which they
+detect a data directory that was rolled back (``hosts/rollbacks.py``).
 """
 
 from collections.abc import Callable
@@ -64,17 +67,20 @@ class Announcer:
     def announce(self) -> None:
         """Announce what the Raft core's last events have changed."""
         core = self._core
-        own = self._server_id, self._sender.incarnation
+        id_and_incarnation = self._server_id, self._sender.incarnation
         if core.leader:
             self._rollbacks.has_had_leader = True
-        if self._tell(self._links.announce, *own, core.term, core.leader, int(core.role)):
+        if self._tell(
+            self._links.announce, *id_and_incarnation, core.term, core.leader, int(core.role)
+        ):
             self._log_leader()
             self._tell_connected()
         if core.role is Role.LEADER:
             self._tell(self._environment.tell_readers, core.term, self._administrator.readers)
             self._tell(self._environment.tell_health, self._health.announcement)
-            # A new member must know at once how much this server has stored, since a snapshot of
-            # it from before the change would be a majority by itself.
+            # This runs once per sweep, and at once after a change of membership. A new member must
+            # know how much this server has stored: if this server's disk were rolled back to before
+            # the change, it might form a majority by itself.
             if self._unheard_due or core.membership is not self._membership:
                 self._unheard_due = False
                 self._membership = core.membership
@@ -108,7 +114,7 @@ class Announcer:
     def _send_history(self, last_seen: tuple[LastSeen, ...], behind: set[int]) -> None:
         """Tell the members that are behind what a majority has committed under this leader."""
         core = self._core
-        *peers, own = last_seen
+        *peers, own = last_seen  # this server's own record is the last
         if core.log.term_at(core.commit_index) == core.term:
             for seen in (seen for seen in peers if seen.server_id in behind):
                 history = History(own, seen, core.commit_index, committed_terms(core.log))

@@ -16,6 +16,9 @@ databases may be out of date, so the request waits for the log, and is bound or 
 
 Other requests wait for a view as Begin does, go to the state machine's queue of commands, or are
 answered here.
+
+Two terms recur. A *position* names a past state of a database, as in ``shop@rayft:v1:815``. The
+*fleet* is this server's reader processes.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -149,6 +152,7 @@ class Dispatcher:
         request: Any = context.request
         kind = type(request)
         try:
+            # A new additional group has no copy of the users and databases yet.
             if request.group and not self._executor.databases.directory.group:
                 _check_before_first_copy(request)
             self._executor.guard.check(request)
@@ -161,6 +165,10 @@ class Dispatcher:
             return failure(request, error)
 
     def _bind(self, context: RequestContext) -> None:
+        """Bind a request to the database that it names, if this server knows that database.
+
+        Otherwise the request becomes linearizable. It then waits for the log, and is bound later.
+        """
         try:
             self._executor.bind(context)
         except GraphError:
@@ -180,11 +188,13 @@ class Dispatcher:
         context.bound_in = None
 
     def _read(self, context: RequestContext, then: Callable[[RequestContext, View], Any]) -> None:
+        """Add a request to this message's reads. ``then`` is called once it has a view."""
         self._require_graph()
         context.on_view = then
         self._reads.append(context)
 
     def _write(self, context: RequestContext) -> None:
+        """Add a request to this message's writes."""
         self._require_graph()
         self._writes.append(context)
 
@@ -195,6 +205,11 @@ class Dispatcher:
     # ----------------------------------------------------------------- transactions
 
     def _begin(self, context: RequestContext) -> None:
+        """Open a transaction, and route its first statement.
+
+        The statement is usually prepared here. That is put off if it is large, if its database is
+        not known yet, or if other requests would have to wait for it.
+        """
         self._transactions.open(context)
         request = context.request_as(requests.Begin)
         if request.autocommit and (request.size > _PREPARED_HERE_BYTES_MAX or _is_long(context)):
@@ -218,6 +233,7 @@ class Dispatcher:
 
     def _begin_when_scheduled(self, context: RequestContext, short: bool) -> None:
         """Prepare an autocommit statement in the short lane, whose time is shared fairly."""
+        # The names of databases have changed while the request waited.
         if context.bound_in != self._executor.names_version:
             context.on_view = self._begin_late
         else:
@@ -258,6 +274,7 @@ class Dispatcher:
         """
         request: Any = context.request
         if request.moved:
+            # The transaction began in a reader process, and continues here.
             return partial(adopt, self._executor, self._machine.kept_views)
         if not (request.autocommit and self._prepare_writes(context)):
             return self._begin_in_past if context.position else self._executor.begin
@@ -271,6 +288,7 @@ class Dispatcher:
                 "rayft.transaction_id. Nothing was done; run it without one.",
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
+        # CALL { ... } IN TRANSACTIONS commits its batches one by one.
         executor = self._executor
         return partial(
             BatchedRun,
@@ -323,6 +341,7 @@ class Dispatcher:
     def _read_part(self, context: RequestContext) -> None:
         """Run a request's query in another transaction's view, possibly another gateway's."""
         request = context.request_as(requests.ReadPart)
+        # The open read transaction whose snapshot this request shares.
         whole = self._transactions.find(request.gateway, request.transaction)
         context.database = self._machine.replica.database if whole is None else whole.database
         transaction = self._transactions.open(context)
@@ -344,6 +363,8 @@ class Dispatcher:
             self._require_past(context)
         whole.used_at, transaction.position = context.received, whole.position
         if request.for_reader and not whole.position:
+            # Decline, but describe the snapshot, so that the gateway can offer the query to a
+            # reader.
             record = whole.database.record
             state = Reply(request.id, Status.DECLINED, whole.view.index, record.number)
             state.database = record.name
@@ -352,6 +373,7 @@ class Dispatcher:
             self._executor.begin(context, whole.view)
 
     def _outcome(self, context: RequestContext) -> None:
+        """Tell a gateway whether one of its writes was committed, after its server was lost."""
         machine = self._machine
 
         def answer() -> None:
@@ -379,9 +401,9 @@ class Dispatcher:
 
     def _show_transactions(self, context: RequestContext) -> None:
         def answer(of_readers: list[Any]) -> list[Any]:
-            own = running_transactions.transaction_rows(self._executor, context.request)
+            server_rows = running_transactions.transaction_rows(self._executor, context.request)
             # A transaction that has moved here may still have open results in its reader.
-            rows = chain(*filter(None, of_readers), own)
+            rows = chain(*filter(None, of_readers), server_rows)
             return list({row[ROW.index("transaction")]: row for row in rows}.values())
 
         self._with_readers(context, answer)
@@ -399,16 +421,17 @@ class Dispatcher:
 
     def _terminate(self, context: RequestContext) -> None:
         request = context.request_as(requests.Terminate)
-        found = running_transactions.terminate(self._executor, request, request.names)
+        terminated = running_transactions.terminate(self._executor, request, request.names)
 
         def answer(outcomes: dict[str, str], of_readers: list[Any]) -> dict[str, str]:
+            """Add the readers' results for the transactions that this server does not have."""
             ended = set(chain(*filter(None, of_readers)))
             absent = READER_SILENT if None in of_readers else NOT_FOUND
             elsewhere = (name for name in outcomes if outcomes[name] == NOT_FOUND)
             return outcomes | {name: ENDED if name in ended else absent for name in elsewhere}
 
         def ask_readers() -> None:
-            outcomes = {name: running_transactions.outcome(one) for name, one in found.items()}
+            outcomes = {name: running_transactions.outcome(one) for name, one in terminated.items()}
             self._with_readers(context, partial(answer, outcomes))
 
         self._machine.host.submit(ask_readers)
@@ -454,6 +477,7 @@ class Dispatcher:
         self._read(context, on_view)
 
     def _command(self, context: RequestContext) -> None:
+        """Queue an administrative request for the state machine's thread."""
         self._require_graph()
         machine = self._machine
         queue = (
@@ -493,8 +517,8 @@ class Dispatcher:
             record = context.database.record
             if context.position:
                 record = structs.replace(record, name=context.position.in_database(record.name))
-            found = encode_records([record])
-            self._responder.reply(context, _packed(context, found, view.index))
+            encoded = encode_records([record])
+            self._responder.reply(context, _packed(context, encoded, view.index))
 
         self._read(context, answer)
 
@@ -507,13 +531,13 @@ class Dispatcher:
                 named = (directory.named(name or home) for name in request.names)
                 records = dict.fromkeys(filter(None, named))
             in_force = self._executor.settings.in_force
-            seen = [in_force(record) for record in records if guard.may_see(request, record)]
-            found = {
-                "records": encode_records(seen),
+            visible = [in_force(record) for record in records if guard.may_see(request, record)]
+            result = {
+                "records": encode_records(visible),
                 "home": home,
                 "inherited": directory.inherited,
             }
-            self._responder.reply(context, _packed(context, found, view.index))
+            self._responder.reply(context, _packed(context, result, view.index))
 
         self._read(context, answer)
 
@@ -526,10 +550,12 @@ class Dispatcher:
                 if (parent := directory.named(request.parent)) is None:
                     raise not_found(request.parent)
                 records = directory.branches_of(parent)
-            seen = [record for record in records if self._executor.guard.may_see(request, record)]
-            sizes = [_own_bytes(databases.get(record.number)) for record in seen]
+            visible = [
+                record for record in records if self._executor.guard.may_see(request, record)
+            ]
+            sizes = [_own_bytes(databases.get(record.number)) for record in visible]
             name_of = self._executor.guard.users.name_of
-            shown = [structs.replace(record, owner=name_of(record.owner)) for record in seen]
+            shown = [structs.replace(record, owner=name_of(record.owner)) for record in visible]
             return _packed(context, {"records": encode_records(shown), "bytes": sizes}, index)
 
         long = self._executor.scheduler.long
@@ -548,8 +574,8 @@ class Dispatcher:
             try:
                 databases.check_held(request.name)
                 named = [databases.named(request.name)] if request.name else databases
-                kept = (one for one in named if databases.pasts.get(one.record.number))
-                rows = [row(one) for one in kept if guard.may_see(request, one.record)]
+                with_past = (one for one in named if databases.pasts.get(one.record.number))
+                rows = [row(one) for one in with_past if guard.may_see(request, one.record)]
             except GraphError as error:
                 self._responder.fail(context, error)
                 return
@@ -567,6 +593,7 @@ class Dispatcher:
         context.request.database = context.database.name
         if self._fleet is None or not self._fleet.links:
             return self._inform(context.request)
+        # Ask the readers first, so that their figures are up to date.
         short = partial(self._executor.scheduler.run, lambda *_: self._inform(context.request))
         self._fleet.ask_all(requests.QueryStatistics(), lambda _: short(context))
         return None
@@ -586,10 +613,10 @@ class Dispatcher:
 
         def reply(current: bool) -> Reply:
             users = self._executor.guard.users
-            found = identity(users, request.name, current=current)
+            fields = identity(users, request.name, current=current)
             if isinstance(machine, WaitingMachine):
-                found["failed_entry"] = machine.host.failed_index
-            return _packed(context, found)
+                fields["failed_entry"] = machine.host.failed_index
+            return _packed(context, fields)
 
         if request.read_only:
             return reply(machine.has_graph and machine.reading.is_current())
@@ -680,6 +707,7 @@ def _check_before_first_copy(request: Request) -> None:
 
 
 def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
+    """A successful reply whose body is ``value`` in PackStream."""
     return context.reply(Status.DONE, index, _PACKER.pack(value))
 
 
@@ -695,6 +723,7 @@ def _own_bytes(branch: ServerDatabase | None) -> int:
 
 
 _READS_A_GRAPH = (requests.Begin, requests.Backup)
+# The requests that are bound to a database before they are handled.
 _IN_DATABASE = {
     requests.AwaitChanges,
     requests.Begin,

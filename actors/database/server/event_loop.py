@@ -209,8 +209,10 @@ class RaftServer:
         self._machine = machine
         self._network = network
         self._sender = sender
+        # Messages that wait for the disk, each group with the sequence number of its ``Ready``.
         self._held: deque[tuple[int, tuple[PeerMessage, ...]]] = deque()
         self._writes_under_way = 0
+        # The generation of proposals (``WriteProposal.generation``) that was refused last.
         self._refused_generation = -1
         self.refused_peers: dict[int, str] = {}  # server id -> why its messages are not taken
         self._administrator = administrator
@@ -219,7 +221,7 @@ class RaftServer:
         self._follower_reads: dict[int, tuple[int, int]] = {}
         self._last_follower_token = 0
         self._dismiss = dismiss
-        self._dismissed_ms: dict[int, int] = {}
+        self._dismissed_ms: dict[int, int] = {}  # when each removed server was last told so
         self._now_ms = 0
         # The result of ``advance`` for the current batch of events.
         self._needs_administration = False
@@ -325,7 +327,9 @@ class RaftServer:
     def _from_peer(self, data: bytes) -> None:
         """Open the envelope of another server, and handle each message in it."""
         sender = self._sender.sender_of(data)
-        if not sender:  # see ``Assembly.check_incarnation``
+        # A message without an envelope counts only if it is evidence about data directories (see
+        # ``Assembly.check_incarnation``).
+        if not sender:
             if is_about_directories(evidence := self._sender.without_label(data)):
                 self._on_auxiliary_message(sender, evidence)
             return
@@ -451,6 +455,7 @@ class RaftServer:
 
         That is the state machine, the administrator or a follower.
         """
+        # Followers' tokens are negative, and the administrator's begin at ``FIRST_TOKEN``.
         for read in ready.reads:
             if read.token < 0:
                 peer, question = self._follower_reads.pop(read.token)
@@ -477,6 +482,7 @@ class RaftServer:
             and not ready.snapshot_chunks
             and not self._writes_under_way
         ):
+            # There is nothing to write, and no earlier write to wait for.
             self.core.step(Persisted(ready.sequence))
             self._release(ready.sequence)
             return

@@ -6,6 +6,11 @@ this, so a new leader knows the result at once. Only the leader's result is show
 announced, and only the leader transfers the leadership.
 
 The decisions are pure functions in ``health/``, whose ``DESIGN.md`` explains them.
+
+A *look* is one such health check. A *probe* is a small message whose reply measures a link. A
+server's *figures* are its measured latencies, and its *distance* is its round trip to a majority. A
+*choice* is an operator's transfer of the leadership. A *hung* server answers, but stores nothing or
+has a blocked network, and counts for no majority.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -133,6 +138,7 @@ class HealthMonitor:
             peer.heard_ms = now_ms
             self._learn(message.choice)
             self._heard_by_others.update(message.figures.heard)
+            # A negative value marks the receipt for a bulk message, and is no time.
             if message.sent_ms < 0:
                 peer.delivery.confirmed(int(-message.sent_ms))
                 return
@@ -165,6 +171,7 @@ class HealthMonitor:
     def record_choice(self, server: int) -> None:
         """Record an operator's request to hand over to ``server``, or with 0 to any server."""
         stays = server == self._core.server_id
+        # The chosen server leads in this term if it is this one, and otherwise in the next.
         self._learn(Choice(self._choice.number + 1, self._core.term + (not stays), server))
         if stays:
             self._first_distance_ms = self._latest_distance_ms()
@@ -202,6 +209,7 @@ class HealthMonitor:
         round_ms = max(int(self._thresholds.look_ms * ROUND_STRETCH), 1)
         # Probes need time for their replies, so a late look is not followed by another at once.
         self.due_ms = int(next_round(now_ms + round_ms // 2, round_ms))
+        # Measure, and judge all members.
         status = core.status()
         self._probe(now_ms, met)
         figures = self._figures(now_ms)
@@ -215,6 +223,7 @@ class HealthMonitor:
             self.distance_ms = self._distance_ms(core.server_id, self._working(None))
             self._tell_core(())
             return
+        # Only the leader ranks successors, announces the result, and may hand over.
         answering = {core.server_id} | {p.peer for p in status.progress if self._is_up(p, now_ms)}
         situation = self._situation(status, met, self._working(answering), now_ms)
         self.distance_ms = situation.leader.distance_ms
@@ -233,6 +242,7 @@ class HealthMonitor:
             s: at for s, at in self._unhealthy_ms.items() if at > since_ms and s in members
         }
         self._unhealthy_ms = recent_ms | dict.fromkeys(found, now_ms)
+        # A problem is kept for ``recovery_ms``. But a hung disk or a lack of progress ends at once.
         kept = {
             server: one
             for server, one in self.problems.items()
@@ -263,6 +273,7 @@ class HealthMonitor:
                 self._ports.send(server, Probe(now_ms))
 
     def _figures(self, now_ms: int) -> dict[int, Figures]:
+        """This server's new figures, and those of the peers that have reported lately."""
         oldest_ms = now_ms - self._thresholds.report_age_ms_max
         peers = {server: peer for server, peer in self._peers.items() if peer.heard_ms >= oldest_ms}
         # Between the servers of one machine there is no network, so a probe only measures the load.
@@ -284,6 +295,7 @@ class HealthMonitor:
 
     def _waits_ms(self, status: RaftStatus, now_ms: int) -> dict[int, float]:
         """For how long each follower that is behind, and is reached, has made no progress."""
+        # A clock that stands still while this process does not run.
         awake_ms = now_ms - self.host.lost_ms(now_ms)
         earlier = self._positions
         self._positions = {}
@@ -302,6 +314,7 @@ class HealthMonitor:
         return waits_ms
 
     def _is_overdue(self, server: int) -> bool:
+        """Whether this server's messages to a peer have been late for ``unheard_ms``."""
         peer = self._peers.get(server)
         return peer is not None and peer.delivery.overdue_ms >= self._thresholds.unheard_ms
 
@@ -321,12 +334,13 @@ class HealthMonitor:
         return (set(self._core.membership.voters) & present) - self._hung()
 
     def _distance_ms(self, server: int, working: set[int]) -> float | None:
+        """The round trip in which ``server`` reaches a majority of ``working``; None if unknown."""
         links = [self.evidence.link(server, other) for other in working - {server}]
         trips_ms = [link.round_trip_ms if link else None for link in links]
         return majority_distance_ms(trips_ms, len(self._core.membership.voters))
 
     def _latest_distance_ms(self) -> float:
-        """This server's distance by the last probes, which show a change seconds before a link."""
+        """This server's distance by the latest probes alone, without their smoothing."""
         others = self._working(None) & self._peers.keys()
         trips_ms = [self._peers[other].link.latest_ms for other in others]
         distance_ms = majority_distance_ms(trips_ms, len(self._core.membership.voters))
@@ -352,6 +366,7 @@ class HealthMonitor:
     def _situation(
         self, status: RaftStatus, met: Mapping[int, PeerRecord], working: set[int], now_ms: int
     ) -> Situation:
+        """Collect what ``health/leadership.py`` needs in order to choose a leader."""
         membership = status.membership
         own = status.server_id
         preferred, notes = self.settings.preferred, self._ports.notes()
@@ -394,11 +409,12 @@ class HealthMonitor:
         """Transfer the leadership, or step down, if another server should lead."""
         core = self._core
         membership = self._core.membership
-        # A new leader takes all followers for answering until their first time-out.
+        # A new leader counts all followers as answering until their first timeout. So leave out
+        # those that nobody has heard lately.
         oldest_ms = now_ms - self._thresholds.report_age_ms_max
         gone = {server for server, one in self._peers.items() if one.delivery.heard_ms < oldest_ms}
         could_elect = len(self._working(answering - gone)) >= majority(len(membership.voters))
-        # A transfer would need the very messages that do not arrive.
+        # With a blocked network no transfer is tried, since its messages would not arrive.
         is_blocked = self._own_cause() == Cause.BLOCKED_NETWORK
         move = better_leader(situation) if could_elect and not is_blocked else None
         if move and self.settings.keeps_leader and move.reason is not Reason.HUNG:
@@ -438,6 +454,11 @@ class HealthMonitor:
             log.info("a server has recovered", server=server, cause=str(before[server].cause))
 
     def _update_announcement(self, answering: set[int]) -> None:
+        """Build the ``GroupHealth`` for the gateways.
+
+        Old texts and round trips are kept unless they have really changed, because each change is
+        sent to all gateways.
+        """
         told = self.announcement
         voters = self._core.membership.voters
         problems = {
@@ -445,6 +466,7 @@ class HealthMonitor:
             for server, new in self.problems.items()
         }
         needed = majority(len(voters))
+        # A majority answers, but too many of them are hung.
         is_blocked = len(self._working(answering)) < needed <= len(answering.intersection(voters))
         round_trips_ms: dict[int, dict[int, float]] = {}
         for server, figures in self.evidence.figures.items():
@@ -472,6 +494,7 @@ class HealthMonitor:
 
 
 def _steadied(new_ms: float, old_ms: float) -> float:
+    """The old value if the new one is close to it, and otherwise the new one."""
     is_close = isclose(
         new_ms, old_ms, rel_tol=ANNOUNCED_CHANGE_FRACTION, abs_tol=ANNOUNCED_CHANGE_MS
     )

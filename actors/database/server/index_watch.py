@@ -3,6 +3,9 @@
 Digests leave indexes out, and a write notices only that the entry which it removes is missing. An
 index that has proved wrong in either way is built again (``index/range_building.py``). Each server
 does all this for itself, since indexes are not replicated.
+
+A *lineage* is the state that the versions of one range index share, such as whether it was rebuilt.
+A *note* is a line about this server that ``rayft status`` shows.
 """
 
 from collections.abc import Callable, Iterator
@@ -58,13 +61,14 @@ class IndexWatch:
         self._clock = clock
         self._save = save
         self._look_at = clock() + LOOK_SECONDS
-        # These two have the numbers of databases, so that they keep no dropped graph alive.
+        # When each database was last checked, and its unfinished checks. Both are keyed by the
+        # database's number, so that they keep no dropped graph alive.
         self._checked_at: dict[int, float] = {}
         self._waiting: dict[int, list[index_check.IndexCheck]] = {}
         self._is_checking = False
         self._fault_count = 0  # ``INDEX_FAULTS.count`` at the last repair
         self._rebuilt_at: dict[tuple[str, str], float] = {}  # by the names of database and index
-        self._duplicates: dict[ServerDatabase, list[str]] = {}
+        self._duplicates: dict[ServerDatabase, list[str]] = {}  # the notes on broken constraints
 
     @confined_to(MACHINE)
     def sweep(self) -> list[str]:
@@ -121,6 +125,7 @@ class IndexWatch:
             )
 
     def _continue_checks(self, now: float) -> None:
+        """Start the next slice of checking in a thread, if any database still has checks."""
         if not self._waiting and now >= self._look_at:
             self._look_at = now + LOOK_SECONDS
             self._begin_checks(now)
@@ -135,6 +140,7 @@ class IndexWatch:
                 self._checked_at[number] = now
 
     def _begin_checks(self, now: float) -> None:
+        """Queue checks for each open database that was not checked within ``PASS_SECONDS``."""
         checked = self._checked_at.items()
         self._checked_at = {number: at for number, at in checked if now - at < PASS_SECONDS}
         for database in self._databases.open:

@@ -130,6 +130,7 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
     roots = ((one.recent_root(), one.record) for one in listed if not one.dropped)
     sizes = [(root.node_count, root.relationship_count, record) for root, record in roots]
     largest: list[list[Any]] = []
+    # The largest first, by nodes plus relationships.
     for nodes, relationships, record in sorted(sizes, key=lambda size: -size[0] - size[1]):
         if len(largest) == LARGEST_DATABASES:
             break
@@ -153,8 +154,8 @@ def _overload_items(
     """
     executor = machine.executor
     runtime = machine.executor.runtime
-    found = filter(None, [runtime.usage.overload, *of_readers])
-    if (overload := min(found, key=attrgetter("since"), default=None)) is None:
+    overloads = filter(None, [runtime.usage.overload, *of_readers])
+    if (overload := min(overloads, key=attrgetter("since"), default=None)) is None:
         return [metrics.OVERLOADED_SECONDS.row(0.0)]
     seconds = runtime.clock() - overload.since
     since = datetime.fromtimestamp(runtime.time_of_day() - seconds, UTC)

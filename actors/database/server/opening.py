@@ -2,6 +2,11 @@
 
 It loads the newest snapshot, reads the write-ahead log, salvages what it can of a damaged log, and
 creates the Raft core. ``assembly.py`` builds the rest of the server around the result.
+
+A server whose state is damaged, or differs from the others', starts in *quarantine*: it keeps its
+log and votes, but has no graph until it has fetched a snapshot. Its *case* is the record of that. A
+*mark* is the index and term of a snapshot. A damaged log's *floor* is an upper bound on where it
+ended.
 """
 
 from dataclasses import replace
@@ -75,7 +80,8 @@ class OpenedState:
         )
         self.snapshots = self.keeper.snapshots
         self.case = resume(disk, self.snapshots)
-        # Such a server starts as in quarantine, but its case is not stored, and no file is moved.
+        # After a log entry that it could not apply, a server may be told to wait for a leader. It
+        # then starts as in quarantine, but its case is not stored, and no file is moved.
         failure = take_awaits_leader(disk)
         self.awaits_leader = bool(failure) and self.case is None and not environment.is_in_process
         if self.awaits_leader:
@@ -148,6 +154,7 @@ class OpenedState:
         # A server that is alone lists its incarnations, too: it may be a snapshot of a grown
         # cluster.
         if not self._environment.is_in_process:
+            # If damage has shortened the log, no end is recorded, or it would look like a rollback.
             is_whole = (self.core.log.last_term, last_index) >= recovered.floor
             incarnation_id = self._environment.new_cluster_id()[:16]
             rollbacks.record_incarnation(incarnation_id, last_index if is_whole else None)
@@ -174,6 +181,7 @@ class OpenedState:
                 self._enter_quarantine(self.snapshots.meta(name), error)
         if self.case is None:
             return SnapshotMark(0, 0), None
+        # In quarantine, the server has only its log.
         self.replica = LogOnlyReplica()
         self.replica.applied_index = self.case.base_index
         self.replica.applied_term = self.case.base_term

@@ -11,6 +11,10 @@ that either frees stays with the process until the pool returns it (``execution/
 A compacted column stays in memory until the next checkpoint, and only a checkpoint truncates the
 log. So bulk work is followed by a *last checkpoint*. Two checkpoints cannot have the same log
 index, so if nobody writes any more, the leader is asked for an empty entry.
+
+Terms: a *sweep* is one periodic call of ``Reclaimer.sweep``. *Packing* merges mostly empty chunks
+of a graph into one. *Unlent* memory is the process's memory that no running statement accounts for.
+A *thorough* round is one for FREE MEMORY, and has no time limit.
 """
 
 from collections import deque
@@ -58,8 +62,9 @@ _ENTRY_SECONDS_MAX = 5.0
 # ``_ROOM_PARTS``, and ``_GROWN_BYTES_MIN``.
 _ROOM_PARTS = 4
 _GROWN_BYTES_MIN = 2 * 2**20
-# Beside a long statement, the measured data lags behind what deletions take. So all memory that no
-# statement reports counts as growth, up to this multiple of the log's. Reads alone thus cause none.
+# While a long statement runs, the measured size of the data lags behind the memory that deletions
+# take. So growth of the unlent memory counts, too, up to this multiple of the log's growth. Reads
+# add nothing to the log, and so never cause a checkpoint.
 _UNLENT_PER_LOG_BYTE = 1_024
 # Above this fraction of the memory limit, checkpoints neither wait for writes to end nor pause.
 _SHORT_PART = 0.6
@@ -96,10 +101,10 @@ def servers_on_host(
     addresses = {
         member.server_id: ServerLocation.of(member.address).address for member in membership.members
     }
-    own = machine(address or addresses.get(server_id, ""))
+    own_machine = machine(address or addresses.get(server_id, ""))
     others = addresses.keys() - {server_id, *membership.witnesses}
-    known = filter(None, (*(addresses[other] for other in others), *of_other_groups))
-    return 1 + sum(machine(other) == own for other in known)
+    other_addresses = filter(None, (*(addresses[other] for other in others), *of_other_groups))
+    return 1 + sum(machine(other) == own_machine for other in other_addresses)
 
 
 class Reclaimer:
@@ -119,7 +124,7 @@ class Reclaimer:
         self._saved_count = 0  # the number of snapshots at the last sweep
         self._last_due = inf  # when the final checkpoint after bulk work is due
         self._last_index = 0  # the log index that this final checkpoint waits for; 0 if none
-        self._last_deadline = inf
+        self._last_deadline = inf  # until when the final checkpoint waits for that index
         # The open databases that were already checked for mostly empty chunks to merge.
         self._seen_open: set[ServerDatabase] = set()
         # The databases whose packing ran out of time, and continues in the next sweep.
@@ -128,7 +133,7 @@ class Reclaimer:
         self._fork_from = clock()  # no column is compacted on a fork before this time
         # The callbacks of FREE MEMORY requests that have not begun.
         self._asking: deque[Callable[[], None]] = deque()
-        self._freeing: list[Callable[[], None]] = []
+        self._freeing: list[Callable[[], None]] = []  # the callbacks of the FREE MEMORY under way
         self._freed = False  # FREE MEMORY has dropped all the references that it can
         self._limit_cache()
 
@@ -138,10 +143,11 @@ class Reclaimer:
         data = self._pool.unlent_bytes
         for cache, parts in ((COPIES, _COPIES_PARTS), (DECODED, _DECODED_PARTS)):
             cached = cache.size_bytes
-            most = limit // parts
+            full_size = limit // parts
+            # A cache gets the room below ``_SHORT_PART`` of the limit, but at least a small share.
             room = int(_SHORT_PART * limit) - data + cached
-            cache.bytes_max = min(max(room, most // parts), most)
-            if cached > cache.bytes_max + most // parts:
+            cache.bytes_max = min(max(room, full_size // parts), full_size)
+            if cached > cache.bytes_max + full_size // parts:
                 cache.clear()
 
     @any_thread
@@ -177,6 +183,7 @@ class Reclaimer:
             self._thread.adoption.release_pages()
 
     def _finish_freeing(self) -> None:
+        """End FREE MEMORY in two calls: first close branches, then clear the caches and answer."""
         if not self._freed:  # wait one more sweep, while the server loop truncates the log
             self._freed = self._compacting = True
             self._thread.lane.submit(self._close_branches)
@@ -228,6 +235,7 @@ class Reclaimer:
                 # garbage. Such a write compacts its own fork of the graph.
                 waiting[database] = None
                 continue
+            # A large graph is compacted on a fork in a query thread, which then calls this again.
             is_large = takes_long(database.head)
             if is_large and self._clock() >= self._fork_from:
                 task = partial(
@@ -259,12 +267,12 @@ class Reclaimer:
 
         opened = dict.fromkeys(replica.databases.open)
         # Skip branches that were opened but not written, so that they keep sharing their chunks.
-        new = [one for one in opened if thorough or one not in self._seen_open]
-        asked = dict.fromkeys([one for one in new if not one.record.is_branch])
-        asked = self._packing | replica.databases.uncompacted | asked
+        newly_opened = [one for one in opened if thorough or one not in self._seen_open]
+        candidates = dict.fromkeys([one for one in newly_opened if not one.record.is_branch])
+        candidates = self._packing | replica.databases.uncompacted | candidates
         self._seen_open = set(opened)
         self._packing = {}
-        for database in asked:
+        for database in candidates:
             if not database.is_open or not (database.needs_packing() or thorough):
                 continue
             # Skip a database with a long write: that write's fork will replace the graph, and the
@@ -288,6 +296,7 @@ class Reclaimer:
         return not is_full or data_bytes(database.head) < machine.host.free_bytes() // 2
 
     def _record_large_work(self) -> None:
+        """Schedule the final checkpoint for when the work has paused for ``_CALM_SECONDS``."""
         self._last_due = self._clock() + _CALM_SECONDS
 
     @confined_to(MACHINE)
@@ -335,23 +344,34 @@ class Reclaimer:
         self._thread.lane.submit(adopt)
 
     def _has_grown(self) -> bool:
-        """Whether data has used enough of the memory headroom to call for a checkpoint."""
+        """Whether data has used enough of the memory headroom to call for a checkpoint.
+
+        This also sets ``is_short`` of the state machine's thread, which makes checkpoints urgent.
+        """
         pool = self._pool
         thread = self._thread
-        now = _Sizes(pool.measured.data_bytes, pool.unlent_bytes, pool.log_bytes)
+        current = _Sizes(pool.measured.data_bytes, pool.unlent_bytes, pool.log_bytes)
+        # Growth is measured from the smallest sizes since the last checkpoint.
         count, least = self._least
-        least = _Sizes(*map(min, least, now)) if count == thread.saved_count else now
+        least = _Sizes(*map(min, least, current)) if count == thread.saved_count else current
         self._least = thread.saved_count, least
-        explained = _UNLENT_PER_LOG_BYTE * (now.log - least.log)
-        grown = max(now.data - least.data, min(now.unlent - least.unlent, explained))
-        before = least.unlent if grown > now.data - least.data else least.data
-        room = LARGE_WRITES_FRACTION * pool.limit_bytes - before
-        is_short = before + grown > _SHORT_PART * pool.limit_bytes
+        # Take the larger of the data's growth and the unlent memory's, as far as writes explain it.
+        explained_by_log = _UNLENT_PER_LOG_BYTE * (current.log - least.log)
+        growth = max(
+            current.data - least.data, min(current.unlent - least.unlent, explained_by_log)
+        )
+        baseline = least.unlent if growth > current.data - least.data else least.data
+        headroom = LARGE_WRITES_FRACTION * pool.limit_bytes - baseline
+        is_short = baseline + growth > _SHORT_PART * pool.limit_bytes
         is_short |= len(self._machine.replica.databases.unsaved) > _UNSAVED_DATABASES_MAX
-        thread.is_short = is_short or grown > room / 2 or bool(self._freeing)
-        return grown > max(room / _ROOM_PARTS, _GROWN_BYTES_MIN)
+        thread.is_short = is_short or growth > headroom / 2 or bool(self._freeing)
+        return growth > max(headroom / _ROOM_PARTS, _GROWN_BYTES_MIN)
 
     def _limit_log(self, thorough: bool) -> None:
+        """Set how much log causes a snapshot, and how much is kept after one.
+
+        Both are larger during a bulk load, and smallest for FREE MEMORY.
+        """
         pool = self._pool
         now = self._clock()
         if pool.log_bytes - self._busy_bytes > _CALM_BYTES:

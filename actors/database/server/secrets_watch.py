@@ -94,12 +94,12 @@ class SecretsWatch:
 
 
 def _check_token(report: SecretsReport) -> None:
-    old = host_secrets.old_token()
+    old_token = host_secrets.old_token()
     if lockout := host_secrets.token_lockout():
         report.problems.append(lockout)
-    elif old and old == ray_token().strip():
+    elif old_token and old_token == ray_token().strip():
         report.transitions.append("still uses the old token")
-    elif old:
+    elif old_token:
         report.transitions.append(f"also accepts the old token ({OLD_TOKEN_FILE})")
 
 
@@ -112,6 +112,7 @@ def _check_plaintext(report: SecretsReport) -> None:
 
 
 def _check_host(report: SecretsReport) -> None:
+    """Check the certificate for other hosts, and compare it with the one that Ray has loaded."""
     if not (uses_tls() or host_secrets.is_tls_next()) or host_secrets.is_plaintext_next():
         return
     files = host_secrets.certificate_files()

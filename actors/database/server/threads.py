@@ -3,6 +3,9 @@
 A *lane* is a task queue of the server loop (``mailbox.py``). ``LogThread`` appends entries to the
 write-ahead log and syncs them. ``MachineThread`` applies committed entries, and takes and installs
 snapshots. Each lane owns its data, and reports its progress to the Raft core through the mailbox.
+
+A *checkpoint* is a snapshot that stores only changed blocks, and an *image* is one that stores the
+whole graph. ``Compaction`` decides when a snapshot is due, and how much log stays after it.
 """
 
 import threading
@@ -112,7 +115,7 @@ class LogThread:
         self._post = mailbox.post
         self._lane = mailbox.log
         self._install = install
-        self._unsynced: list[int] = []
+        self._unsynced: list[int] = []  # the sequence numbers of the writes that await a sync
         self._closing = threading.Lock()
 
     def close(self) -> None:
@@ -123,6 +126,8 @@ class LogThread:
                 self._probe.close()
 
     def _submit(self, task: Task, *, is_sample: bool = False) -> None:
+        """Queue a task for the log's thread. With ``is_sample``, its time measures the disk."""
+
         def timed() -> None:
             self._meter.begin()
             if not is_sample:
@@ -178,6 +183,7 @@ class LogThread:
         return seconds
 
     def _sync_log(self) -> float:
+        """Sync and acknowledge the pending writes; without any, write the commit index."""
         if not self._unsynced:
             if self._wal.note_committed(self._committed):
                 # No sync here: the operating system flushes it eventually.
@@ -194,6 +200,7 @@ class LogThread:
         """Queue the writing of a chunk of the leader's snapshot, and install it after the last."""
 
         def task() -> None:
+            # The offset from which this server needs more. It may have later blocks already.
             wanted = min(self._snapshots.receive(chunk.offset, chunk.data), chunk.total - 1)
             if not chunk.last:
                 # The next chunk is already requested, so skip ahead only if that saves a whole
@@ -327,7 +334,7 @@ class MachineThread:
         self._awaits_transaction_end = False
         self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
         self._wanted_index = 0  # a snapshot of at least this log index is wanted
-        self._needed_index = 0  # like ``_wanted``, but for a snapshot that is mandatory
+        self._needed_index = 0  # like ``_wanted_index``, but for a mandatory snapshot
         self._is_snapshot_forced = False  # a snapshot is wanted even if the log has not grown
         self._building_seen = -1  # ``BUILDING.progress`` at the last check for new indexes
         self._spawn = spawn
@@ -367,6 +374,7 @@ class MachineThread:
         # is then queued behind the task.
         if not (has_room and self.machine.may_put_off(entries)):
             self._run = deque()
+            # An ordinary task makes the lane run the deferred one now.
             self.lane.submit(lambda: None)
 
     @confined_to(MACHINE)
@@ -376,19 +384,23 @@ class MachineThread:
         While a snapshot waits for a large transaction to end, they are applied one at a time.
         """
         entries = [run.popleft() for _ in range(len(run))]
-        done = 0
+        done_count = 0
         # A leader executes writes before they commit, so the writer's time counts as apply work.
         writer = self.machine.writer
-        while done < len(entries):
-            some = entries[done : done + 1] if self._awaits_transaction_end else entries[done:]
+        while done_count < len(entries):
+            batch = (
+                entries[done_count : done_count + 1]
+                if self._awaits_transaction_end
+                else entries[done_count:]
+            )
             started = self._thread_time()
-            done += len(some)
-            self.machine.apply(some)
+            done_count += len(batch)
+            self.machine.apply(batch)
             self._applied_at = self._clock()
             self._compaction.work_seconds += self._thread_time() - started + writer.work_seconds
             writer.work_seconds = 0.0
-            self._compaction.applied(some)
-            self.maintenance.applied(some)
+            self._compaction.applied(batch)
+            self.maintenance.applied(batch)
             self._maybe_save()
 
     def role_changed(self, state: SoftState) -> None:
@@ -472,6 +484,7 @@ class MachineThread:
             self._is_snapshot_forced = True
 
     def _is_busy(self) -> bool:
+        """Whether a checkpoint should defer the merging of relationship lists."""
         if self._ending:
             return self._clock() >= self._merges_until
         # A load whose writes are refused for lack of memory goes on after the checkpoint.
@@ -540,6 +553,7 @@ class MachineThread:
             self._wanted_index = self._needed_index = max(self._wanted_index, replica.applied_index)
             if self._is_snapshot_forced and not compaction.lacks(replica.applied_index):
                 self.machine.ask_for_entry(replica.applied_index + 1)
+        # The wanted index has been applied, and no snapshot covers it yet.
         wanted = self._wanted_index <= replica.applied_index and compaction.lacks(
             self._wanted_index
         )
@@ -554,12 +568,14 @@ class MachineThread:
             self._snapshot_did_not_fit = True
             return
         self._snapshot_did_not_fit = False
+        # A witness has no graph, so it fetches its snapshot from another server.
         if isinstance(self.machine, WitnessMachine):
             self.saving = True
             self._is_snapshot_forced = False
             self._compaction.begin()
             self.machine.fetch(max(self._compaction.halfway, self._wanted_index), self._fetched)
             return
+        # The result is None while, for example, a large transaction is only partly applied.
         captured = self.machine.replica.capture()
         if captured is None:
             self._awaits_transaction_end = True
@@ -628,6 +644,7 @@ class MachineThread:
         self.machine.replica.arrivals.blocks.adopt(self._snapshots.blocks.base)
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
+        # Keep the log that followers, a snapshot being sent, and the log's archive still need.
         archiving = self.machine.archiving
         archived = self.machine.replica.archived.index
         fetched = archiving.archived_index if archiving.has_stopped else meta.index

@@ -43,6 +43,7 @@ def warm_up(
         return clock() < began + SECONDS_MAX
 
     def verify(first: int) -> bool:
+        """Verify every ``threads``-th block from row ``first`` on, until the time is up."""
         places = (row.item()[:4] for row in rows[first::threads])
         return all(has_time() and checkpoint.files[place[1]].is_sound(place) for place in places)
 

@@ -3,6 +3,8 @@
 Queries are cached, so a repeated one costs one lookup. Other text is parsed in full only if its
 first words begin a command, or if that is needed to find its USE clauses. Commands are never
 cached, since they may contain passwords.
+
+A *command* is an administrative statement that the gateway executes, such as SHOW SERVERS.
 """
 
 import re
@@ -38,6 +40,7 @@ COMMAND_CHARS_MAX: Final = 256 * 1024
 QUERIES_MAX: Final = 4_096
 QUERY_CHARS_MAX: Final = 2_048
 
+# The cache: texts that are known to be ordinary queries, with their USE clauses.
 _queries: dict[str, UseClauses | None] = {}
 # A prefilter: lowercased text without a match has no SHOW TRANSACTIONS or SHOW DATABASES.
 _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
@@ -47,6 +50,7 @@ _MAY_NEED_ITS_OWN: Final = re.compile(
 )
 # A prefilter: a lowercased query without a match does not commit in batches.
 _MAY_COMMIT: Final = re.compile(r"transactions|periodic|drop|\\u")
+# The trigger procedures whose first argument is the name of a database.
 _NAMES_DATABASE: Final = re.compile(r"apoc\.trigger\.(install|drop|dropAll|start|stop|show)")
 _SCHEMA_PROCEDURE: Final = re.compile(
     r"(apoc\.)?schema\.assert|db\.index\.\w+\.(create|drop)\w*|(@\w+ |apoc\.)trigger.*"
@@ -128,6 +132,7 @@ def database_of_triggers(text: str, parameters: Callable[[], Mapping[str, Any]])
 
     Neo4j requires such calls in the database ``system``. Here they run in the named database.
     """
+    # A Unicode escape could hide any word, so a text with one is parsed, too.
     if ("trigger" not in text and "\\u" not in text) or len(text) > COMMAND_CHARS_MAX:
         return ""
     try:
@@ -205,6 +210,7 @@ def _has_batches(query: s.Query) -> bool:
 
 
 def _classify(text: str) -> Command | None:
+    """Classify a text that has no USE clause, without the cache."""
     start = opening(text)
     name = start.command
     if name or start.procedure in PROCEDURE_RULES:
@@ -229,12 +235,15 @@ def _procedure_calls(query: s.Query) -> tuple[s.CallProcedure, ...]:
     """Return a query's procedure calls if the gateway can run the whole query, and else ()."""
     clauses = [clause for part in query.parts for clause in part.clauses]
     calls = tuple(clause for clause in clauses if isinstance(clause, s.CallProcedure))
-    fits = all(isinstance(each, s.CallProcedure | s.With | s.Unwind | s.Return) for each in clauses)
-    known = all(call.name.lower() in PROCEDURE_RULES for call in calls)
-    return calls if fits and known and query.mode is s.Mode.RUN else ()
+    has_only_simple_clauses = all(
+        isinstance(each, s.CallProcedure | s.With | s.Unwind | s.Return) for each in clauses
+    )
+    are_all_known = all(call.name.lower() in PROCEDURE_RULES for call in calls)
+    return calls if has_only_simple_clauses and are_all_known and query.mode is s.Mode.RUN else ()
 
 
 def _tables_shown(text: str) -> frozenset[str]:
+    """Which of "databases" and "transactions" follow the word SHOW anywhere in the text."""
     try:
         tokens = tokenize(text)
     except CypherError:

@@ -60,10 +60,12 @@ def summed_rows(answers: Iterable[Iterable[Mapping[str, Any]]]) -> list[list[Any
             by_query.setdefault((totals.query, totals.database), []).append(totals)
     rows = [_row(*key, parts) for key, parts in by_query.items()]
     time = COLUMNS.index("totalTimeMs")
+    # Ties are ordered by the query text (the first column), then by the database (the last).
     return sorted(rows, key=lambda row: (-row[time], row[0], row[-1]))
 
 
 def _row(query: str, database: str, parts: list[Totals]) -> list[Any]:
+    """Combine the servers' totals of one query. The slowest one's advice and plan are shown."""
     parts = sorted(parts, key=lambda totals: -totals.max_seconds)
     calls = sum(part.calls for part in parts)
     seconds = sum(part.seconds for part in parts)

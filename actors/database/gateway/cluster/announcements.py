@@ -3,6 +3,8 @@
 A gateway must not follow a server that belongs to another cluster, or whose data directory was
 rolled back. So an announcement reaches the gateway's ``ClusterView`` only once its sender is in the
 gateway's roster (``hosts/roster.py``). Until then it is held back.
+
+An announcement is *due* when its sender is accepted, and it has not been passed on yet.
 """
 
 from collections.abc import Callable, Hashable
@@ -27,10 +29,10 @@ KEPT_MAX = 256
 class _Announcement:
     """One sender's last announcement about one subject."""
 
-    name: ClusterName
+    name: ClusterName  # the sender's cluster
     decisions: PeerDecisions
-    pass_on: Callable[[], None]
-    is_recorded: bool = False
+    pass_on: Callable[[], None]  # gives the announcement to the view
+    is_recorded: bool = False  # whether ``pass_on`` was called
 
 
 class Announcements:
@@ -103,33 +105,38 @@ class Announcements:
 
     def review(self) -> None:
         """Apply a change of the roster: undo what refused servers said, and pass on what is due."""
-        for group, kept in self._kept.items():
-            senders = (one.decisions for one in kept.values() if one.is_recorded)
+        for group, announcements in self._kept.items():
+            senders = (one.decisions for one in announcements.values() if one.is_recorded)
             if any(self._roster.is_refused(group, one.judge) for one in senders):
                 self.start_over(group)
             self._record_due(group)
 
     def start_over(self, group: int) -> None:
-        """Forget a group's terms, since no leader of the gateway's cluster may ever reach them."""
+        """Forget a group's terms, and have its kept announcements passed on again.
+
+        Terms from a refused or foreign server may be higher than any that a real leader reaches.
+        """
         self._in_group(group).view.forget_terms()
         for one in self._kept.get(group, {}).values():
             one.is_recorded = False
 
     def _take(self, group: int, subject: Hashable, news: _Announcement) -> None:
-        kept = self._kept.setdefault(group, FIFOCache(KEPT_MAX))
-        kept[subject, news.decisions.judge] = news
+        """Keep an announcement, give its decisions to the roster, and pass on whatever is due."""
+        announcements = self._kept.setdefault(group, FIFOCache(KEPT_MAX))
+        announcements[subject, news.decisions.judge] = news
         if self._roster.hear(group, news.name, news.decisions):
             self._on_change()
         self._record_due(group)
 
     def _record_due(self, group: int) -> None:
-        kept = self._kept[group]
-        while due := [one for one in kept.values() if self._is_due(group, one)]:
+        announcements = self._kept[group]
+        while due := [one for one in announcements.values() if self._is_due(group, one)]:
             for one in due:
                 one.is_recorded = True
                 one.pass_on()
 
     def _is_due(self, group: int, news: _Announcement) -> bool:
+        """Whether to pass an announcement on now. This may also bind the gateway to its cluster."""
         if news.is_recorded:
             return False
         if not self._roster.believes(group, news.decisions):

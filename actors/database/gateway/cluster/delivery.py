@@ -15,6 +15,9 @@ died while running it (``suspects.py``).
 
 A request has one deadline. Time spent waiting for a leader reduces the time that is left for
 execution. A server answers or refuses, and never passes a request on.
+
+A *reader* is a process on a server's host that answers reads for it, and has a negative id here. A
+server's *term* is that of Raft; a request with the term 0 may be answered by any server.
 """
 
 from math import ceil, inf
@@ -152,6 +155,7 @@ class Delivery:
                 try:
                     reply = yield self._ask(client, leader, term, request, deadline)
                 except ServerLost as lost:
+                    # Ask the next leader whether the write was committed. If not, send it again.
                     reply = yield from self._resolve(client, request, deadline, lost)
                     if reply.status is not Status.ABSENT:
                         return ServerReply(reply, leader, term)
@@ -211,6 +215,7 @@ class Delivery:
         may_offer = True
         try:
             while True:
+                # Choose the server: the leader for write mode, or else one that may read.
                 if not request.read_only:
                     server, term = yield from self._leader(client, deadline)
                 elif server := self._choose_read_server(request, away, may_offer):
@@ -235,6 +240,7 @@ class Delivery:
                     if self._suspects:
                         self._suspects.record_answer(request, self._clock())
                     return ServerReply(reply, server, term)
+                # The server has refused. If it is a leader that declined, go on at once.
                 may_offer = False
                 if reply.status is Status.DECLINED:
                     continue
@@ -261,6 +267,7 @@ class Delivery:
         assert statement is not None, "a reader begins no transaction without a statement"
         began = self._clock()
         deadline = self._admit(request)
+        # The last reader that has died during this request.
         lost: ReaderPlace | None = None
         try:
             while True:
@@ -278,6 +285,8 @@ class Delivery:
                     continue
                 client.reader = reader.id
                 ask = self._ask(client, reader.id, 0, request, deadline)
+                # The reader gets little time at first. If it reports that the statement is running,
+                # the router adds ``patience`` to the deadline.
                 ask.deadline = min(deadline, self._clock() + READER_SECONDS)
                 ask.patience = deadline - self._timeout + READER_GRACE_SECONDS - ask.deadline
                 try:
@@ -309,6 +318,7 @@ class Delivery:
                 suspects.record_death(request, reader.id, self._clock(), reader.running[request.id])
             raise
         finally:
+            # -inf if it never ran in a query thread.
             seconds = self._clock() - reader.running.pop(request.id, inf)
         if (statement := statement_of(request)) is not None:
             self.readers.record_answer(statement, seconds)
@@ -341,7 +351,7 @@ class Delivery:
             deadline = self._clock() + seconds
         try:
             ask = self._ask(client, server, term, request, deadline)
-            if server < 0:
+            if server < 0:  # a reader process
                 ask.patience = 0.0
                 return (yield from self._ask_reader(self.readers[server], ask))
             reply: Reply = yield ask
@@ -480,6 +490,7 @@ class Delivery:
         """Make the step that sends a request once. Raises ``ServerLost`` if the server is gone."""
         if server not in self.view.servers and server not in self.readers:
             raise ServerLost
+        # ``acknowledged`` is the oldest id still outstanding: all earlier requests are done with.
         request.term, request.acknowledged = term, next(iter(self._open))
         request.group = self.group
         request.login, request.connection = client.login.number, client.number
@@ -489,6 +500,7 @@ class Delivery:
             request.timeout_ms = max(ceil((deadline - self._timeout - self._clock()) * 1000), 1)
         elif type(request) is AwaitChanges and request.attempt:
             request.wait_ms = 0  # its heartbeat may be overdue, so it does not wait a second time
+        # A routing driver can go elsewhere, so it waits less if this host's leader steps down.
         if client.routed and server == self.view.home:
             return Ask(server, request, deadline, min(limits.ISOLATED_WRITE_SECONDS, self._timeout))
         return Ask(server, request, deadline, self._timeout)
@@ -501,8 +513,10 @@ class Delivery:
         """Build a routing table. If the leader was lost a moment ago, wait for the next one."""
         view = self.view
         end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS
-        while not (view.serving_leader or view.isolated) and (left := end - self._clock()) > 0:
-            yield Sleep(min(left, POLL_SECONDS), for_leader=True, group=self.group)
+        while (
+            not (view.serving_leader or view.isolated) and (seconds_left := end - self._clock()) > 0
+        ):
+            yield Sleep(min(seconds_left, POLL_SECONDS), for_leader=True, group=self.group)
         yield from check_distances(view, self._ping)
         groups = [one.view for one in self.locator.deliveries.values() if one is not self]
         return routing_table(view, database, groups, client)
@@ -530,10 +544,10 @@ class Delivery:
                 view.serving_leader if with_graph else view.leader in view.responsive
             ):
                 return view.leader, view.term
-            left = min(deadline, now + self._timeout) - self._clock()
-            if left <= 0 or view.is_dropped:
+            seconds_left = min(deadline, now + self._timeout) - self._clock()
+            if seconds_left <= 0 or view.is_dropped:
                 raise NoLeader(self._in_group(error_texts.NO_LEADER))
-            yield Sleep(min(left, POLL_SECONDS), for_leader=True, group=self.group)
+            yield Sleep(min(seconds_left, POLL_SECONDS), for_leader=True, group=self.group)
 
     def _refused(self, server: int, term: int, reply: Reply) -> Steps[None]:
         """Clear the known leader after it has refused a request, and wait briefly for a new one."""
@@ -565,8 +579,12 @@ class Delivery:
         question = Outcome(write=write.id, database=write.database)
         if isinstance(write, Begin) and write.statement is not None:
             question.statement = structs.replace(write.statement, parameters=b"")
-        seen = "its answer was lost" if after < write.term else "its server was lost or deposed"
-        unknown = error_texts.unknown(f"{seen}, and no leader could say whether it was committed")
+        what_happened = (
+            "its answer was lost" if after < write.term else "its server was lost or deposed"
+        )
+        unknown = error_texts.unknown(
+            f"{what_happened}, and no leader could say whether it was committed"
+        )
         self.in_doubt.add(write.id)
         try:
             while True:
@@ -620,8 +638,8 @@ class Delivery:
             and leader in view.servers
             and not view.avoids(leader)
             and (
-                (known := view.servers[leader]).shares_processors
-                or (request.autocommit and known.waiting < LEADER_READS_MAX)
+                (leader_server := view.servers[leader]).shares_processors
+                or (request.autocommit and leader_server.waiting < LEADER_READS_MAX)
             )
         ):
             request.linearizable = request.only_if_small = True
@@ -629,6 +647,7 @@ class Delivery:
         return view.home
 
     def _any_read_server(self, request: Request) -> int:
+        """Choose a server for a read that may be stale: the own one, or a near one; 0 for none."""
         view = self.view
         if self._is_read_server(view.home):
             return view.home
@@ -638,6 +657,7 @@ class Delivery:
         return chosen[request.id % len(chosen)] if chosen else 0
 
     def _is_read_server(self, server_id: int) -> bool:
+        """Whether a server is alive, may answer reads, and is not being avoided."""
         server = self.view.servers.get(server_id)
         usable = server is not None and server.avoided_until <= self._clock()
         usable = usable and not self.view.avoids(server_id)
@@ -652,9 +672,9 @@ class Delivery:
     ) -> Steps[tuple[int, int]]:
         """Wait for the leader if the request needs it, or else for any server with a graph."""
         if request.linearizable:
-            soon = began + limits.LEADER_SECONDS_MAX + self._timeout
+            wait_deadline = began + limits.LEADER_SECONDS_MAX + self._timeout
             try:
-                return (yield from self._leader(client, min(deadline, soon)))
+                return (yield from self._leader(client, min(deadline, wait_deadline)))
             except NotLeader:
                 raise NoLeader(self._in_group(error_texts.NO_CURRENT_READ)) from None
         give_up_at = min(deadline - self._timeout, self._clock() + self._timeout)
@@ -671,6 +691,7 @@ class Delivery:
         yield self._retry(min(deadline, began + wait_seconds), reason)
 
     def _retry(self, deadline: float, reason: str) -> Sleep:
+        """The pause before the next try. After ``deadline``, raises ``NotLeader(reason)``."""
         if self._clock() > deadline:
             raise NotLeader(self._in_group(reason))
         return Sleep(RETRY_SECONDS)

@@ -77,11 +77,14 @@ class Locator:
         # Every host runs a server for the first group. That server is idle if the host is a member
         # of other groups only, and the first group is then not listed.
         is_member = first.readers is None or first.home in first.readers | first.unheard
-        own = first.servers.get(first.home)
+        own_server = first.servers.get(first.home)
         if (
             not groups
             or is_member
-            or (own and (own.introduction.cluster_id or own.introduction.witness))
+            or (
+                own_server
+                and (own_server.introduction.cluster_id or own_server.introduction.witness)
+            )
         ):
             groups.add(FIRST_GROUP)
         return sorted(groups)
@@ -103,15 +106,21 @@ class Locator:
         if version == self.catalog.version and not anew and hinted.view.is_serving:
             return hinted
         first = self.deliveries[FIRST_GROUP].view
-        while not first.term and (left := first.created_at + START_SECONDS - first.clock()) > 0:
-            yield Sleep(left, for_leader=True)
+        # A new gateway first waits to hear from the first group (see ``START_SECONDS``).
+        while (
+            not first.term
+            and (seconds_left := first.created_at + START_SECONDS - first.clock()) > 0
+        ):
+            yield Sleep(seconds_left, for_leader=True)
         version = self.catalog.version
         for delivery in self.by_health():
             reply = yield from _find(delivery, client, name.partition(SEPARATOR)[0])
+            # A redirect has the right group in ``index``.
             if is_redirect(reply):
                 return self._remember(client, name, reply.index, version)
             if reply.status is Status.DONE:
                 return self._remember(client, name, delivery.group, version)
+            # For another error, the request itself goes to this group, which then reports it.
             if reply.status is Status.FAILED and reply.head != _NOT_FOUND:
                 return delivery
             if reply.status is Status.FAILED and not delivery.group and first.serving_leader:
@@ -148,8 +157,8 @@ class Locator:
         if reply.head == _NOT_FOUND and asked.group and not count:
             # The name may have been given to a database of another group a moment ago.
             self._hints.pop(_key(client, name), None)
-            found = yield from self.locate(client, name)
-            return None if found is asked else found
+            relocated = yield from self.locate(client, name)
+            return None if relocated is asked else relocated
         return None
 
     def follow(

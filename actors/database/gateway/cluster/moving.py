@@ -3,6 +3,12 @@
 A driver keeps no state that another gateway would need. It asks the source and the target for their
 stages, and continues from there. So a gateway may die at any step, and several gateways may work on
 one move.
+
+The *source* is the group that has the database, and the *target* is the one that gets it. The usual
+order is: copy the blocks in rounds, FROZEN (the source blocks writes), a last round, READY (the
+target has everything), LEFT (the source commits the move), SERVING (the target takes over). A move
+that fails ends with KEPT at the source and DISCARDED at the target. An answer's *obstacle* is the
+reason for which a group postpones a step.
 """
 
 import asyncio
@@ -55,6 +61,7 @@ _ATTEMPTS: Final = 4
 _FREEZE_SECONDS: Final = 1.0
 # The limit on the pieces in one ``Store``.
 _JOINED_PIECES_MAX: Final = 4
+# The stages in which the outcome of a move is final.
 _DECIDED: Final = (
     MoveStage.LEFT,
     MoveStage.KEPT,
@@ -75,6 +82,7 @@ class MoveDriver:
         self._caller = caller.as_cluster(FIRST_GROUP)
         self._move = move
         self._clock = caller.view.clock
+        # The reason that is recorded if the move fails.
         self._problem = "Its writes had to wait for too long during the move"
 
     async def run(self) -> None:
@@ -141,6 +149,7 @@ class MoveDriver:
             raise _Decided
 
     async def _hand_over(self) -> None:
+        """Copy the database unless the target is READY, and have the source log LEFT."""
         move = self._move
         await self._step(move.source, Look(move))
         if (found := await self._step(move.target, Look(move))).stage is not MoveStage.READY:
@@ -158,6 +167,7 @@ class MoveDriver:
         Each round copies what has changed meanwhile. Writes are blocked for the last round.
         """
         move, rounds = self._move, Rounds(self._clock())
+        # A number that identifies this attempt. The first ``Fetch`` says what the target has.
         copy = self._caller.view.key ^ self._caller.router.delivery.new_id()
         fetches = (Fetch(move, copy, n, b"" if n else target.data, target.format) for n in count())
         deadline = inf
@@ -171,6 +181,7 @@ class MoveDriver:
                 obstacle = (await self._repeat(move.source, freeze, _FREEZE_SECONDS)).obstacle
             if obstacle and self._clock() > deadline:
                 raise GraphError(obstacle)
+            # The time limit for freezing begins after the first round.
             deadline = min(deadline, self._clock() + OBSTACLE_SECONDS)
             rounds.begin_next(self._clock())
 

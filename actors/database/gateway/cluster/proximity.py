@@ -18,7 +18,7 @@ type RoundTrips = Mapping[int, Mapping[int, float]]
 # Servers are equally near if their round trips differ by less. The zones of a region are a few
 # milliseconds apart, and regions at least this far.
 NEAR_MS = 10.0
-# Two long round trips may be the same way if they differ by less than this fraction.
+# Two long round trips count as the same distance if they differ by less than this fraction.
 SAME_WAY_FRACTION = 0.25
 # The number of zones of a policy that are looked at.
 POLICY_ZONES_MAX = 16
@@ -76,23 +76,26 @@ def origins(
     """
 
     def member_at(host: int) -> list[int]:
+        """The host if it has distances, or else one member of its zone; empty if neither."""
         zone = zones.get(host)
         neighbours = [member for member in sorted(trips) if zone and zones.get(member) == zone]
         return [host] if host in trips else neighbours[:1]
 
-    wanted = _canonical(client.address)
-    named = (host for host, address in addresses.items() if _canonical(address) == wanted)
-    if members := [member for host in named for member in member_at(host)]:
+    url_address = _canonical(client.address)
+    hosts_in_url = (
+        host for host, address in addresses.items() if _canonical(address) == url_address
+    )
+    if members := [member for host in hosts_in_url for member in member_at(host)]:
         return members
-    here = member_at(home)
-    if not here or client.round_trip_ms < NEAR_MS:
-        return here
-    distances_ms = {member: distance_ms(trips, here[0], member) for member in sorted(trips)}
+    home_members = member_at(home)
+    if not home_members or client.round_trip_ms < NEAR_MS:
+        return home_members
+    distances_ms = {member: distance_ms(trips, home_members[0], member) for member in sorted(trips)}
     return [
         member
-        for member, one_ms in distances_ms.items()
-        if one_ms and isclose(one_ms, client.round_trip_ms, rel_tol=SAME_WAY_FRACTION)
-    ] or here
+        for member, trip_ms in distances_ms.items()
+        if trip_ms and isclose(trip_ms, client.round_trip_ms, rel_tol=SAME_WAY_FRACTION)
+    ] or home_members
 
 
 def _canonical(address: str) -> str:

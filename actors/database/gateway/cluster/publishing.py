@@ -77,6 +77,7 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
     seconds = seconds or AWAITED_SECONDS
 
     async def bring(group: int, catalog: Catalog) -> None:
+        """Update one group's copy, and retry after transient errors until it is cancelled."""
         while True:
             with suppress(RayftError):
                 await _update_copy(caller, group, catalog)
@@ -119,19 +120,21 @@ async def _update_copy(caller: Caller, group: int, wanted: Catalog) -> GroupStat
     """Copy the shared state to ``group`` until it has at least the catalog version ``wanted``."""
     first = caller.as_cluster(FIRST_GROUP)
     target = caller.as_cluster(group)
-    while (has := (status := await read_status(target)).catalog).version < wanted.version:
+    while (present := (status := await read_status(target)).catalog).version < wanted.version:
         # A recovery changes the cluster id and reuses version numbers, so versions are comparable
         # only if the ids are equal.
-        since = has.version if has.cluster_id == wanted.cluster_id else 0
+        since = present.version if present.cluster_id == wanted.cluster_id else 0
         request = requests.ReadCopy(target=group, since=since)
         copy = await first.read(request)
         if not (await target.write(requests.TakeCopy(copy=copy))).body:
             target.view.is_blank = False
             return status
         await asyncio.sleep(_RETRY_SECONDS / 10)  # another gateway was faster
-    if has.version > wanted.version:
+    # The group may just be newer than ``wanted``. Only if it is ahead of the first group's present
+    # catalog has the first group lost something.
+    if present.version > wanted.version:
         wanted = await read_catalog(caller)
-    if has.version > wanted.version or has.cluster_id != wanted.cluster_id:
+    if present.version > wanted.version or present.cluster_id != wanted.cluster_id:
         raise diverged(group)
     return status
 
@@ -149,15 +152,16 @@ async def keep_publishing(caller: Caller, has_groups: Callable[[], bool] = lambd
     """
     view = caller.view
     # For each host: its server's incarnation, and the catalog layout that the server has stored.
-    told: dict[int, object] = {}
+    stored_by_host: dict[int, object] = {}
     problems: dict[int, str] = {}
 
     async def keep_host(host: int, incarnation: int, catalog: Catalog) -> None:
         news = incarnation, catalog.layout
-        if told.get(host) != news and await tell_host(caller, host, catalog):
-            told[host] = news
+        if stored_by_host.get(host) != news and await tell_host(caller, host, catalog):
+            stored_by_host[host] = news
 
     async def correct(group: GroupRecord, catalog: Catalog) -> None:
+        """Update a group's copy, and make the catalog list the group's actual members."""
         status = await _update_copy(caller, group.number, catalog)
         if (correction := status.members.correction(group)) is not None:
             await change_groups(caller, correction)

@@ -88,24 +88,26 @@ class Readers(dict[int, ReaderPlace]):
         """Recompute the order of preference of the readers, after they or the leader changed."""
         view = self._view
         processes = (one.process for one in view.gateway_processes.values() if one.key == view.key)
+        # Each gateway process rotates the list by another amount, which spreads the load.
         shift = next(processes, 0) + view.home
         self._for_small = []
         self._for_long = []
         # The leader's readers need not ask for a read index.
         for server_id in dict.fromkeys((view.leader, view.home)):
-            own = [
+            of_server = [
                 reader
                 for reader in self.values()
                 if reader.takes_reads and reader.introduction.server_id == server_id
             ]
-            self._for_small += _rotated(own, shift)
-            self._for_long = _rotated(own[::-1], shift) + self._for_long
+            self._for_small += _rotated(of_server, shift)
+            self._for_long = _rotated(of_server[::-1], shift) + self._for_long
 
     def may_take(self, begin: Begin) -> bool:
         """Whether a transaction's first statement is worth offering to a reader."""
         statement = begin.statement
         if statement is None or begin.serializable or begin.catalog_only or begin.moved:
             return False
+        # A colon marks a past state, such as ``shop@rayft:v1:815``.
         if ":" in begin.database or may_write(statement.query):
             return False
         if self._declined and self._counts_down(hash(statement.query)):
@@ -113,6 +115,7 @@ class Readers(dict[int, ReaderPlace]):
         return begin.autocommit or not (self._declined and self._counts_down(opening_of(begin)))
 
     def _counts_down(self, key: int) -> bool:
+        """Whether ``key`` must still bypass the readers. Each call uses up one of its runs."""
         if (runs := self._declined.pop(key, 0)) > 1:
             self._declined[key] = runs - 1
         return runs > 0
@@ -140,14 +143,18 @@ class Readers(dict[int, ReaderPlace]):
                 if not is_taken and reader.waiting < filled:
                     return reader
                 usable.append(reader)
+        # The statement is long, or no reader is free. Take the least loaded reader, unless the
+        # server is the better choice.
         best = min(usable, key=lambda one: (one.long_count(now), one.waiting), default=None)
         if best is None or must_leave:
             return best
         if not is_long:
             return None if best.long_count(now) else best
         server = self._view.servers.get(best.introduction.server_id)
-        is_alone = server is None or len(usable) >= READERS_ALONE_MIN
-        return best if is_alone or (server and best.waiting <= server.waiting) else None
+        can_do_without_server = server is None or len(usable) >= READERS_ALONE_MIN
+        return (
+            best if can_do_without_server or (server and best.waiting <= server.waiting) else None
+        )
 
     def record_answer(self, statement: Statement, seconds: float) -> None:
         """Classify a statement as long or short, from the ``seconds`` it ran in a query thread."""

@@ -64,26 +64,26 @@ class RequestBatcher:
         fits = 0 < len(batch) <= limits.BATCH_REQUESTS_MAX and self._bytes <= MESSAGE_BYTES_MAX
         self._flushing = False
         self._bytes = 0
-        for piece in (batch,) if fits else _messages(batch):
+        for message in (batch,) if fits else _messages(batch):
             try:
-                self._send(encode_requests(piece))
+                self._send(encode_requests(message))
             except Exception:
-                for request in piece:
+                for request in message:
                     self._lost(request)
 
 
 def _messages(batch: list[Request]) -> Iterator[list[Request]]:
     """Split requests into lists that each fit into a message. An oversized one is sent alone."""
-    piece: list[Request] = []
+    message: list[Request] = []
     size = 0
     for request in batch:
         request_bytes = request.size
-        full = len(piece) == limits.BATCH_REQUESTS_MAX or size + request_bytes > MESSAGE_BYTES_MAX
-        if piece and full:
-            yield piece
-            piece = []
+        full = len(message) == limits.BATCH_REQUESTS_MAX or size + request_bytes > MESSAGE_BYTES_MAX
+        if message and full:
+            yield message
+            message = []
             size = 0
-        piece.append(request)
+        message.append(request)
         size += request_bytes
-    if piece:
-        yield piece
+    if message:
+        yield message

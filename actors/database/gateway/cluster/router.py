@@ -54,7 +54,7 @@ class _PendingRequest(Struct):
     """A request that was sent and has not been answered."""
 
     ask: Ask
-    attempt: int
+    attempt: int  # tells the reply to this attempt from those to earlier ones
     server: Server
     resume: Resume
 
@@ -103,6 +103,7 @@ class Router:
         self._outboxes: dict[Server, RequestBatcher] = {}
         self._attempts = itertools.count(1)
         self._waiting: dict[int, _PendingRequest] = {}  # keyed by request id
+        # The ``Sleep`` steps in progress, each with the timer that ends it.
         self._pauses: dict[Resume, tuple[Sleep, asyncio.TimerHandle]] = {}
         # One timer serves all requests, since nearly all are answered long before their deadlines.
         self._timer: asyncio.TimerHandle | None = None
@@ -186,8 +187,8 @@ class Router:
         elif not server_id:
             for server in self.view.servers.values():
                 self._outboxes[server].put(request)
-        elif one := self.view.servers.get(server_id) or self._readers.get(server_id):
-            self._outboxes[one].put(request, urgent=type(request) is not Release)
+        elif receiver := self.view.servers.get(server_id) or self._readers.get(server_id):
+            self._outboxes[receiver].put(request, urgent=type(request) is not Release)
 
     def watch_readers(self, server_id: int) -> None:
         """Ask a server on this machine to report its reader processes to this gateway."""
@@ -199,6 +200,7 @@ class Router:
     def on_replies(self, replies: list[Reply]) -> None:
         """Pass each reply of a server's message to the step that waits for it."""
         for reply in replies:
+            # The statuses of notifications are above LOST, so most replies skip the call.
             if reply.status > _LOST and self._is_notice(reply):
                 continue
             waiting = self._waiting.get(reply.id)
@@ -237,12 +239,13 @@ class Router:
         for reader in readers.values():
             if reader.introduction is introduction:
                 reader.takes_reads, reader.is_busy = states.pop(reader.endpoints, (False, False))
+        # What is left in ``states`` are new readers. Connect to those that take reads.
         for endpoints in [endpoints for endpoints, state in states.items() if state[0]]:
             number = next(self._reader_ids)
             channel = self._connect(introduction, endpoints, partial(self._lose_reader, number))
-            new = ReaderPlace(introduction, id=number, endpoints=endpoints, channel=channel)
-            readers[number] = new
-            self._outboxes[new] = RequestBatcher(self.loop, channel.send, self.fail)
+            new_reader = ReaderPlace(introduction, id=number, endpoints=endpoints, channel=channel)
+            readers[number] = new_reader
+            self._outboxes[new_reader] = RequestBatcher(self.loop, channel.send, self.fail)
         readers.arrange()
 
     def _lose_reader(self, number: int) -> None:
@@ -294,6 +297,7 @@ class Router:
         before = (view.term, view.leader)
         vacant_before = view.vacant_term
         view.on_announcement(server_id, term, leader, role, incarnation)
+        # The pending requests that were sent to a leader, as their term shows.
         at_leaders = [w for w in self._waiting.values() if w.ask.request.term]
         if view.vacant_term > vacant_before:
             # Requests at a leader that stepped down may still commit, so they get a grace period.
@@ -309,6 +313,7 @@ class Router:
     # --- completing steps
 
     def _end(self, waiting: _PendingRequest, result: Reply | Exception) -> None:
+        """Complete a pending request with a reply or an error, unless it has ended already."""
         request_id = waiting.ask.request.id
         if self._waiting.get(request_id) is waiting:
             del self._waiting[request_id]

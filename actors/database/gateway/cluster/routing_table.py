@@ -63,6 +63,7 @@ def routing_table(
     database that has moved, even if its former hosts are gone.
     """
     if view.isolated:
+        # ``view.addresses`` maps each server id to its gateway's address.
         others = [
             a for s, a in sorted(view.addresses.items()) if s != view.home and view.may_read(s)
         ]
@@ -71,6 +72,8 @@ def routing_table(
         return {"ttl": TTL_AT_A_LOSS_SECONDS, "db": database, "servers": servers}
     leader = view.serving_leader
     gateways = {server: one.address for server, one in sorted(view.gateways.items())}
+    # ``addresses`` has the gateways of this group's usable servers, and ``hosts`` the usable
+    # servers of the other groups.
     addresses = {server: gateways[server] for server in gateways if _serves(view, server)}
     hosts = {server for group in groups for server in group.servers if _serves(group, server)}
     listed = [server for server in gateways if server in addresses or server in hosts]
@@ -97,7 +100,7 @@ class _Offer(NamedTuple):
 
     servers: list[int]
     zone: str = ""  # the zone of the client's policy that they are in
-    is_in_doubt: bool = False
+    is_in_doubt: bool = False  # a distance is unmeasured, or a near server has answered late
 
 
 def _offer(
@@ -109,27 +112,28 @@ def _offer(
         if in_zone := [server for server in healthy if zones.get(server) == zone]:
             return _Offer(in_zone, zone)
     trips = view.health.round_trips_ms
-    places = origins(client, view.home, trips, view.addresses, zones)
+    # The members that stand for the client's location.
+    locations = origins(client, view.home, trips, view.addresses, zones)
     if not trips and view.home in view.servers:
-        places = [view.home]  # a new leader has announced no distances yet
-    found = {server for place in places for server in near(trips, place, healthy)}
-    offered = [server for server in healthy if server in found] or healthy
+        locations = [view.home]  # a new leader has announced no distances yet
+    near_servers = {server for location in locations for server in near(trips, location, healthy)}
+    offered = [server for server in healthy if server in near_servers] or healthy
     is_unmeasured = any(
-        distance_ms(trips, place, server) is None and _will_be_measured(view, server)
-        for place in places
-        if _will_be_measured(view, place)
+        distance_ms(trips, location, server) is None and _will_be_measured(view, server)
+        for location in locations
+        if _will_be_measured(view, location)
         for server in offered
     )
     # This gateway's own checks say nothing about the distances from other places.
-    late = view.late if places == [view.home] else set()
+    late = view.late if locations == [view.home] else set()
     timely = [server for server in offered if server not in late]
     return _Offer(timely or offered, is_in_doubt=is_unmeasured or timely != offered)
 
 
 def _will_be_measured(view: ClusterView, server: int) -> bool:
     """Whether round trips to a server are announced, from a second or so after its start."""
-    known = view.servers.get(server)
-    return known is not None and is_on_network(known.introduction.address)
+    alive = view.servers.get(server)
+    return alive is not None and is_on_network(alive.introduction.address)
 
 
 def _serves(view: ClusterView, server: int) -> bool:
@@ -144,7 +148,7 @@ def home_routing_table(table: dict[str, Any], hello: Mapping[str, Any]) -> dict[
     if driver in ("neo4j-python", "neo4j-javascript"):
         del table["db"]
     elif driver == "neo4j-java" and table["ttl"] != TTL_AT_A_LOSS_SECONDS:
-        everybody = table["servers"][-1]["addresses"]
+        everybody = table["servers"][-1]["addresses"]  # the ROUTE role
         table["servers"] = _servers(everybody, everybody, everybody)
         table["ttl"] = TTL_LASTING_SECONDS
     return table

@@ -54,14 +54,15 @@ class Suspects(FIFOCache[int, tuple[Hashable, float]]):
         if statement is None:
             return
         key = hash((statement.query, statement.parameters))
-        first, noted_at = self.get(key, (death, now))
-        if first != death and noted_at <= began and now - noted_at < REMEMBERED_SECONDS:
+        earlier_death, earlier_at = self.get(key, (death, now))
+        if earlier_death != death and earlier_at <= began and now - earlier_at < REMEMBERED_SECONDS:
             raise GraphError(self.refusal, code=codes.STATEMENT_EXECUTION_FAILED)
         self.pop(key, None)
         self[key] = death, now
 
     def record_answer(self, request: Request, now: float) -> None:
         """Clear an answered request's statement of suspicion. The table must not be empty."""
+        # Each answer also evicts the oldest entry, if that has expired.
         oldest, (_, noted_at) = next(iter(self.items()))
         if now - noted_at >= REMEMBERED_SECONDS:
             del self[oldest]
@@ -81,5 +82,5 @@ class ReaderSuspects(Suspects):
 
     def keeps_from_servers(self, statement: Statement, now: float) -> bool:
         """Whether a reader recently died while running this statement, so no server may run it."""
-        found = self.get(hash((statement.query, statement.parameters)))
-        return found is not None and now - found[1] < KEPT_AWAY_SECONDS
+        death_and_time = self.get(hash((statement.query, statement.parameters)))
+        return death_and_time is not None and now - death_and_time[1] < KEPT_AWAY_SECONDS

@@ -27,22 +27,24 @@ def stop_retries(router: Router, names: Collection[str], user: str | None) -> di
 
     Only requests of ``user`` are found, unless that is None.
     """
-    found: dict[str, int] = {}
+    servers_by_name: dict[str, int] = {}
     wanted = set(names)
-    for group in list(router.routers.values()):
-        delivery = group.delivery
+    for group_router in list(router.routers.values()):
+        delivery = group_router.delivery
         for request in delivery.under_way():
-            server = group.server_of(request)
-            name = transaction_name(group.view.key, _transaction_of(request, server))
-            client = group.clients.get(request.connection)
+            server = group_router.server_of(request)
+            name = transaction_name(group_router.view.key, _transaction_of(request, server))
+            client = group_router.clients.get(request.connection)
             if name in wanted and (user is None or (client and user and client.login.name == user)):
                 delivery.terminate(request)
-                found[name] = IN_DOUBT if request.id in delivery.in_doubt else max(server, NOWHERE)
-                if server < 0:
-                    group.notify(Cancel(connection=request.connection), server)
+                servers_by_name[name] = (
+                    IN_DOUBT if request.id in delivery.in_doubt else max(server, NOWHERE)
+                )
+                if server < 0:  # a reader process
+                    group_router.notify(Cancel(connection=request.connection), server)
                     error = GraphError(error_texts.TERMINATED, code=codes.TRANSACTION_TERMINATED)
-                    group.fail(request, error)
-    return found
+                    group_router.fail(request, error)
+    return servers_by_name
 
 
 def _transaction_of(request: Request, server: int) -> int:

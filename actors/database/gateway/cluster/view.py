@@ -2,6 +2,9 @@
 
 The view is built from introductions and from what servers announce. Nothing is looked up on the
 path of a query.
+
+An *introduction* is the record in which a process says who it is and how to reach it. An
+*incarnation* is one run of a server. A term is *vacant* once its leader has stepped down.
 """
 
 from collections import deque
@@ -101,14 +104,14 @@ class ClusterView:
             self.gateway_processes[place] = newcomer
             self.addresses[newcomer.server_id] = newcomer.address
             return before is None or before.key != newcomer.key
-        known = self.servers.get(newcomer.server_id)
-        if known is not None:
-            if known.introduction.process_key == newcomer.process_key:
+        previous_server = self.servers.get(newcomer.server_id)
+        if previous_server is not None:
+            if previous_server.introduction.process_key == newcomer.process_key:
                 return False
-            self.lose(known.introduction)
+            self.lose(previous_server.introduction)
         self.servers[newcomer.server_id] = Server(newcomer)
-        if (lost := self._lost_incarnations.pop(newcomer.server_id, None)) is not None:
-            is_same = lost == newcomer.incarnation
+        if (lost_incarnation := self._lost_incarnations.pop(newcomer.server_id, None)) is not None:
+            is_same = lost_incarnation == newcomer.incarnation
             self._record("reconnected" if is_same else "restarted", newcomer.server_id, self.term)
         # A restarted server's election may be announced before its former incarnation is lost.
         has_led = newcomer is self._lost_leader or self._claim == (self.term, newcomer.incarnation)
@@ -177,6 +180,7 @@ class ClusterView:
                 self._term_leader = leader
                 if server_id == leader:
                     self._claim = term, incarnation
+        # The leader itself says that nobody leads, so it has stepped down.
         elif server_id == self._term_leader and (
             term > self.term or (term == self.term and role != Role.CANDIDATE)
         ):
@@ -223,8 +227,8 @@ class ClusterView:
     def avoids(self, server_id: int) -> bool:
         """Whether this gateway sends its reads to other servers than this one.
 
-        A gateway shares the host and the network of its own server, so it gains nothing by avoiding
-        that server for those.
+        A gateway shares the host and the network of its own server. So it avoids that server only
+        for a problem of its storage.
         """
         return self.is_shunned(server_id) and (
             server_id != self.home or self.health.problems[server_id].is_of_storage
@@ -324,8 +328,8 @@ class ClusterView:
 
     def is_witness(self, server_id: int) -> bool:
         """Whether a server is known to have no graph."""
-        known = self.servers.get(server_id)
-        return known is not None and known.introduction.witness
+        server = self.servers.get(server_id)
+        return server is not None and server.introduction.witness
 
     def may_read(self, server_id: int) -> bool:
         """Whether a server may answer reads on its own, as far as is known."""
@@ -336,8 +340,8 @@ class ClusterView:
         """The unreachable members, each with the seconds since it was last heard, if known."""
         now = self.clock()
         since = self.lost_at | self.unresponsive
-        known = self.readers if self.readers is not None else frozenset(self.lost_at)
+        members = self.readers if self.readers is not None else frozenset(self.lost_at)
         return {
             server: round(now - since[server]) if server in since else None
-            for server in sorted(known.difference(self.responsive))
+            for server in sorted(members.difference(self.responsive))
         }

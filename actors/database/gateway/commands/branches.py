@@ -84,9 +84,10 @@ async def _ask_holders(
             if server != group.view.serving_leader:
                 own.read_only, own.staleness_ms_max = True, requests.ANY_STALENESS
             reading = asyncio.create_task(group.read(own))
-            asked = server, group.view.serving_leader
+            # Wait for the answer, but ask again if the best server or the leader changes.
+            choice = server, group.view.serving_leader
             try:
-                while asked == (group.view.best_informed, group.view.serving_leader):
+                while choice == (group.view.best_informed, group.view.serving_leader):
                     if group.view.is_blank:
                         return None
                     await asyncio.wait([reading], timeout=_POLL_SECONDS)
@@ -104,8 +105,8 @@ async def _ask_holders(
 
 def _lifetime_ms(context: CommandContext, action: c.CreateBranch) -> int:
     """A new branch's lifetime in milliseconds; 0 (unlimited) if it is omitted or null."""
-    given = action.lifetime
-    count = context.value(given) if isinstance(given, Parameter) else given
+    written = action.lifetime
+    count = context.value(written) if isinstance(written, Parameter) else written
     if count is None:
         return 0
     seconds = 0.0 if type(count) not in (int, float) else float(count) * action.unit_seconds
@@ -117,6 +118,7 @@ def _lifetime_ms(context: CommandContext, action: c.CreateBranch) -> int:
 
 
 def _state(context: CommandContext, given: c.Text, source: str) -> str:
+    """Evaluate and validate AT STATE. ``source`` names where a user gets such a value."""
     state = context.value(given)
     if not (isinstance(state, str) and state.isascii() and 0 < len(state) <= _STATE_CHARS_MAX):
         raise changes.refused(f"AT STATE needs the column `state` of {source}, not {state!r:.100}")
@@ -153,6 +155,7 @@ async def _change(context: CommandContext, action: c.BranchAction) -> Table | No
 async def _show_conflicts(context: CommandContext, action: c.ShowBranchConflicts) -> Table:
     change = changes.BranchConflicts(*_names(context, action))
     rows = value_of(await context.caller.write_about(_about(change), request_for(change)))
+    # Only with YIELD does each row end with the digest of the whole list.
     state = [state_of(rows)] * context.has_yield
     decoded = await asyncio.to_thread(lambda: [decode_row(row) + state for row in rows])
     return [*conflicts.COLUMNS, *["state"] * context.has_yield], decoded
@@ -173,8 +176,8 @@ async def _show(context: CommandContext, action: c.ShowBranches) -> Table:
     rows = []
     branches = {  # keyed by name, because two groups may list a branch that is moving
         record.name: (record, size)
-        for found in await _ask_holders(context, name, requests.ShowBranches(parent=name))
-        for record, size in zip(decode_records(found["records"]), found["bytes"], strict=True)
+        for answer in await _ask_holders(context, name, requests.ShowBranches(parent=name))
+        for record, size in zip(decode_records(answer["records"]), answer["bytes"], strict=True)
     }
     for record, size in branches.values():
         parent, _, branch = record.name.partition(SEPARATOR)
@@ -184,12 +187,17 @@ async def _show(context: CommandContext, action: c.ShowBranches) -> Table:
 
 
 async def _show_past(context: CommandContext, action: c.ShowPast) -> Table:
-    only = _parent(context, action.name)
-    answers = await _ask_holders(context, only, requests.ShowPast(name=only))
-    found = {row[0]: row for rows in answers for row in rows}.values()
+    database = _parent(context, action.name)
+    answers = await _ask_holders(context, database, requests.ShowPast(name=database))
+    unique_rows = {row[0]: row for rows in answers for row in rows}.values()
     rows = [
-        [name, driver.Duration(days=kept // 86_400, seconds=kept % 86_400), _time(oldest), *sizes]
-        for name, kept, oldest, *sizes in sorted(found)
+        [
+            name,
+            driver.Duration(days=retention // 86_400, seconds=retention % 86_400),
+            _time(oldest),
+            *sizes,
+        ]
+        for name, retention, oldest, *sizes in sorted(unique_rows)
     ]
     return _PAST_COLUMNS, rows
 

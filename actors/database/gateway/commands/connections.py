@@ -50,7 +50,8 @@ def _is_own(row: dict[str, Any], name: str, client: Client) -> bool:
 
 async def list_connections(context: CommandContext) -> Rows:
     """The rows of ``dbms.listConnections``, the oldest connection first."""
-    found = sorted((await _visible(context)).items(), key=lambda item: item[1][0]["connected"])
+    # Each item is (connection id, (row, gateway)).
+    by_age = sorted((await _visible(context)).items(), key=lambda item: item[1][0]["connected"])
     return [
         [
             name,
@@ -61,7 +62,7 @@ async def list_connections(context: CommandContext) -> Rows:
             row["gateway_address"],
             row["address"],
         ]
-        for name, (row, _) in found
+        for name, (row, _) in by_age
     ]
 
 
@@ -84,13 +85,17 @@ async def kill_connections(context: CommandContext, names: list[Any]) -> Rows:
         )
     visible = await _visible(context)
     chosen = {name: visible[name] for name in names if name in visible}
-    others = {gateway.key: gateway for _, gateway in chosen.values() if gateway is not None}
+    remote_gateways = {
+        gateway.key: gateway for _, gateway in chosen.values() if gateway is not None
+    }
 
     def numbers_at(gateway: Introduction | None) -> list[int]:
-        return [row["number"] for row, at in chosen.values() if at is gateway]
+        return [row["number"] for row, its_gateway in chosen.values() if its_gateway is gateway]
 
-    calls = (call_actor(each, "close_connections", numbers_at(each)) for each in others.values())
-    answered = dict(zip(others, await asyncio.gather(*calls), strict=True))
+    calls = (
+        call_actor(each, "close_connections", numbers_at(each)) for each in remote_gateways.values()
+    )
+    answered = dict(zip(remote_gateways, await asyncio.gather(*calls), strict=True))
     # Local connections are closed last, because the caller's own may be among them.
     close_clients(context.caller.router.clients, numbers_at(None))
     rows = []

@@ -77,15 +77,19 @@ async def _completed(
     """Complete a listing with the fields and branches that only each database's group knows."""
     records = {record.number: record for record in listing.records}
     wants_branch = any(SEPARATOR in name for name in names or ())
-    holders = {*caller.groups()} if wants_branch else {record.group for record in listing.records}
-    others = [caller.in_group(group) for group in holders - {caller.group}]
-    found = await asyncio.gather(*(_listing(other, names, False) for other in others))
-    for asked, known in zip((caller, *others), (listing, *found), strict=True):
-        if known:
-            for record in known.records:
+    holding_groups = (
+        {*caller.groups()} if wants_branch else {record.group for record in listing.records}
+    )
+    others = [caller.in_group(group) for group in holding_groups - {caller.group}]
+    group_listings = await asyncio.gather(*(_listing(other, names, False) for other in others))
+    for group_caller, group_listing in zip(
+        (caller, *others), (listing, *group_listings), strict=True
+    ):
+        if group_listing:
+            for record in group_listing.records:
                 if record.is_branch:
-                    records[record.number] = structs.replace(record, group=asked.group)
-                elif record.group == asked.group and record.number in records:
+                    records[record.number] = structs.replace(record, group=group_caller.group)
+                elif record.group == group_caller.group and record.number in records:
                     records[record.number] = record
     return replace(listing, records=list(records.values()))
 
@@ -105,9 +109,9 @@ async def _listing(
         request.for_aliases = for_aliases
         if server in view.servers and not view.is_witness(server):
             with suppress(ServerLost, TimeoutError):
-                found = await caller.ask(server, request, limits.LISTING_SECONDS_MAX)
+                answer = await caller.ask(server, request, limits.LISTING_SECONDS_MAX)
                 return DatabaseListing(
-                    decode_records(found["records"]), found["home"], found["inherited"]
+                    decode_records(answer["records"]), answer["home"], answer["inherited"]
                 )
     return None
 
@@ -119,6 +123,10 @@ def database_rows(
 
     Unless ``with_details`` is set, the rows lack the columns that only YIELD shows. If the cluster
     has several groups, the last of these extra columns is ``group``.
+
+    A row is put together from lists of adjacent columns: the database's name, type, aliases and
+    access; the server's address, role and whether it writes; the requested status, the current
+    status and its message; whether the database is the default or the home; and the details.
     """
     places_in = cache(lambda group: _places(caller.in_group(group)))
     with_group = with_details and caller.router.locator.has_groups
@@ -128,19 +136,20 @@ def database_rows(
         kind = "system" if record is SYSTEM else "standard"
         access = "read-only" if record.read_only else "read-write"
         status = "online" if record.online else "offline"
-        first = [record.name, kind, list(record.aliases), access]
-        roles = [record.name == DEFAULT_DATABASE, record.name == listing.home, []]
+        database_columns = [record.name, kind, list(record.aliases), access]
+        default_and_home = [record.name == DEFAULT_DATABASE, record.name == listing.home, []]
         details = _details(record, listing) if with_details else []
         view = caller.router.in_group(record.group).view
         places = places_in(record.group)
         readable = sum(map(view.may_read, places))
-        for server, place in places.items() or [(0, [None, "unknown", False])]:
-            current = [status, ""]
+        # A group without a known server gets one row, with the server id 0.
+        for server, server_columns in places.items() or [(0, [None, "unknown", False])]:
+            current_status = [status, ""]
             is_unheard = server in view.unheard and view.serving_leader not in (0, server)
             if server not in view.servers or server in view.unresponsive or is_unheard:
-                away = f"Server {server}" if server else f"Group {record.group}"
-                current = ["unknown", f"{away} is unreachable."]
-            row = [*first, *place, status, *current, *roles]
+                unreachable = f"Server {server}" if server else f"Group {record.group}"
+                current_status = ["unknown", f"{unreachable} is unreachable."]
+            row = [*database_columns, *server_columns, status, *current_status, *default_and_home]
             if with_details:
                 row += [record.uuid or None, str(server), readable, len(places) - readable]
             rows.append(row + details + [record.group] * with_group)
@@ -158,12 +167,14 @@ def _details(record: DatabaseRecord, listing: DatabaseListing) -> list[Any]:
 def _places(caller: Caller) -> dict[int, list[Any]]:
     """Map each server that has, or will get, the group's data to (address, role, writer)."""
     view = caller.view
-    known = {*view.servers, *view.silent()}
+    server_ids = {*view.servers, *view.silent()}
     if not caller.router.locator.has_groups:
-        known |= view.gateways.keys()
+        server_ids |= view.gateways.keys()
     elif not caller.group:  # each host runs a server of the first group, also if it is no member
-        known = set(filter(view.may_read, known))
-    return {server: _place(view, server) for server in sorted(known) if not view.is_witness(server)}
+        server_ids = set(filter(view.may_read, server_ids))
+    return {
+        server: _place(view, server) for server in sorted(server_ids) if not view.is_witness(server)
+    }
 
 
 def _place(view: ClusterView, server: int) -> list[Any]:
@@ -209,6 +220,7 @@ def _only_name(context: CommandContext) -> list[str] | None:
     selection = context.step.command.selection
     if selection is None or selection.order is not None:
         return None
+    # The variable under which YIELD exposes the column ``name``.
     variable = Variable(dict(selection.yields or (("name", "name"),)).get("name", ""))
 
     def name_in(condition: Expression | None) -> Any:

@@ -97,6 +97,7 @@ async def apply_change(
         return await (caller.write(request) if name is None else caller.write_about(name, request))
 
     def has_changed() -> bool:
+        """Whether any request had an effect. A reply with a body reports that it had none."""
         pairs = zip(sent, replies, strict=False)
         return any(
             isinstance(request, requests.Begin) or not reply.body for request, reply in pairs
@@ -114,6 +115,7 @@ async def apply_change(
         return context.caller.written_index if replies else 0
 
     await context.apply(send)
+    # In an explicit transaction, the requests are sent only at COMMIT.
     is_deferred = context.step.held is not None
     return None if is_deferred or has_changed() else ([], [])
 
@@ -162,25 +164,26 @@ async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | No
         nested_properties=options.nested_properties,
         dialect=options.dialect,
     )
-    sent: list[requests.Request] = []
+    to_send: list[requests.Request] = []
     if action.language is not None:
-        sent.append(requests.SetLanguage(version=action.language, database=name))
+        to_send.append(requests.SetLanguage(version=action.language, database=name))
     if options.capture is not None:
-        sent.append(_change_log_request({"mode": options.capture}, name))
-    if change != changes.AlterDatabase(name) or not (sent or options.closed_schema is not None):
-        sent.insert(0, request_for(change))
+        to_send.append(_change_log_request({"mode": options.capture}, name))
+    # The change is sent if it sets anything, or if there is no other request.
+    if change != changes.AlterDatabase(name) or not (to_send or options.closed_schema is not None):
+        to_send.insert(0, request_for(change))
     if options.closed_schema is not None:
         # Existing data may violate a closed schema, so this request is sent first. It is sent last
         # if the command also makes the database writable, since the database may be read-only until
         # then.
-        place = len(sent) if action.read_only is False else 0
-        sent.insert(place, _closing_request(name, options.closed_schema))
+        position = len(to_send) if action.read_only is False else 0
+        to_send.insert(position, _closing_request(name, options.closed_schema))
 
     def unless_missing(error: GraphError) -> None:
         if not (action.if_exists and error.code == codes.DATABASE_NOT_FOUND):
             raise error
 
-    return await apply_change(context, sent, unless_missing, _if_branch(name))
+    return await apply_change(context, to_send, unless_missing, _if_branch(name))
 
 
 async def _change(context: CommandContext, action: c.Action) -> Table | None:

@@ -36,14 +36,14 @@ async def _drop(context: CommandContext, action: c.DropGroup) -> Table | None:
     number = action.number
     # This empty change only makes the leader check the client's rights.
     await change_groups(caller, AddMoves({}))
-    first = caller.as_cluster(FIRST_GROUP)
-    if number != FIRST_GROUP and (await read_status(first)).catalog.group(number):
+    first_group = caller.as_cluster(FIRST_GROUP)
+    if number != FIRST_GROUP and (await read_status(first_group)).catalog.group(number):
         group = caller.as_cluster(number)
         is_serving = await await_leader(group)
         if action.force and not is_serving:
             await _give_up(caller, number)
             return None
-        status = await status_of(first)
+        status = await status_of(first_group)
         has_databases = status is not None and number in status.databases
         if action.force and has_databases:
             raise refused(
@@ -80,9 +80,10 @@ async def _await_archive(group: Caller) -> None:
 
 
 async def _give_up(caller: Caller, lost: int) -> None:
-    first = await read_status(caller.as_cluster(FIRST_GROUP))
-    moved = {}
-    for move in first.catalog.moves:
+    """Drop a lost group: settle its running moves, and give its databases to other groups."""
+    first_status = await read_status(caller.as_cluster(FIRST_GROUP))
+    moved = {}  # by move id: whether the move counts as completed
+    for move in first_status.catalog.moves:
         if move.id and not move.failure and lost in (move.source, move.target):
             other = move.target if lost == move.source else move.source
             if await await_leader(caller.as_cluster(other)):

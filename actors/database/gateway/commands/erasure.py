@@ -9,6 +9,10 @@ Groups take turns, too. All of them erase even if one database is named, because
 database's blocks and writes in the files of its source, and a failed move leaves them in the files
 of its target. A database that moves meanwhile may carry old blocks into a group that is done, and
 is reported.
+
+The result has a row [kind, name, remedy] for each *holder*: a server, a group or anything else that
+may still have deleted data. No rows means that the erasure is complete. In the functions, ``only``
+is the named database or "", and ``first`` is a caller for the first group.
 """
 
 import asyncio
@@ -72,12 +76,12 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
         try:
             if group:  # the group must know which databases and users were dropped
                 await publish(first, [group])
-            found = await _erase_in_group(caller, only)
+            group_holders = await _erase_in_group(caller, only)
         except FAILURES:
             if not group:  # the first group checks the client's rights and the name
                 raise
-            found = [["group", str(group), _NO_LEADER]]
-        for kind, name, remedy in found:
+            group_holders = [["group", str(group), _NO_LEADER]]
+        for kind, name, remedy in group_holders:
             holders.append([kind, f"{name} of group {group}" if kind == "server" else name, remedy])
     # Some groups have been dropped. A host deletes their files when it receives the catalog.
     if len(catalog.groups) < catalog.next_group:
@@ -85,6 +89,7 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
             *(_dropped_files(first, h, catalog) for h in first.view.addresses)
         ):
             holders += rows
+    # Report each database that was moving at any time during the erasure.
     for number, (name, move_count, is_moving) in (await _places(first, only)).items():
         _, earlier_count, was_moving = before.get(number, (name, move_count, False))
         if is_moving or was_moving or move_count != earlier_count:
@@ -118,17 +123,19 @@ async def _places(first: Caller, only: str) -> dict[int, tuple[str, int, bool]]:
 
 
 async def _erase_in_group(caller: Caller, only: str) -> list[Any]:
+    """Have each server of a group erase, the leader first, and return the remaining holders."""
     fields, rows = await administer(caller, c.ShowServers())
     roles = {row[fields.index("id")]: row[fields.index("role")] for row in rows}
     servers = sorted(roles, key=lambda server: roles[server] != "leader")
     holders: list[Any] = []
-    after = 0
+    after = 0  # the log index that the first server has returned, which the others get
     term = caller.view.term
     for server in (server for server in servers if roles[server] != "waiting"):
         if roles[server] == "removed":
             holders.append(["server", str(server), _REMOVED])
             continue
         try:
+            # Once a server has kept its log for the archive, the others do not wait for that.
             awaits = all(remedy != requests.KEPT_FOR_ARCHIVE for _, _, remedy in holders)
             request = requests.EraseDeletedData(only=only, after=after, awaits_archive=awaits)
             # A witness has no user records, so it is asked with the gateway's rights. Another

@@ -111,6 +111,7 @@ async def _execute(context: CommandContext) -> Reply | requests.Statement:
     dialect = DIALECTS[statement.dialect]
     if isinstance(action, Invalid):
         raise action.error
+    # A server runs such a query. The gateway only adds the rows of its SHOW clauses.
     if isinstance(action, QueryWithTables):
         parameters = context.parameters | await _table_parameters(context, action)
         return structs.replace(statement, parameters=packer_for(dialect).pack(parameters))
@@ -126,12 +127,14 @@ async def _execute(context: CommandContext) -> Reply | requests.Statement:
         summary |= ending(dialect, OMITTED, wanted(remarks, statement.notifications))
     if table is None:
         return reply(([], []), more=summary | _SYSTEM_UPDATE)
+    # Apply YIELD, WHERE and RETURN. Without YIELD, SHOW DATABASES shows only some columns.
     shown = SHOWN_COLUMNS["databases"] if isinstance(action, c.ShowDatabases) else ()
     table = await select(context, command.selection, table, shown)
     if command.name == "SHOW DATABASE" and action == c.ShowDatabases() and not command.selection:
         table = current_database.with_current(table, context.step.shown_database)
     if command.mode is Mode.RUN:
         return reply(table, more=summary)
+    # EXPLAIN and PROFILE add a plan. A table is (columns, rows), and EXPLAIN shows no rows.
     rows = table[1] if command.mode is Mode.PROFILE else []
     return reply((table[0], rows), more=summary | plan_summary(command, table))
 
@@ -175,6 +178,8 @@ def _check_place(step: Execute, rule: StatementRule) -> None:
             f"{name} cannot run in read access mode. Use a session with write access. Nothing was "
             "done.",
         )
+    # A deferred command is applied at COMMIT. ``held`` is an empty list until a query or another
+    # such command has run in the transaction.
     if step.explicit and rule.transaction is InTransaction.DEFERRED and step.held != []:
         raise RequestFailed(
             codes.FORBIDDEN_IN_TRANSACTION,
@@ -199,8 +204,8 @@ async def _check_need(caller: Caller, rule: StatementRule) -> None:
         # The check is skipped if the server does not answer, because operators need the state of
         # the cluster most when a server is down.
         with suppress(ServerLost, TimeoutError):
-            asked = caller.in_any_group()
-            await asked.ask(asked.own_or_member(), requests.RaftInfo())
+            any_group = caller.in_any_group()
+            await any_group.ask(any_group.own_or_member(), requests.RaftInfo())
 
 
 async def _table_parameters(context: CommandContext, action: QueryWithTables) -> dict[str, Any]:

@@ -58,8 +58,8 @@ async def _create(context: CommandContext, action: c.CreateGroup) -> Table:
     # A new log begins in the format of its first leader, which would shut out an older initial
     # voter.
     initial_voters = hosts.keys() & (action.servers or hosts)
-    if known := [one.format for one in running if one.server_id in initial_voters]:
-        formats.require(max(known), min(known), "An additional group")
+    if voter_formats := [one.format for one in running if one.server_id in initial_voters]:
+        formats.require(max(voter_formats), min(voter_formats), "An additional group")
     zones = {one.server_id: one.zone for one in running}
     change = CreateGroup(secrets.token_hex(16), hosts, action.servers, zones)
     await change_groups(caller, change)
@@ -98,24 +98,33 @@ async def _space_of(group: Caller, status: GroupStatus | None) -> list[int | Non
 async def _show(context: CommandContext, action: c.ShowGroups) -> Table:
     caller, numbers = context.caller, context.caller.groups()
     answers = await asyncio.gather(*(status_of(caller.in_group(number)) for number in numbers))
-    found = {number: one for number, one in zip(numbers, answers, strict=True) if one is not None}
-    if not found:
+    statuses = {
+        number: one for number, one in zip(numbers, answers, strict=True) if one is not None
+    }
+    if not statuses:
         raise NotDone("No server answers. Try again, or use the address of another server.")
-    newest = max(found.values(), key=lambda one: one.catalog.version)
+    newest = max(statuses.values(), key=lambda one: one.catalog.version)
 
     async def row(group: GroupRecord) -> list[Any]:
-        own = found.get(group.number)
-        space = await _space_of(caller.as_cluster(group.number), own) if context.has_yield else []
+        group_status = statuses.get(group.number)
+        space = (
+            await _space_of(caller.as_cluster(group.number), group_status)
+            if context.has_yield
+            else []
+        )
         leader = caller.in_group(group.number).view.serving_leader
         if not leader:
             status = "no leader"
-        elif own is None or own.catalog.version < max(group.needed, int(group.number > 0)):
+        # The group lacks a version of the shared state that it needs, or has no copy at all.
+        elif group_status is None or group_status.catalog.version < max(
+            group.needed, int(group.number > 0)
+        ):
             status = "behind"
         elif group.draining:
             status = "draining"
         else:
-            status = "full" if own.is_full else "online"
-        servers = sorted(group.servers if own is None else own.members.addresses)
+            status = "full" if group_status.is_full else "online"
+        servers = sorted(group.servers if group_status is None else group_status.members.addresses)
         return [
             group.number,
             servers,
@@ -143,8 +152,8 @@ async def with_facts_of_groups(caller: Caller, change: Change) -> Change:
         seconds = publishing.timeout_for(await cluster.in_group_of(change.name))
         # Failures are ignored, or else the databases of a lost group could never be dropped.
         with suppress(*FAILURES):
-            found = await asyncio.wait_for(cluster.read_about(change.name, request), seconds)
-            names = tuple(branch.name for branch in decode_records(found["records"])[:10])
+            answer = await asyncio.wait_for(cluster.read_about(change.name, request), seconds)
+            names = tuple(branch.name for branch in decode_records(answer["records"])[:10])
             change = structs.replace(change, branches=names)
     return change
 
@@ -166,24 +175,25 @@ async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncItera
         return
     host = action.server_id
     status = await read_status(caller.as_cluster(number))
-    is_low = host <= status.members.last_used_id
+    has_low_id = host <= status.members.last_used_id
     # The first group usually needs no catalog change, because every running host already has a
     # server for it. The catalog does not list the first group's witnesses.
     needs_catalog = number != FIRST_GROUP or (
-        is_low and host in caller.view.servers and not action.witness
+        has_low_id and host in caller.view.servers and not action.witness
     )
     if host in status.members.addresses or not needs_catalog:
         # If the server id is invalid, the leader reports that.
         yield False
         return
     is_new = await change_groups(
-        caller, ChangeHosts(number, {host: action.address}, joining=is_low)
+        caller, ChangeHosts(number, {host: action.address}, joining=has_low_id)
     )
     try:
         if number == FIRST_GROUP and not await tell_host(caller, host, await read_catalog(caller)):
             raise refused(f"Server {host} does not answer. Try again", codes.DATABASE_UNAVAILABLE)
-        yield is_low
+        yield has_low_id
     except GraphError, NotDone:
+        # The server was not added, so take its host out of the catalog again.
         if is_new:
             with suppress(*FAILURES):
                 await change_groups(caller, ChangeHosts(number, removed=(host,)))

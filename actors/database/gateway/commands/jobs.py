@@ -22,13 +22,14 @@ async def list_jobs(context: CommandContext) -> list[list[Any]]:
     An additional group that does not answer is left out.
     """
     callers = map(context.caller.in_group, context.caller.groups())
-    found = await asyncio.gather(*map(_jobs_of_group, callers))
-    if found[0] is None:
+    jobs_by_group = await asyncio.gather(*map(_jobs_of_group, callers))
+    # The first group must answer.
+    if jobs_by_group[0] is None:
         raise GraphError(
             "The jobs are unknown, because no server has answered. Nothing was done.",
             code=codes.DATABASE_UNAVAILABLE,
         )
-    jobs = [job for jobs in found for job in jobs or ()]
+    jobs = [job for jobs in jobs_by_group for job in jobs or ()]
     jobs.sort(key=lambda job: (job["healthy"], job["kind"], job["name"] or "", job["group"]))
     return [[job.get(column) for column in JOB_COLUMNS] for job in jobs]
 

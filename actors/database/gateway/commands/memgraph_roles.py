@@ -32,42 +32,53 @@ async def _members(context: CommandContext, action: c.ShowMembers) -> Table:
     if name not in (listing.roles if action.of_role else roles):
         raise _wrong(f"There is no {'role' if action.of_role else 'user'} '{name:.100}'.")
     if action.of_role:
-        return ["users"], [[user] for user, own in roles.items() if name in (PUBLIC, *own)]
+        return ["users"], [
+            [user] for user, user_roles in roles.items() if name in (PUBLIC, *user_roles)
+        ]
     return ["role"], [[role] for role in roles[name]]
 
 
 async def _held_by(context: CommandContext, name: str, kind: str) -> list[HeldPrivilege]:
     """The privileges of the user or role ``name``. ``kind`` is "USER", "ROLE", or "" for either."""
-    found: list[list[HeldPrivilege]] = []
-    for asked in (kind,) if kind else ("USER", "ROLE"):
-        users, roles = ([name], []) if asked == "USER" else ([], [name])
+    matches: list[list[HeldPrivilege]] = []
+    for tried_kind in (kind,) if kind else ("USER", "ROLE"):
+        users, roles = ([name], []) if tried_kind == "USER" else ([], [name])
         request = requests.ShowUsers(
             read_only=context.step.read_only, wanted="privileges", users=users, roles=roles
         )
         listing = await fetch(context, request)
         if listing.users if users else listing.roles:
-            found.append(list(of_users(listing, users) if users else of_roles(listing, roles)))
-    if not found:
+            matches.append(list(of_users(listing, users) if users else of_roles(listing, roles)))
+    if not matches:
         raise _wrong(f"There is no {kind.lower() or 'user or role'} '{name:.100}'.")
-    if len(found) > 1:
+    if len(matches) > 1:
         raise _wrong(f"'{name}' is a user and a role. Write USER or ROLE before the name.")
-    return found[0]
+    return matches[0]
 
 
 async def _privileges(context: CommandContext, action: c.ShowPrivilegesFor) -> Table:
     held = await _held_by(context, context.string(action.name), action.kind)
     if action.only_databases:
         access = [one for one in held if is_access(one.privilege)]
-        places = [{one.graph for one in access if one.privilege.denied is d} for d in (False, True)]
+        # The databases that are granted, and then those that are denied.
+        places = [
+            {one.graph for one in access if one.privilege.denied is denied}
+            for denied in (False, True)
+        ]
         return ["grants", "denies"], [["*" if "*" in each else sorted(each) for each in places]]
-    everybodys = FIRST_ROLES[PUBLIC].privileges
+    # Access to databases is left out, and so is what PUBLIC has by default.
+    public_defaults = FIRST_ROLES[PUBLIC].privileges
     by_subject: dict[str, list[HeldPrivilege]] = {}
     for one in held:
         privilege = one.privilege
-        is_place = privilege == NO_DEFAULT_DATABASE or privilege.action is PrivilegeAction.ACCESS
-        if not is_place and privilege not in everybodys:
+        is_database_access = (
+            privilege == NO_DEFAULT_DATABASE or privilege.action is PrivilegeAction.ACCESS
+        )
+        if not is_database_access and privilege not in public_defaults:
             by_subject.setdefault(_subject(one), []).append(one)
-    rows = [[subject, *_effective_privilege(found)] for subject, found in by_subject.items()]
+    rows = [
+        [subject, *_effective_privilege(on_subject)] for subject, on_subject in by_subject.items()
+    ]
     return ["privilege", "effective", "description"], rows
 
 

@@ -49,8 +49,8 @@ _Records = dict[int, DatabaseRecord]
 
 
 async def _records(caller: Caller, names: list[str] | None = None) -> _Records:
-    found = await caller.read(requests.ShowDatabases(names=names))
-    return {record.number: record for record in decode_records(found["records"])}
+    answer = await caller.read(requests.ShowDatabases(names=names))
+    return {record.number: record for record in decode_records(answer["records"])}
 
 
 async def _authorized(context: CommandContext) -> Caller:
@@ -97,8 +97,8 @@ async def _reallocate(context: CommandContext, action: c.ReallocateDatabases) ->
     room = {group: status.room_bytes for group, status in (await serving_groups(cluster)).items()}
     sizes: dict[int, int] = {}
     for group in (one for one in room if action.emptied in (None, one)):
-        own = (number for number, record in records.items() if record.group == group)
-        sizes |= await database_sizes(cluster.in_group(group), own)
+        numbers = (number for number, record in records.items() if record.group == group)
+        sizes |= await database_sizes(cluster.in_group(group), numbers)
     targets = plan_moves(records.values(), catalog, action.emptied, room, sizes)
     if action.is_dry_run:
         return _table(records, targets)
@@ -106,14 +106,17 @@ async def _reallocate(context: CommandContext, action: c.ReallocateDatabases) ->
 
 
 def _table(records: _Records, targets: dict[int, int]) -> Table:
+    """The rows (database, source, target) of those moves that change the group."""
     rows = [[records[n].name, records[n].group, target] for n, target in targets.items()]
     return list(_COLUMNS), sorted(row for row in rows if row[1] != row[2])
 
 
 async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -> Table:
+    """Queue the moves in ``targets``, and wait for them. Raises ``GraphError`` if one fails."""
     cluster = caller.as_cluster(FIRST_GROUP)
     waiting = iter(targets.items())
     pairs = {(records[number].group, target) for number, target in targets.items()}
+    # Before anything is queued, each source and target must have a leader.
     for group in sorted({group for pair in pairs if pair[0] != pair[1] for group in pair}):
         exists = (await read_catalog(cluster)).group(group) is not None
         if exists and not await await_leader(cluster.in_group(group)):
@@ -122,16 +125,20 @@ async def _execute(caller: Caller, records: _Records, targets: dict[int, int]) -
                 "moved. Run the statement again when SHOW GROUPS lists it as 'online'.",
                 code=_FAILED,
             )
-    while some := dict(islice(waiting, MOVES_MAX // 2)):
-        await change_groups(caller, AddMoves(some))
-        catalog, now = await _await_moves(cluster, set(some))
-        if left := [now[n] for n, target in some.items() if n in now and now[n].group != target]:
+    # The queue has a limit, so the moves are added in batches.
+    while batch := dict(islice(waiting, MOVES_MAX // 2)):
+        await change_groups(caller, AddMoves(batch))
+        catalog, current = await _await_moves(cluster, set(batch))
+        if unmoved := [
+            current[n] for n, target in batch.items() if n in current and current[n].group != target
+        ]:
             reasons = {move.database: move.failure for move in catalog.failed_moves}
-            last = max(left, key=lambda one: one.number in reasons)
+            # Report a database whose move has a recorded reason, if there is one.
+            last = max(unmoved, key=lambda one: one.number in reasons)
             reason = reasons.get(
                 last.number, "Another statement has assigned it to a different group"
             )
-            others = f" Nor have {len(left) - 1} others." if len(left) > 1 else ""
+            others = f" Nor have {len(unmoved) - 1} others." if len(unmoved) > 1 else ""
             raise GraphError(
                 f"The database '{last.name}' has not moved, and group {last.group} still serves "
                 f"it.{others} {reason.removesuffix('.')}. Run the statement again when that is "
@@ -156,12 +163,13 @@ async def _await_moves(cluster: Caller, numbers: set[int]) -> tuple[Catalog, _Re
         leaderless = [FIRST_GROUP]
         with suppress(*FAILURES):
             catalog = await read_catalog(cluster)
-            own = [one for one in catalog.moves if one.database in numbers and not one.failure]
-            if not own:
+            awaited = [one for one in catalog.moves if one.database in numbers and not one.failure]
+            if not awaited:
                 return catalog, await _records(cluster)
-            groups = {group for one in own for group in (one.source, one.target)}
-            near = [one for one in catalog.moves if groups & {one.source, one.target}]
-            groups |= {g for one in near if not one.failure for g in (one.source, one.target)}
+            # A queued move waits for other moves of its groups, so their groups count, too.
+            groups = {group for one in awaited for group in (one.source, one.target)}
+            related = [one for one in catalog.moves if groups & {one.source, one.target}]
+            groups |= {g for one in related if not one.failure for g in (one.source, one.target)}
             leaderless = [g for g in sorted(groups) if not cluster.in_group(g).view.serving_leader]
             if not leaderless:
                 led_at = clock()

@@ -76,15 +76,15 @@ class _GatewayProcedure:
     async def call(self, context: CommandContext, name: str, arguments: Sequence[Any]) -> Rows:
         required = len(self.inputs) - self.optional
         typed = (
-            isinstance(value, _TYPES[kind]) or (value is None and place >= required)
-            for place, (value, kind) in enumerate(
+            isinstance(value, _TYPES[kind]) or (value is None and position >= required)
+            for position, (value, kind) in enumerate(
                 zip(arguments, self.inputs.values(), strict=False)
             )
         )
         if not required <= len(arguments) <= len(self.inputs) or not all(typed):
-            wanted = ", ".join(f"{each} :: {kind.upper()}" for each, kind in self.inputs.items())
+            signature = ", ".join(f"{each} :: {kind.upper()}" for each, kind in self.inputs.items())
             raise GraphError(
-                f"Wrong number or types of arguments: the procedure {name} takes ({wanted}). "
+                f"Wrong number or types of arguments: the procedure {name} takes ({signature}). "
                 "Nothing was done.",
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
@@ -92,16 +92,22 @@ class _GatewayProcedure:
 
 
 async def call_procedures(context: CommandContext, action: ProcedureCalls) -> Table:
+    """Run a query that calls only gateway procedures: directly if it can, else by an engine."""
     await check_execute(context, [call.name for call in action.calls])
     (part, *other_parts), first = action.query.parts, action.calls[0]
-    plain = [each for each in first.arguments or () if isinstance(each, Literal | Parameter)]
-    alone = not other_parts and len(part.clauses) == 1 and first.yields is None
-    if not alone or tuple(plain) != first.arguments:
+    plain_arguments = [
+        each for each in first.arguments or () if isinstance(each, Literal | Parameter)
+    ]
+    stands_alone = not other_parts and len(part.clauses) == 1 and first.yields is None
+    if not stands_alone or tuple(plain_arguments) != first.arguments:
         loop = asyncio.get_running_loop()
         return await run_engine(context, lambda _: _prepare(context, action, loop))
     procedure = PROCEDURES[first.name.lower()]
-    given = context.parameters
-    values = [each.value if isinstance(each, Literal) else given.get(each.name) for each in plain]
+    parameters = context.parameters
+    values = [
+        each.value if isinstance(each, Literal) else parameters.get(each.name)
+        for each in plain_arguments
+    ]
     return list(procedure.outputs), await procedure.call(context, first.name, values)
 
 

@@ -1,6 +1,9 @@
 """Converts the conditions of property-based privileges between Cypher and their stored form.
 
 It also warns of a condition whose property the graph lacks.
+
+An example of a condition is the WHERE of ``GRANT MATCH {*} ON GRAPH * FOR (n:Doc) WHERE n.owner =
+username() TO staff``. Its *operand* is the value that the property is compared with.
 """
 
 import asyncio
@@ -33,6 +36,7 @@ _OPERAND_BYTES_MAX: Final = 16_384
 # The search for a condition's property only serves a warning, so it is given up at these limits.
 _SEARCH_SECONDS_MAX: Final = 2
 _SEARCHES_MAX: Final = 16
+# The templates for the operators that are not written as ``property operator value``.
 _TEXTS: Final = {
     "IS NULL": "{property} IS NULL",
     "HAS": "{value} IN {property}",
@@ -52,6 +56,7 @@ async def stored_condition(context: CommandContext, action: ChangePrivileges) ->
     if operand in (USERNAME, ROLES):
         _check(written.operator, [] if operand == ROLES else "")
     else:
+        # Evaluate the expression now, by a query with one row and one column.
         text = f"RETURN {operand} AS value"
         _, ((value,),) = await run_engine(context, lambda engine: (engine, engine.prepare(text)))
         _check(written.operator, value)
@@ -78,7 +83,7 @@ async def unknown_properties(
     current = "" if context.step.shown_database == "system" else context.step.shown_database
     databases = [*map(context.string, action.databases)] or [current]
     names = [*map(context.string, action.names)] or [""]
-    found = []
+    notifications = []
     with suppress(TimeoutError):
         async with asyncio.timeout(_SEARCH_SECONDS_MAX):
             for database, name in islice(product(databases, names), _SEARCHES_MAX):
@@ -87,8 +92,8 @@ async def unknown_properties(
                 query = f"MATCH {pattern} WHERE x.{quoted_name(key)} IS NOT NULL RETURN 1 LIMIT 1"
                 if await _finds_nothing(context.caller.as_cluster(0), database, query):
                     entity = f"{'node' if is_node else 'relationship'} {owner}".strip()
-                    found.append(unknown_in_condition(entity, key, database))
-    return tuple(found)
+                    notifications.append(unknown_in_condition(entity, key, database))
+    return tuple(notifications)
 
 
 async def _finds_nothing(cluster: Caller, database: str, query: str) -> bool:
@@ -109,6 +114,7 @@ async def _finds_nothing(cluster: Caller, database: str, query: str) -> bool:
 
 
 def _check(operator: str, value: Any) -> None:
+    """Raise ``CypherArgumentError`` unless ``value`` is a valid operand for ``operator``."""
     if operator == "IS NULL":
         return
     is_list = type(value) in (list, tuple)

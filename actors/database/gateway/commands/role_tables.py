@@ -66,8 +66,8 @@ class HeldPrivilege:
 
 async def fetch(context: CommandContext, request: requests.StateRequest) -> _RoleListing:
     """Ask a server about users, roles and privileges."""
-    found = await context.caller.read(request)
-    return _RoleListing(found["users"], found["roles"], found["databases"])
+    answer = await context.caller.read(request)
+    return _RoleListing(answer["users"], answer["roles"], answer["databases"])
 
 
 async def named_data(context: CommandContext) -> list[list[Any]]:
@@ -181,7 +181,11 @@ def _decoded(
 async def _table(
     context: CommandContext, held: Iterator[HeldPrivilege], form: str, *, for_users: bool
 ) -> Table:
-    """Build the table of SHOW PRIVILEGES, in a thread because it may have 100,000 rows."""
+    """Build the table of SHOW PRIVILEGES, in a thread because it may have 100,000 rows.
+
+    ``form`` is "" for rows, "REVOKE" for the commands that revoke the privileges, and otherwise
+    stands for the commands that create them.
+    """
     # NO_DEFAULT_DATABASE is a marker and not a privilege. It is listed only among the commands that
     # recreate a role.
     if form in ("", "REVOKE"):
@@ -194,13 +198,16 @@ async def _table(
     fields = ["command", "immutable"] if context.has_yield else ["command"]
 
     def rows() -> list[list[Any]]:
-        found = {_command(one, form == "REVOKE", for_users): one.role in BUILT_IN for one in held}
-        return [[*row][: len(fields)] for row in sorted(found.items())]
+        is_built_in_by_command = {
+            _command(one, form == "REVOKE", for_users): one.role in BUILT_IN for one in held
+        }
+        return [[*row][: len(fields)] for row in sorted(is_built_in_by_command.items())]
 
     return fields, await asyncio.to_thread(rows)
 
 
 def _row(held: HeldPrivilege) -> list[Any]:
+    """One privilege's values for ``_COLUMNS``, followed by its user."""
     privilege = held.privilege
     definition = DEFINITIONS[privilege.action]
     name = privilege.name or "*"

@@ -35,8 +35,8 @@ async def ask_all(
     """
 
     servers = sorted(caller.view.servers)
-    asked = (caller.try_ask(server, request(**fields), seconds) for server in servers)
-    return dict(zip(servers, await asyncio.gather(*asked), strict=True))
+    calls = (caller.try_ask(server, request(**fields), seconds) for server in servers)
+    return dict(zip(servers, await asyncio.gather(*calls), strict=True))
 
 
 async def ask_all_groups(
@@ -47,10 +47,12 @@ async def ask_all_groups(
 ) -> dict[tuple[int, int], Any]:
     """Run ``ask_all`` in every group, and return the answers by group and server."""
     callers = [caller.in_group(group) for group in caller.groups()]
-    found = await asyncio.gather(*(ask_all(one, request, seconds, **fields) for one in callers))
+    answers_by_group = await asyncio.gather(
+        *(ask_all(one, request, seconds, **fields) for one in callers)
+    )
     return {
         (one.group, server): answer
-        for one, answers in zip(callers, found, strict=True)
+        for one, answers in zip(callers, answers_by_group, strict=True)
         for server, answer in answers.items()
         # Leave out the idle server that a host runs for the first group without being a member of
         # it. That server knows no users, and runs nothing.
@@ -79,9 +81,11 @@ async def _restart(context: CommandContext, action: c.RestartServer) -> Table:
     # Any server of a host can restart the whole host. Prefer a server that is a member of its
     # group, because only members know the client's rights.
     host, callers = action.server_id, map(context.caller.in_group, context.caller.groups())
-    knowing = (one for one in callers if host in one.view.servers and one.view.may_read(host))
+    groups_with_member = (
+        one for one in callers if host in one.view.servers and one.view.may_read(host)
+    )
     try:
-        fields, rows = await next(knowing, context.caller).ask(host, requests.Restart())
+        fields, rows = await next(groups_with_member, context.caller).ask(host, requests.Restart())
     except ServerLost:
         raise GraphError(
             f"Server {action.server_id} is not running, so it cannot be restarted. SHOW SERVERS "

@@ -79,6 +79,7 @@ async def run_engine(
     cancelled, loop = threading.Event(), asyncio.get_running_loop()
 
     def wait(question: Coroutine[Any, Any, Any]) -> Any:
+        """From the engine's thread, run a coroutine in the event loop and wait for it."""
         asked = asyncio.run_coroutine_threadsafe(question, loop)
         try:
             return asked.result(ENGINE_SECONDS_MAX)
@@ -95,6 +96,7 @@ async def run_engine(
 
         @cache
         def caller(_: object) -> budget.StatementCaller:
+            """The user of the statement. A server is asked only if the engine needs that."""
             request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
             for user in wait(context.caller.in_any_group().read(request)):
                 return budget.StatementCaller(user["name"], roles=tuple(user["roles"]))
@@ -139,6 +141,7 @@ async def select(
 
 @cache
 def _unbound(bytes_max: int) -> statement_context.StatementContext:
+    """A statement context that belongs to no database, with a memory limit of ``bytes_max``."""
     in_place = runtime.Runtime(run_reads=lambda task: task())
     return statement_context.StatementContext.unbound(engines.Engine(), in_place, bytes_max)
 

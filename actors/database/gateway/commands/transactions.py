@@ -51,6 +51,7 @@ _OUTCOMES: Final = {
     Status.ABSENT: "not committed",
     Status.FORGOTTEN: "unknown",
 }
+# The answers to TERMINATE that say nothing about the transaction.
 _UNSEEN: Final = (NOT_FOUND, READER_SILENT)
 _IN_DOUBT: Final = (
     "The transaction's server was lost, and it is not known yet whether the transaction was "
@@ -97,27 +98,31 @@ async def _join(
     names: list[str] = []
     rows: list[list[Any]] = [[]]
     for step in steps:
-        wanted = [_ids(context, step, dict(zip(names, row, strict=True))) for row in rows]
-        ids = list(dict.fromkeys(chain(*wanted)))
+        # The ids that this clause names for each input row.
+        ids_by_row = [_ids(context, step, dict(zip(names, row, strict=True))) for row in rows]
+        ids = list(dict.fromkeys(chain(*ids_by_row)))
         columns = _TERMINATE_COLUMNS if step.terminates else _COLUMNS
-        found = []
+        step_rows = []
         if step.terminates and not dry_run:
-            found = await _terminate(context, ids)
+            step_rows = await _terminate(context, ids)
         elif not dry_run:
-            _, found = await transaction_rows(context, ids, await default_language(context.caller))
-        if not step.ids and len(rows) * len(found) > _JOINED_ROWS_MAX:
+            _, step_rows = await transaction_rows(
+                context, ids, await default_language(context.caller)
+            )
+        if not step.ids and len(rows) * len(step_rows) > _JOINED_ROWS_MAX:
             raise GraphError(
-                f"SHOW TRANSACTIONS would combine each of {len(rows)} rows with {len(found)} "
+                f"SHOW TRANSACTIONS would combine each of {len(rows)} rows with {len(step_rows)} "
                 "transactions, and the resulting rows are too many. Filter the rows with WHERE "
                 "before the next command.",
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
-        place = columns.index("transactionId")
+        # Join each input row with the transactions that it named, or with all if it named none.
+        id_column = columns.index("transactionId")
         joined = [
             row + values
-            for row, own in zip(rows, wanted, strict=True)
-            for values in found
-            if not step.ids or values[place] in own
+            for row, row_ids in zip(rows, ids_by_row, strict=True)
+            for values in step_rows
+            if not step.ids or values[id_column] in row_ids
         ]
         shown = tuple(columns[: len(_SHOWN)])
         table = columns, joined
@@ -128,11 +133,11 @@ async def _join(
 def _ids(context: CommandContext, step: c.TransactionStep, row: dict[str, Any]) -> list[str | None]:
     """Evaluate the transaction ids of a SHOW or TERMINATE clause for one input row."""
     ids: list[Any] = []
-    for given in step.ids:
-        if isinstance(given, Variable):
-            value = row.get(given.name, given.name)
+    for expression in step.ids:
+        if isinstance(expression, Variable):
+            value = row.get(expression.name, expression.name)
         else:
-            value = None if given is None else context.value(given)
+            value = None if expression is None else context.value(expression)
         ids += value if isinstance(value, list) else [value]
     if not all(name is None or isinstance(name, str) for name in ids):
         raise GraphError(
@@ -159,14 +164,14 @@ async def transaction_rows(
     answers, clients = await asyncio.gather(
         ask_all_groups(caller, requests.ShowTransactions), all_clients(caller)
     )
-    found = [(caller.view.home, _own_row(context))]
+    transactions = [(caller.view.home, _own_row(context))]
     for (_, server), rows in answers.items():
-        found += [(server, dict(zip(ROW, values, strict=False))) for values in rows or ()]
-    found.sort(key=lambda pair: pair[1]["started"])
+        transactions += [(server, dict(zip(ROW, values, strict=False))) for values in rows or ()]
+    transactions.sort(key=lambda pair: pair[1]["started"])
     version = int(context.step.command.version or default_version or 5)
     return _COLUMNS, [
         _shown(row, server, clients.get((row["gateway"], row["connection"])), version)
-        for server, row in found
+        for server, row in transactions
         if not ids or row["transaction"] in ids
     ]
 
@@ -192,6 +197,7 @@ def _own_row(context: CommandContext) -> dict[str, Any]:
 def _shown(
     row: dict[str, Any], server: int, client: ConnectedClient | None, version: int
 ) -> list[Any]:
+    """Convert a server's record of a transaction to the values of ``_COLUMNS``."""
     key = {"rayft.transaction_id": row["name"]} if row["name"] else {}
     started = row["started"]  # a string in Cypher 5
     return [
@@ -214,26 +220,37 @@ def _shown(
 
 
 async def _terminate(context: CommandContext, ids: Sequence[str | None]) -> list[list[Any]]:
-    """Terminate transactions on whichever server they run, and return a row for each."""
+    """Terminate transactions on whichever server they run, and return a row for each.
+
+    First the gateways stop retrying the transactions, and say which server runs each. Then the
+    servers end them. If that has ended another user's transaction, both steps are repeated for it,
+    because its gateway was not told at first.
+    """
     names = [name for name in ids if name is not None]
     user = await _restricted_to(context)
-    places = await _stop_retries(context, names, user)
+    running_at = await _stop_retries(context, names, user)
     answers = await ask_all_groups(context.caller, requests.Terminate, names=names)
     # Only a server knows whether a privilege allows ending another user's transaction.
     ended = {name for answer in answers.values() for name in answer or () if answer[name] == ENDED}
-    if user is not None and (others := sorted(ended - places.keys())):
-        late = await _stop_retries(context, others, None)
-        again = (
-            await ask_all_groups(context.caller, requests.Terminate, names=others) if late else {}
+    if user is not None and (of_other_users := sorted(ended - running_at.keys())):
+        found_later = await _stop_retries(context, of_other_users, None)
+        second_answers = (
+            await ask_all_groups(context.caller, requests.Terminate, names=of_other_users)
+            if found_later
+            else {}
         )
-        places |= late
+        running_at |= found_later
         # The transaction may have been sent to another server meanwhile.
-        for server, answer in again.items():
-            found = {name: said for name, said in (answer or {}).items() if said not in _UNSEEN}
-            answers[server] = (answers.get(server) or {}) | found if found else answers.get(server)
+        for server, answer in second_answers.items():
+            informative = {
+                name: outcome for name, outcome in (answer or {}).items() if outcome not in _UNSEEN
+            }
+            answers[server] = (
+                (answers.get(server) or {}) | informative if informative else answers.get(server)
+            )
     rows = []
     for name in ids:
-        message = NOT_FOUND if name is None else _outcome_of(name, places, answers)
+        message = NOT_FOUND if name is None else _outcome_of(name, running_at, answers)
         rows.append([name, None if message.startswith(NOT_FOUND) else "", message])
     return rows
 
@@ -260,41 +277,48 @@ async def _stop_retries(
     request is left out.
     """
     view = context.caller.view
-    places: dict[str, int | None] = {**stop_retries(context.caller.router, names, user)}
+    running_at: dict[str, int | None] = {**stop_retries(context.caller.router, names, user)}
 
     async def tell(gateway: Introduction) -> None:
-        own = [name for name in names if is_of_gateway(name, gateway.key)]
-        if own and gateway.key != view.key:
-            found = await call_actor(gateway, "stop_retries", own, user)
-            places.update(dict.fromkeys(own) if found is None else found)
+        its_names = [name for name in names if is_of_gateway(name, gateway.key)]
+        if its_names and gateway.key != view.key:
+            answer = await call_actor(gateway, "stop_retries", its_names, user)
+            running_at.update(dict.fromkeys(its_names) if answer is None else answer)
 
     await asyncio.gather(*map(tell, list(view.gateway_processes.values())))
-    return places
+    return running_at
 
 
 def _outcome_of(
     name: str, places: dict[str, int | None], answers: dict[tuple[int, int], Any]
 ) -> str:
-    """The outcome of TERMINATE, from the answers of the transaction's gateway and of servers."""
-    place = places.get(name)
-    if place == NOWHERE:
+    """The outcome of TERMINATE, from the answers of the transaction's gateway and of servers.
+
+    ``places`` is the result of ``_stop_retries``. ``answers`` has each server's outcomes by
+    transaction name, keyed by group and server id; None stands for a server that did not answer.
+    """
+    running_at = places.get(name)
+    if running_at == NOWHERE:
         return ENDED
-    if place == IN_DOUBT:
+    if running_at == IN_DOUBT:
         return _IN_DOUBT
-    if place is not None:  # ignore other servers, which may still have earlier attempts
-        answers = {key: answers[key] for key in answers if key[1] == place} or {(0, place): None}
-    known = {(answer or {}).get(name, NOT_FOUND) for answer in answers.values()} - {NOT_FOUND}
-    if too_late := known - {ENDED, READER_SILENT}:
+    if running_at is not None:  # ignore other servers, which may still have earlier attempts
+        answers = {key: answers[key] for key in answers if key[1] == running_at} or {
+            (0, running_at): None
+        }
+    outcomes = {(answer or {}).get(name, NOT_FOUND) for answer in answers.values()} - {NOT_FOUND}
+    # Any other outcome is a server's reason why it could not end the transaction.
+    if too_late := outcomes - {ENDED, READER_SILENT}:
         return str(min(too_late))
-    if ENDED in known:
-        return _GATEWAY_SILENT if place is None and name in places else ENDED
+    if ENDED in outcomes:
+        return _GATEWAY_SILENT if running_at is None and name in places else ENDED
     unheard = {server for (_, server), answer in answers.items() if answer is None}
     silent = ", ".join(map(str, sorted(unheard)))
-    if silent and place is not None:
+    if silent and running_at is not None:
         return f"Server {silent} did not answer, and may be running it. It will not be retried."
     if silent:
         return f"{NOT_FOUND} Server {silent} did not answer, and may be running it."
-    return READER_SILENT if known else NOT_FOUND
+    return READER_SILENT if outcomes else NOT_FOUND
 
 
 FUNCTIONS: Final[dict[type, Any]] = {

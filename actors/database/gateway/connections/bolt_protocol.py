@@ -48,6 +48,7 @@ else:
     commands = LazyModule("rayft.actors.database.gateway.commands.execution")
 
 
+# The steps that the router performs.
 _ROUTED = (Ask, Sleep)
 
 
@@ -91,8 +92,8 @@ class BoltProtocol(asyncio.Protocol):
         # The task that performs the step, if the router does not.
         self._task: asyncio.Future[Any] | None = None
         self._reading = True
-        self._kept_alive = 0.0
-        self._closing_since = 0.0
+        self._kept_alive = 0.0  # when the last keep-alive was sent
+        self._closing_since = 0.0  # when ``overdue`` first saw the transport closing
 
     # ----------------------------------------------------------------- asyncio.Protocol
 
@@ -117,6 +118,7 @@ class BoltProtocol(asyncio.Protocol):
         if (effects := self.session.receive(data)) is not None:
             self._perform(effects)
             return
+        # The session has work, which is done together with that of other connections.
         self._services.cohort.join(self, self._router.loop)
         if self.session.connection.queue_full:
             self._perform(SessionEffects())  # pauses reading, since the queue is full
@@ -221,6 +223,7 @@ class BoltProtocol(asyncio.Protocol):
         self._perform(self.session.resume(result))
 
     def _check_drained(self, step: GatewayStep | None) -> None:
+        """Resume a session that waits in ``step`` for the client to read, if the client has."""
         if isinstance(step, Drain) and step is self._step and self.session.writable:
             self._resume(None)
 

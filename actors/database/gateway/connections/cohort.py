@@ -7,6 +7,8 @@ fill a batch.
 
 A cohort is small, so that the loop soon reads its sockets again. Further connections wait in a
 backlog, from which admission control chooses the next ones (``admission/``).
+
+A *cohort* is one such batch of connections.
 """
 
 import asyncio
@@ -61,6 +63,7 @@ class Cohort:
         members = self._members
         self._members = []
         self._is_due = False
+        # Each pass runs one phase of every connection that has another one.
         while members:
             members = [member for member in members if member.advance()]
         if self._has_backlog:
@@ -71,17 +74,18 @@ class Cohort:
                 loop.call_soon(self._serve, loop)
 
     def _serve_backlog(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Serve one cohort from the backlog, and charge each job for the time that it took."""
         jobs = self._backlog.take(loop.time(), COHORT_MAX, COHORT_SECONDS)
         seconds = dict.fromkeys(jobs, 0.0)
         now = self._clock()
         while jobs:
-            following = []
+            unfinished = []
             for job in jobs:
                 if job.work.advance():
-                    following.append(job)
+                    unfinished.append(job)
                 began = now
                 now = self._clock()
                 seconds[job] += now - began
-            jobs = following
+            jobs = unfinished
         for job, used in seconds.items():
             self._backlog.settle(job, used)

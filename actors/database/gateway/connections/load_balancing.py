@@ -104,10 +104,10 @@ class LoadBalancer:
         self._admission = admission
         self._loop = asyncio.get_running_loop()
         self._numbers = itertools.count()
-        # The connections of each sibling process.
+        # For the link to each sibling process: the connections passed to it, by their numbers.
         self._siblings: dict[socket.socket, dict[int, ConnectionSlot]] = {}
         self._offers: dict[int, asyncio.Event] = {}  # the offers that are not answered yet
-        self._silent: set[socket.socket] = set()
+        self._silent: set[socket.socket] = set()  # the links whose last offer timed out
         self._listening = _new_socket()
         self._listening.bind(place)
         self._listening.listen()
@@ -118,12 +118,13 @@ class LoadBalancer:
 
         On success, this process closes its own copy of the socket.
         """
-        heard = [pair for pair in self._siblings.items() if pair[0] not in self._silent]
-        if not heard:
+        responsive = [pair for pair in self._siblings.items() if pair[0] not in self._silent]
+        if not responsive:
             return False
-        link, passed = min(heard, key=lambda pair: len(pair[1]))
-        own = sum(self._admission.counts()) - sum(map(len, self._siblings.values())) - 1
-        if own < KEPT_MIN or own <= len(passed):
+        link, passed = min(responsive, key=lambda pair: len(pair[1]))
+        # The connections that this process serves itself, without the new one.
+        own_count = sum(self._admission.counts()) - sum(map(len, self._siblings.values())) - 1
+        if own_count < KEPT_MIN or own_count <= len(passed):
             return False
         number = next(self._numbers)
         passed[number], self._offers[number] = slot, asyncio.Event()
@@ -164,6 +165,7 @@ class LoadBalancer:
             self._loop.add_reader(link, self._receive, link)
 
     def _receive(self, link: socket.socket) -> None:
+        """Read a sibling's messages: each answers an offer, or reports a connection's end."""
         try:
             while data := link.recv(_NUMBER_BYTES):
                 self._silent.discard(link)
@@ -178,6 +180,7 @@ class LoadBalancer:
         self._lose(link)
 
     def _lose(self, link: socket.socket) -> None:
+        """Forget a sibling that has ended, and free the slots of its connections."""
         self._silent.discard(link)
         for number, slot in self._siblings.pop(link).items():
             if number not in self._offers:
@@ -249,10 +252,12 @@ class Sibling:
             self._take(accepted, ended)
 
     def _end(self, number: int) -> None:
+        """Send a number back to the first process, to answer an offer or report a closing."""
         self._ended.append(number)
         self._tell()
 
     def _tell(self) -> None:
+        """Send the queued numbers to the first process."""
         # After an error, the rest is sent later, or ``_receive`` notices that the link is closed.
         with suppress(OSError):
             while self._ended and self._link is not None:

@@ -53,15 +53,16 @@ class _RequestHistogram(Collector):
         metric = metrics.BOLT_REQUEST_SECONDS
         family = HistogramMetricFamily(metric.name, metric.description, labels=metric.labels)
         bounds = [*map(str, SECONDS), "+Inf"]
+        # Add up the processes. Each list has the count of each bucket, and then the total time.
         summed: dict[tuple[str, str], list[float]] = {}
         for kinds in (self._times.kinds.copy(), *self.of_others.values()):
             for kind, numbers in kinds.items():
                 summed[kind] = list(map(add, summed.get(kind, repeat(0)), numbers))
         for kind, (*counts, seconds) in summed.items():
             family.add_metric(kind, list(zip(bounds, accumulate(counts), strict=True)), seconds)
-            named = dict(zip(metric.labels, kind, strict=True))
+            labels = dict(zip(metric.labels, kind, strict=True))
             created = self._times.created.setdefault(kind, time.time())
-            family.add_sample(f"{metric.name}_created", named, created)
+            family.add_sample(f"{metric.name}_created", labels, created)
         return [family]
 
 
@@ -96,14 +97,17 @@ class Metrics:
         return generate_latest(registry).decode()
 
     async def _report(self, router: Router, login: Login | None) -> ServerReport:
+        """Gather what the host's server in one group reports, as far as ``login`` may see it."""
         items, raft, members = await self._ask(Caller(router))
         largest: list[Any] = []
         if raft is not None and login:
             largest = await self._largest_databases(router, login)
-            listed = any(name == DEFAULT_DATABASE for name, *_ in largest)
-            if not (router.group or listed or await self._has_built_in_roles_only(login)):
+            may_see_default = any(name == DEFAULT_DATABASE for name, *_ in largest)
+            # A tenant sees the size of the default database only with the right to count it.
+            if not (router.group or may_see_default or await self._has_built_in_roles_only(login)):
                 items = _without_default_sizes(items)
         jobs = () if raft is None else await _ask_for_jobs(router)
+        # ``raft[0]``: it leads.
         replicas = await _ask_for_replicas(router) if raft and raft[0] else ()
         problems = router.view.health.problems
         return ServerReport(items, raft, members, largest, problems, jobs, replicas)
@@ -170,7 +174,10 @@ class Metrics:
 
 
 async def _ask_for_jobs(router: Router) -> Iterable[Mapping[str, Any]]:
-    """Fetch the jobs of the gateway's own server. One that is cut off would take all for dead."""
+    """Fetch the jobs that the gateway's own server knows.
+
+    Without a leader there are none: a server that is cut off would report all jobs as dead.
+    """
     if not router.view.serving_leader:
         return ()
     try:

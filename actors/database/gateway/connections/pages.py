@@ -106,8 +106,8 @@ class Pages:
             return await self._health_page(path, dict(parse_qsl(query)).get("group"))
         if path == "/metrics":
             return await self._metrics_page(headers.get("authorization", ""), client, account)
-        if found := web_file(path, headers.get("accept", "")):
-            return HttpPage(200, *found)
+        if text_and_headers := web_file(path, headers.get("accept", "")):
+            return HttpPage(200, *text_and_headers)
         return _discovery(headers.get("host", ""), encrypted, self._router.delivery.queries)
 
     async def _health_page(self, path: str, named: str | None) -> HttpPage:
@@ -119,6 +119,7 @@ class Pages:
         groups = [one.group for one in locator.by_health() if named in (None, str(one.group))]
         if named is None and path in _OF_SERVERS:
             return await self._host_page(path)
+        # Any group that passes will do. If none does, the first failure is shown.
         pages = []
         for group in groups:
             pages.append(await self._group_page(group, path, needs_leader=named is not None))
@@ -133,6 +134,7 @@ class Pages:
         """
         groups = self._router.locator.groups_of_host()
         pages = await asyncio.gather(*(self._group_page(group, path) for group in groups))
+        # A host that replaces another has not caught up until it has joined that one's groups.
         if path == _CAUGHT_UP:
             for group in self._inherited_groups():
                 if group not in groups:
@@ -148,11 +150,15 @@ class Pages:
     def _inherited_groups(self) -> list[int]:
         """The groups that list a server at this host's address, which may be its predecessor."""
         catalog = self._router.locator.catalog
-        if not (own := self._probe(FIRST_GROUP).address):
+        if not (own_address := self._probe(FIRST_GROUP).address):
             return []
-        here = {server for server, address in catalog.addresses.items() if address == own}
+        servers_here = {
+            server for server, address in catalog.addresses.items() if address == own_address
+        }
         return [
-            group.number for group in catalog.additional_groups if here.intersection(group.servers)
+            group.number
+            for group in catalog.additional_groups
+            if servers_here.intersection(group.servers)
         ]
 
     def _fails_as_a_whole(self, group: int, path: str) -> bool:

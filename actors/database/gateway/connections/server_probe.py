@@ -43,6 +43,7 @@ class ServerProbe:
     def __init__(self, router: Router) -> None:
         self._caller = Caller(router, database=SYSTEM_DATABASE if router.group else "")
         self._view = router.view
+        # The latest task of each shared check: caught up, room for writes, and stoppable.
         self._running: asyncio.Task[str] | None = None
         self._asking: asyncio.Task[str] | None = None
         self._sparing: asyncio.Task[str] | None = None
@@ -94,14 +95,21 @@ class ServerProbe:
         return await asyncio.shield(self._sparing)
 
     async def _look(self) -> str:
+        """The catch-up check: the server must answer, and the leader must find it up to date."""
         if self._view.leaving:
             return error_texts.LEAVING
-        own, of_leader = await asyncio.gather(self.why_not_answering(), self._judge(_why_behind))
-        self.has_passed |= not (own or of_leader)
-        return own or of_leader
+        not_answering, behind = await asyncio.gather(
+            self.why_not_answering(), self._judge(_why_behind)
+        )
+        self.has_passed |= not (not_answering or behind)
+        return not_answering or behind
 
     async def _judge(self, problem_of: Callable[[list[Row], int, int], str]) -> str:
-        """Ask the leader for its table of servers, until that has no problem or the time is up."""
+        """Ask the leader for its table of servers, until that has no problem or the time is up.
+
+        ``problem_of`` gets the rows of SHOW SERVERS, the home server's id, and the highest log
+        index in the first answer. This also updates ``leader_is_well`` and ``address``.
+        """
         problem = "No leader answers, so it is not known which servers are up to date."
         target = None
         servers: list[Row] = []
@@ -118,8 +126,8 @@ class ServerProbe:
         except GraphError, RequestFailed, RayftError, ServerLost, TimeoutError:
             pass
         self.leader_is_well = any((r["role"], r["health"]) == ("leader", "up") for r in servers)
-        own = (row["address"] for row in servers if row["id"] == self._view.home)
-        self.address = next(filter(None, own), self.address)
+        own_addresses = (row["address"] for row in servers if row["id"] == self._view.home)
+        self.address = next(filter(None, own_addresses), self.address)
         return problem
 
 
@@ -141,7 +149,11 @@ def _why_behind(servers: list[Row], server_id: int, target: int) -> str:
 
 
 def _own_troubles(row: Row, servers: list[Row]) -> list[ServerNote]:
-    """A server's obstacles, without those that would take all servers out of a load balancer."""
+    """The notes of SHOW SERVERS for which a server fails the catch-up check.
+
+    Notes that all other voters have too, and those in ``_STILL_SERVING``, are left out. They would
+    take all servers out of a load balancer at once.
+    """
     others = [one for one in servers if one is not row and one["role"] in _VOTING]
     kinds = [{note.kind for note in obstacles(one)} for one in others if one["health"] in ANSWERING]
     shared = set.intersection(*kinds) if kinds else set()

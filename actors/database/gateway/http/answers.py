@@ -45,6 +45,7 @@ class Document:
             return b""
         comma = "," if self._any_row else ""
         self._any_row = True
+        # ``[1:-1]`` strips the outer brackets, since the rows continue the open list.
         return (comma + _text([list(map(self._value, row)) for row in rows])[1:-1]).encode()
 
     def end(self, summary: Mapping[str, Any]) -> bytes:
@@ -52,6 +53,7 @@ class Document:
         text = _text(summary)
         if not self._in_data:
             return text.encode()
+        # Close ``values`` and ``data``, and go on with the summary's keys, without its "{".
         return ("]}" + ("," if summary else "") + text[1:]).encode()
 
     def failure(self, errors: Sequence[Mapping[str, str]]) -> bytes:
@@ -115,38 +117,41 @@ _COUNTERS = (
     "constraints-added",
     "constraints-removed",
 )
+# Finds what to capitalize in order to turn "nodes-created" into "nodesCreated".
 _ONE_NAME = re.compile("-(.)")
 
 
 def summary_of(metadata: Mapping[str, Any], *, counters: bool) -> dict[str, Any]:
     """Convert Bolt's summary of a result to the fields of the Query API."""
-    found: dict[str, Any] = {}
+    summary: dict[str, Any] = {}
     notifications = [_notification(s) for s in metadata.get("statuses", ()) if "neo4j_code" in s]
     if notifications:
-        found["notifications"] = notifications
+        summary["notifications"] = notifications
     if counters:
-        found["counters"] = _counters(metadata.get("stats", {}))
+        summary["counters"] = _counters(metadata.get("stats", {}))
     if "plan" in metadata:
-        found["queryPlan"] = _plan(metadata["plan"], _planned)
+        summary["queryPlan"] = _plan(metadata["plan"], _planned)
     if "profile" in metadata:
-        found["profiledQueryPlan"] = _plan(metadata["profile"], _profiled)
+        summary["profiledQueryPlan"] = _plan(metadata["profile"], _profiled)
     if "bookmark" in metadata:
-        found["bookmarks"] = [metadata["bookmark"]]
+        summary["bookmarks"] = [metadata["bookmark"]]
     if "type" in metadata:
-        found["queryType"] = metadata["type"]
-    return found
+        summary["queryType"] = metadata["type"]
+    return summary
 
 
 def _notification(status: Mapping[str, Any]) -> dict[str, Any]:
     record = status["diagnostic_record"]
-    found = {
+    notification = {
         "code": status["neo4j_code"],
         "description": status["description"],
         "severity": record["_severity"],
         "title": status["title"],
         "category": record["_classification"],
     }
-    return {**found, "position": record["_position"]} if "_position" in record else found
+    return (
+        {**notification, "position": record["_position"]} if "_position" in record else notification
+    )
 
 
 def _counters(stats: Mapping[str, int]) -> dict[str, Any]:

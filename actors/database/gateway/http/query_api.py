@@ -39,6 +39,8 @@ from rayft.actors.database.statements.classification import classify
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.commands import TransactionControl
 
+# Matches /export, /db/NAME/import, and /db/NAME/query/v2 with an optional /tx, /tx/ID or
+# /tx/ID/commit. ``QueryApi.answer`` names the groups.
 _PATH = re.compile(r"/export|/db/([^/]+)/(?:(import)|query/v2(?:(/tx)(?:/([^/]+)(/commit)?)?)?)/?")
 # A probe that changes nothing, but is refused if the user may not write.
 _EMPTY_WRITE = "UNWIND [] AS nothing CREATE ()"
@@ -64,7 +66,7 @@ class QueryApi:
     ) -> None:
         self._new_session = new_session
         self._origins = origins
-        # Each of these may take much memory, so only one of a kind runs at a time.
+        # An import or an export may take much memory, so only one of each runs at a time.
         self._uploading = asyncio.Lock()
         self._downloading = asyncio.Lock()
         self._transactions = HttpTransactions()
@@ -83,28 +85,29 @@ class QueryApi:
         if reason := self._origins.refusal(exchange.header("Origin"), exchange.header("Host")):
             raise HttpRefusal(403, codes.FORBIDDEN, reason)
         client = await self._log_on(exchange)
-        if database is None:
+        if database is None:  # the path is /export
             client.close()
             await download(exchange, self._downloading)
             return
         if is_upload:
             await self._upload(client, exchange, unquote(database))
             return
-        kept = False
+        is_kept = False  # whether an open transaction still needs the client
         try:
             answer = _QueryResponder(exchange, await _read(exchange, unquote(database)))
             if explicit:
                 end = answer.roll_back if rolls_back else answer.commit if commits else None
-                kept = await self._use(client, transaction_id, answer, end)
+                is_kept = await self._use(client, transaction_id, answer, end)
             else:
                 await answer.autocommit(client)
         except BoltFailure as failure:
             await answer.fail(failure)
         finally:
-            if not kept:
+            if not is_kept:
                 client.close()
 
     async def _upload(self, client: BoltClient, exchange: HttpExchange, database: str) -> None:
+        """Import the request's body into a database, after checking that the user may write."""
         try:
             await client.run(_EMPTY_WRITE, QueryBody().parameters, {"db": database})
         except BoltFailure as failure:

@@ -41,7 +41,7 @@ class QueryBody:
     """A parsed request: its statement, packed parameters, and Bolt's fields for BEGIN."""
 
     statement: str = ""
-    parameters: bytes = b"\xa0"
+    parameters: bytes = b"\xa0"  # PackStream; the default is the empty map
     counters: bool = False
     transaction: dict[str, Any] = field(default_factory=dict)
     implicit: bool = False  # a first statement may have CALL { ... } IN TRANSACTIONS
@@ -52,18 +52,18 @@ def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
 
     Raises ``HttpRefusal``.
     """
-    found = _parsed(body) if body.strip() else _Document()
-    mode = "WRITE" if found.access_mode is None else found.access_mode.upper()
+    document = _parsed(body) if body.strip() else _Document()
+    mode = "WRITE" if document.access_mode is None else document.access_mode.upper()
     if mode not in ("READ", "WRITE"):
         _refuse('accessMode must be "READ" or "WRITE".')
-    kind = "EXPLICIT" if found.tx_type is None else found.tx_type.upper()
+    kind = "EXPLICIT" if document.tx_type is None else document.tx_type.upper()
     if kind not in ("EXPLICIT", "IMPLICIT"):
         _refuse('txType must be "EXPLICIT" or "IMPLICIT".')
-    wanted = found.notifications_filter or _Filter()
+    notifications = document.notifications_filter or _Filter()
     read = value_of if typed else lambda value: value
     try:
-        parameters = {name: read(value) for name, value in (found.parameters or {}).items()}
-        metadata = {name: read(value) for name, value in (found.tx_metadata or {}).items()}
+        parameters = {name: read(value) for name, value in (document.parameters or {}).items()}
+        metadata = {name: read(value) for name, value in (document.tx_metadata or {}).items()}
         packed = packer_for(DIALECT).pack(parameters)
     except ValueRefused as error:
         _refuse(str(error))
@@ -74,21 +74,21 @@ def read_body(body: bytes, *, typed: bool, database: str) -> QueryBody:
     extra = {
         "db": database,
         "mode": "r" if mode == "READ" else "w",
-        "bookmarks": found.bookmarks,
-        "imp_user": found.impersonated_user,
-        "tx_timeout": (found.max_execution_time or 0) * 1000,
+        "bookmarks": document.bookmarks,
+        "imp_user": document.impersonated_user,
+        "tx_timeout": (document.max_execution_time or 0) * 1000,
         "tx_metadata": metadata,
-        "notifications_minimum_severity": wanted.minimum_severity_level,
-        "notifications_disabled_classifications": wanted.disabled_categories,
+        "notifications_minimum_severity": notifications.minimum_severity_level,
+        "notifications_disabled_classifications": notifications.disabled_categories,
     }
     try:  # what Bolt cannot carry must be refused before the session gets the request
-        unpack(packer_for(DIALECT).pack([found.statement, extra]))
+        unpack(packer_for(DIALECT).pack([document.statement, extra]))
     except BoltError as error:
         _refuse(f"The statement, txMetadata or another option cannot be used: {error.message}")
     return QueryBody(
-        found.statement or "",
+        document.statement or "",
         packed,
-        bool(found.include_counters),
+        bool(document.include_counters),
         {name: value for name, value in extra.items() if value},
         kind == "IMPLICIT",
     )

@@ -91,6 +91,7 @@ class AuditLog:
         """
         shown = {name: value for name, value in event.items() if value}
         if repeats:
+            # The key is the event's names and values in turn, from which ``sweep`` rebuilds it.
             key = tuple(part for item in shown.items() for part in item)
             if key in self._repeats:
                 since, count = self._repeats[key]
@@ -118,8 +119,8 @@ class AuditLog:
             if all_of_them or now - since >= REPEATS_SECONDS:
                 del self._repeats[key]
                 if count:
-                    again = dict(zip(key[::2], key[1::2], strict=True))
-                    self._write({**again, "repeated": count, "seconds": round(now - since)})
+                    event = dict(zip(key[::2], key[1::2], strict=True))
+                    self._write({**event, "repeated": count, "seconds": round(now - since)})
 
 
 def open_audit_log(path: Path, server_id: int, *, rotates: bool = True) -> AuditLog:
@@ -140,7 +141,7 @@ class AuditTrail:
         self._address = address or "local"
         self._host = address.rpartition(":")[0] or "local"
         self._inside = False  # whether an explicit transaction is open
-        self._held: list[dict[str, str]] = []
+        self._held: list[dict[str, str]] = []  # the events that wait for the transaction's outcome
         self._archives = False  # whether this connection has already run BACKUP LOG
 
     def answered(self, request: Any, code: str = "", user: str = "", database: str = "") -> None:
@@ -184,30 +185,33 @@ class AuditTrail:
             if keyword != "BEGIN":
                 self._end(_outcome(code) if keyword == "COMMIT" else "rolled back", code)
             return
-        statement = _command_event(command) if command else _schema_event(text)
-        refused = code.startswith("Neo.ClientError.Security.")
-        if not statement and not refused:
+        # The event's name, or "" for a statement that is audited only if it is refused.
+        event_name = _command_event(command) if command else _schema_event(text)
+        is_refused = code.startswith("Neo.ClientError.Security.")
+        if not event_name and not is_refused:
             return
-        if statement == _LOG and not code:
+        if event_name == _LOG and not code:
             if self._archives:  # BACKUP LOG runs every few seconds, so only its first run is logged
                 return
             self._archives = True
         event = {
-            "event": statement or (command and command.name) or "query",
+            "event": event_name or (command and command.name) or "query",
             "outcome": _outcome(code),
             "code": code,
             "user": user,
             "impersonated": self.impersonated[:NAME_CHARS_MAX],
             "database": database if not command or isinstance(command.action, _OF_A_GRAPH) else "",
         }
-        if not code or (refused and statement):
+        if not code or (is_refused and event_name):
             # Strings are shown only for commands without secrets, and never for procedure calls or
             # queries.
-            harmless = bool(command and command.name and not command.secret)
-            event["statement"] = statement_text(text, show_strings=harmless)
+            shows_strings = bool(command and command.name and not command.secret)
+            event["statement"] = statement_text(text, show_strings=shows_strings)
+        # A success in a transaction waits for the outcome. Refusals are counted by host, because
+        # the client's port differs with each connection.
         if self._inside and not code and len(self._held) < HELD_MAX:
             self._held.append(event)
-        elif refused:
+        elif is_refused:
             self._log.note({**event, "address": self._host}, repeats=True)
         else:
             self._log.note({**event, "address": self._address})

@@ -226,6 +226,11 @@ class Authenticator:
         return True
 
     async def _prove(self, name: str, password: str, host: str) -> _UserIdentity:
+        """Verify a user's password, and return the user. Raises ``LoginRefused`` or ``NotDone``.
+
+        The cache is tried first, if the user has logged on from this address before. Otherwise the
+        login goes to the gateway's first process, or waits here for its turn to be hashed.
+        """
         identity = await self._identify(name)
         address = address_key(host)
         if await self._prove_with_delay(identity, password, address):
@@ -257,22 +262,24 @@ class Authenticator:
         A wrong password delays later logins. It is counted before this login waits, so an attacker
         gains nothing by opening more connections or by disconnecting early.
         """
-        known = self._known.get((identity.login, address))
+        known_address = self._known.get((identity.login, address))
         now = self._clock()
-        if known is None:
+        if known_address is None:
             return False
-        wait = known.next_attempt_at - now
+        wait = known_address.next_attempt_at - now
         digest = self._digest(identity, password)
-        if wait > (0.0 if self._first else DELAY_SECONDS_MAX) or digest == known.last_guess:
+        # A wait that is too long, or a repeated wrong password, takes the slow way instead.
+        if wait > (0.0 if self._first else DELAY_SECONDS_MAX) or digest == known_address.last_guess:
             return False
         is_right = self._is_proven(identity, password)
         if not (is_right or identity.suspended):
             # Only the gateway's first process makes logins wait, so that they share one queue. Any
             # other process sets a long delay, during which it forwards logins to the first.
             delay = FORGET_SECONDS if self._first else GUESS_SECONDS
+            # Starting in the past makes the first few mistakes cause no wait.
             earliest = now - (FREE_BY_USER - 1) * GUESS_SECONDS
-            known.next_attempt_at = max(known.next_attempt_at, earliest) + delay
-            known.last_guess = digest
+            known_address.next_attempt_at = max(known_address.next_attempt_at, earliest) + delay
+            known_address.last_guess = digest
         if wait > 0:
             await asyncio.sleep(wait)
         return is_right
@@ -285,14 +292,15 @@ class Authenticator:
         """
         identity = _UserIdentity(None, CLUSTER.number, False, True, 0)
         self._remember(identity, password)
-        known = self._known.setdefault((identity.login, ""), _KnownAddress())
-        if (wait := known.next_attempt_at - self._clock() - DELAY_SECONDS_MAX) > 0:
+        known_address = self._known.setdefault((identity.login, ""), _KnownAddress())
+        if (wait := known_address.next_attempt_at - self._clock() - DELAY_SECONDS_MAX) > 0:
             raise _throttled(wait)
         return await self._prove_with_delay(identity, given, "")
 
     async def _prove_slowly(
         self, identity: _UserIdentity, name: str, password: str, host: str
     ) -> _UserIdentity:
+        """Verify a password that may need hashing. The caller holds the user name's lock."""
         self._check_not_throttled(identity, name, host)
         if self._is_proven(identity, password):  # another connection has verified it meanwhile
             return identity
@@ -308,12 +316,13 @@ class Authenticator:
     async def _prove_by_hash(
         self, identity: _UserIdentity, name: str, password: str, host: str
     ) -> _UserIdentity:
+        """Compare a password with the stored hash. On a mismatch, try the leader's newer hash."""
         waiting = self._waiting[name]
         if not await self._matches(identity, password, waiting):
             newer = await self._confirm(name, identity)
-            same = (newer.login, newer.password) == (identity.login, identity.password)
+            is_unchanged = (newer.login, newer.password) == (identity.login, identity.password)
             identity = newer
-            if same or not await self._matches(newer, password, waiting):
+            if is_unchanged or not await self._matches(newer, password, waiting):
                 self._failures.note(name, host)
                 who = name if newer.password else ""
                 log.warning("wrong user or password", user=who or "(unknown)", host=host)
@@ -362,11 +371,12 @@ class Authenticator:
         return hashlib.blake2b(data, key=self._key).digest()
 
     def _is_proven(self, identity: _UserIdentity, password: str) -> bool:
-        known = self._proven.get(identity.login)
+        """Whether the cache of verified passwords has this one, and the user is not suspended."""
+        cached_digest = self._proven.get(identity.login)
         return (
-            known is not None
+            cached_digest is not None
             and not identity.suspended
-            and hmac.compare_digest(known, self._digest(identity, password))
+            and hmac.compare_digest(cached_digest, self._digest(identity, password))
         )
 
     async def _matches(
@@ -388,30 +398,38 @@ class Authenticator:
     # ----------------------------------------------------------------- servers
 
     async def _identify(self, name: str) -> _UserIdentity:
-        """Look a user up on the home server, or on any other if that does not answer."""
+        """Look a user up on the home server, or on any other if that does not answer.
+
+        A server that knows no users may just be behind, so the search goes on for
+        ``FIRST_USER_SECONDS`` before such an answer counts.
+        """
         deadline = self._clock() + FIRST_USER_SECONDS
         while True:
-            empty = None
+            without_users = None
             failure = ""
             for caller, server in self._servers():
-                found = await self._ask(caller, server, name)
-                if found is not None and found.failed_entry and not found.users:
+                identity = await self._ask(caller, server, name)
+                # The server is stuck at a log entry, and never got to know the users.
+                if identity is not None and identity.failed_entry and not identity.users:
                     if not caller.view.leader:
-                        failure = failure or _failed_entry_text(server, found.failed_entry)
+                        failure = failure or _failed_entry_text(server, identity.failed_entry)
                     continue
                 # With tokens, a cluster may never have a user with a password.
-                settled = self._tokens is not None and self._settings.administrator is None
-                if found is not None and (found.users or settled):
-                    return found
-                empty = empty or found
+                may_have_no_users = (
+                    self._tokens is not None and self._settings.administrator is None
+                )
+                if identity is not None and (identity.users or may_have_no_users):
+                    return identity
+                without_users = without_users or identity
                 is_member = caller.view.may_read(server)
-                if found and is_member and not caller.router.locator.has_groups:
+                # With one group, a member's empty answer ends this pass.
+                if identity and is_member and not caller.router.locator.has_groups:
                     break
             if failure:
                 raise NotLeader(failure)
             if self._clock() > deadline:
-                if empty is not None:
-                    return empty
+                if without_users is not None:
+                    return without_users
                 raise NotLeader("No server answers, so nobody can log on. Try again.")
             await asyncio.sleep(RETRY_SECONDS)
 
@@ -420,16 +438,18 @@ class Authenticator:
         deadline = self._clock() + FIRST_USER_SECONDS
         while self._clock() < deadline:
             for caller, server in self._servers():
-                found = await self._ask(caller, server, "")
-                if found and (found.users or (found.current and caller.view.may_read(server))):
-                    return bool(found.users)
+                identity = await self._ask(caller, server, "")
+                if identity and (
+                    identity.users or (identity.current and caller.view.may_read(server))
+                ):
+                    return bool(identity.users)
             await asyncio.sleep(RETRY_SECONDS / 4)
         raise NotLeader("No server knows yet whether there are users. Try again.")
 
     async def has_administrator(self) -> bool:
         """Whether some server that answers now knows of an administrator."""
         for caller, server in self._servers():
-            if (found := await self._ask(caller, server, "")) and found.administered:
+            if (identity := await self._ask(caller, server, "")) and identity.administered:
                 return True
         return False
 
@@ -446,8 +466,8 @@ class Authenticator:
 
     async def _ask(self, caller: Caller, server: int, name: str) -> _UserIdentity | None:
         try:
-            found = await caller.ask(server, Identify(name=name, read_only=True))
-            return convert(found, _UserIdentity)
+            answer = await caller.ask(server, Identify(name=name, read_only=True))
+            return convert(answer, _UserIdentity)
         except ServerLost, TimeoutError, GraphError:
             return None
 
@@ -486,10 +506,12 @@ class Authenticator:
         """
         if not self._settings.enabled:
             return ""
-        named = self._settings.administrator
-        if named is not None and self._settings.resets_password:
-            return await self._reset_password(*named)
-        if named is not None and (refusal := await self._offer(FirstAdministrator(*named))):
+        configured = self._settings.administrator  # the name and the password's hash
+        if configured is not None and self._settings.resets_password:
+            return await self._reset_password(*configured)
+        if configured is not None and (
+            refusal := await self._offer(FirstAdministrator(*configured))
+        ):
             return f"no administrator was created: {refusal}"
         users = await self._ask_until_answered(ShowUsers())
         if not any("admin" in user["roles"] and not user["suspended"] for user in users):
@@ -497,17 +519,17 @@ class Authenticator:
             anybody = await self._ask_until_answered(Identify(name=""))
             if not anybody.get("administered") and self._tokens is None:
                 return NO_ADMINISTRATOR
-        if named is None:
+        if configured is None:
             return ""
         # Each start hashes the password with a new salt, so an equal hash was stored by this start.
-        found = await self._ask_until_answered(Identify(name=named[0]))
-        return "" if found["password"] == named[1] else NOT_NEEDED
+        stored = await self._ask_until_answered(Identify(name=configured[0]))
+        return "" if stored["password"] == configured[1] else NOT_NEEDED
 
     async def _reset_password(self, name: str, password: str) -> str:
         """Give a user the hashed ``password``, and return a notice for the operator."""
-        found = await self._ask_until_answered(Identify(name=name))
+        stored = await self._ask_until_answered(Identify(name=name))
         change = AlterUser(name, password, change_required=False)
-        if found["password"] != password and (refusal := await self._offer(change)):
+        if stored["password"] != password and (refusal := await self._offer(change)):
             return f"no password was reset: {refusal}"
         return _WAS_RESET.format(name)
 
@@ -569,8 +591,8 @@ class _UserRecord(Struct):
     """The recent failed logins under one key of ``LoginFailures``, and the wait that they cause."""
 
     count: int = 0
-    last: float = 0.0
-    until: float = 0.0
+    last: float = 0.0  # the time of the last failure
+    until: float = 0.0  # logins are refused until this time
 
 
 class LoginFailures:
@@ -607,5 +629,9 @@ class LoginFailures:
 
 
 def _keys(name: str, host: str) -> tuple[tuple[tuple[str, str], int], ...]:
+    """The two keys under which a failure counts, each with the count at which waits begin.
+
+    The first key is for the user at this address, and the second for the address alone.
+    """
     network = address_key(host)
     return ((name, network), FREE_BY_USER), (("", network), FREE_BY_ADDRESS)

@@ -11,6 +11,8 @@ Such a client acts for the cluster itself, and may register functions; see
 
 Where logins are not required, the Bolt port admits the same accounts as the Unix socket. If users
 exist, a login that a client offers is checked all the same, and gets the rights of its user.
+
+A *handle* is the Python client object that ``rayft.connect`` returns.
 """
 
 import asyncio
@@ -101,14 +103,15 @@ class HandleAuthenticator(Authenticator):
         return TRUSTED
 
     async def _log_on_at_port(self, token: Mapping[str, Any], host: str) -> Login:
+        """Check a login at a port with a password of its own: a user's password, or the port's."""
         refusal = RequestFailed(codes.UNAUTHORIZED, _WRONG_AT_PORT)
         if token.get("scheme") != "basic":
             raise refusal
         given = str(token.get("credentials", ""))
-        is_other = not hmac.compare_digest(
+        is_not_port_password = not hmac.compare_digest(
             given.encode("utf-8", "surrogatepass"), self._password.encode("utf-8", "surrogatepass")
         )
-        if is_other and await self._has_users():
+        if is_not_port_password and await self._has_users():
             try:
                 return await self._log_on_user(token, host)
             except LoginRefused as error:

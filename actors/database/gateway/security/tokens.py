@@ -159,12 +159,16 @@ class TokenVerifier:
 
     async def _log_groups_without_roles(self, user: str, roles: Mapping[str, set[str]]) -> None:
         """Warn once about each group that maps to no role, or to a role that does not exist."""
-        new = [group for group in roles if hash(group) not in self._seen_groups]
-        if not new:
+        new_groups = [group for group in roles if hash(group) not in self._seen_groups]
+        if not new_groups:
             return
-        self._seen_groups.update(dict.fromkeys(map(hash, new)))
-        known = await self._role_names() if self._role_names else None
-        if unmapped := [g for g in new if not roles[g] or (known and roles[g].difference(known))]:
+        self._seen_groups.update(dict.fromkeys(map(hash, new_groups)))
+        existing_roles = await self._role_names() if self._role_names else None
+        if unmapped := [
+            g
+            for g in new_groups
+            if not roles[g] or (existing_roles and roles[g].difference(existing_roles))
+        ]:
             log.warning("groups of a token map to no role", user=user, groups=sorted(unmapped))
 
 
@@ -172,10 +176,10 @@ def _claim(claims: Mapping[str, Any], name: str) -> Any:
     """Look up a claim by its exact name, or else treat the name as a dotted path such as "a.b"."""
     if name in claims:
         return claims[name]
-    found: Any = claims
+    value: Any = claims
     for part in name.split("."):
-        found = found.get(part) if isinstance(found, dict) else None
-    return found
+        value = value.get(part) if isinstance(value, dict) else None
+    return value
 
 
 def _refused(reason: str) -> RequestFailed:

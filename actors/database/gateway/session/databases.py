@@ -87,24 +87,24 @@ def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
     ``RequestFailed`` if the client cannot use the database, or ``NotDone`` if no server can say
     which database is the client's home.
     """
-    if found := known_name(delivery, client, name):
-        return found
-    names = delivery.database_names
+    if resolved := known_name(delivery, client, name):
+        return resolved
+    cache = delivery.database_names
     key = (client.login, client.impersonated, name)
     asked_at = delivery.view.clock()
     try:
         ask = partial(_ask, client=client, name=name)
-        found = _name_in((yield from delivery.locator.follow(client, name, ask)))
+        resolved = _name_in((yield from delivery.locator.follow(client, name, ask)))
     except RequestFailed:
-        names.forget(key)
+        cache.forget(key)
         raise
     except ServerLost, TimeoutError, NotDone:
-        found = names.last(key) or _PERMANENT.get(name, name)
-        if not found:
+        resolved = cache.last(key) or _PERMANENT.get(name, name)
+        if not resolved:
             raise NotDone(error_texts.NO_HOME) from None
         asked_at = delivery.view.clock()
-    names.remember(key, found, asked_at)
-    return found
+    cache.remember(key, resolved, asked_at)
+    return resolved
 
 
 def shown_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:

@@ -74,6 +74,11 @@ def begin_request(extra: dict[str, Any], defaults: QuerySettings, *, autocommit:
 
 
 def _set_read_level(request: Begin, level: Any, staleness_ms: Any) -> None:
+    """Make a request read-only, and set how stale a state it accepts.
+
+    ``staleness_ms_max`` becomes 0 for a linearizable read, ``ANY_STALENESS`` for no limit, -1 if
+    the client has named no limit, and otherwise the client's limit.
+    """
     _one_of(LEVEL, level, READ_LEVELS)
     if staleness_ms is None:
         allowed = ANY_STALENESS if level == "local" else -1
@@ -92,10 +97,10 @@ def own_metadata(metadata: dict[str, Any]) -> bytes:
 
     The keys by which an import names itself stay.
     """
-    own = {key: value for key, value in metadata.items() if not key.startswith("rayft.")}
+    kept_keys = {key: value for key, value in metadata.items() if not key.startswith("rayft.")}
     if metadata.get(OPERATION) in CLIENT_OPERATIONS:
-        own |= {key: metadata[key] for key in (OPERATION, JOB, LOAD) if key in metadata}
-    packed = _PACKER.pack(own) if own else b""
+        kept_keys |= {key: metadata[key] for key in (OPERATION, JOB, LOAD) if key in metadata}
+    packed = _PACKER.pack(kept_keys) if kept_keys else b""
     return packed if len(packed) <= limits.METADATA_BYTES_MAX else b""
 
 
@@ -106,8 +111,9 @@ def part_request(value: Any, statement: Statement) -> tuple[int, ReadPart]:
     """
     try:
         name, part, parts = value
-        in_group, _, further = name.partition("@")
-        server, gateway, transaction, group = map(int, (*in_group.split("/"), further or "0"))
+        # The name of a snapshot is "server/gateway/transaction", with "@group" unless that is 0.
+        ids, _, group_text = name.partition("@")
+        server, gateway, transaction, group = map(int, (*ids.split("/"), group_text or "0"))
         numbers = (group, server, gateway, transaction, part, parts)
         valid = all(type(n) is int and 0 <= n < 2**63 for n in numbers) and part < parts
     except TypeError, ValueError, AttributeError:

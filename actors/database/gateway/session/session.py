@@ -94,6 +94,7 @@ _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are s
 AGENT_CHARS_MAX = 256
 # The size up to which a request is decoded twice, to learn its tenant for admission control.
 PEEKED_BYTES_MAX = 512
+# Handlers yield this to let other connections run the same phase (``connections/cohort.py``).
 _END_OF_PHASE = GatewayStep()
 
 
@@ -128,7 +129,7 @@ class Session:
         self._serving: Generator[GatewayStep | None, Any] | None = self._serve()
         self._greeting: dict[str, Any] = {}  # the extra fields of HELLO
         self._dialect = 0
-        self._reads_lists = False
+        self._reads_lists = False  # whether the client has asked for ``LISTS_PATCH``
         self._default_notifications = 0
         # The newest transaction, as long as it is explicit and open, or has an open result.
         self._transaction: GatewayTransaction | None = None
@@ -141,8 +142,9 @@ class Session:
         self.reached_database = ""  # the database in which the newest statement has run
         self._notifications = 0
         self._own_timeout = False  # the client has set a shorter timeout than the server's
+        # The change of a command in an explicit transaction, which is applied at COMMIT.
         self._held: list[HeldChange] = []
-        self._results: dict[int, StatementResult] = {}  # by qid
+        self._results: dict[int, StatementResult] = {}  # the open results, by Bolt's query id (qid)
         # The encoded reply to BEGIN, held back to be sent with the reply to a pipelined RUN.
         self._begun = b""
 
@@ -152,6 +154,7 @@ class Session:
         """Take bytes from the client. If this returns None, the caller must call ``advance``."""
         connection = self.connection
         connection.receive_data(data)
+        # A RESET has arrived during a request, so interrupt the handler.
         if self.busy and connection.interrupt_pending and connection.state in INTERRUPTIBLE:
             self._effects.abandon = True
             return self.resume(_ResetReceived())
@@ -378,12 +381,16 @@ class Session:
         if self._transaction is not None:  # the transaction was begun by the statement BEGIN
             self._drop_transaction()
         queries = self._delivery.queries
-        named = extra.get("db")
+        requested_database = extra.get("db")
         self.client.act_as(extra.get("imp_user"), self.last_used)
         client = self.client
         client.system_group = 0
-        self._database = session_name(self._delivery, client, named) if named else client.database
-        self._database_named = bool(named)
+        self._database = (
+            session_name(self._delivery, client, requested_database)
+            if requested_database
+            else client.database
+        )
+        self._database_named = bool(requested_database)
         self._notifications = chosen(extra, self._default_notifications)
         if (metadata := extra.get("tx_metadata")) or self.client.metadata:
             self.client.set_metadata(metadata)
@@ -392,6 +399,8 @@ class Session:
         if not begin.read_only:
             begin.client_address = self.client.address
             begin.gateway_address = self.client.gateway_address
+        # Note whether the client's own timeout is the one that applies, since it has its own error
+        # code. A limit of the connection caps the timeout.
         timeout_ms = begin.timeout_ms
         self._own_timeout = timeout_ms > 0 and queries.seconds(timeout_ms) < queries.seconds(0)
         if limit_ms := client.timeout_ms_max:
@@ -412,6 +421,7 @@ class Session:
         if transaction is None:
             return
         begin = transaction.begin
+        # Cancel whatever a server or reader may still have of this transaction.
         if running or self._results or (begin.id and not begin.autocommit):
             cancel = partial(Cancel, connection=self.client.number, group=transaction.group)
             self._notify(cancel())
@@ -490,6 +500,8 @@ class Session:
         qid = request.qid
         command = classify(request.query)
         pull = connection.peek()
+        # The rows that a pipelined PULL wants: -1 for all, and 0 if there is no such PULL. A qid of
+        # -1 means the last statement; a RUN has it outside an explicit transaction.
         rows = pull.n if isinstance(pull, bolt.Pull) and pull.qid in (-1, qid) else 0
         if command and isinstance(command.action, TransactionControl) and qid < 0:
             result = yield from self._run_keyword(request, command.action.keyword)
@@ -513,6 +525,7 @@ class Session:
             if qid < 0 and (is_switch or statement.query is not request.query):
                 result.reply.head = without_database(result.reply.head, connection.dialect)
         reply = result.reply
+        # The whole result is here, so RUN and PULL are answered with one write.
         if rows and reply.status is _DONE:
             connection.result_written()
             self._write(b"".join((reply.head, reply.body, reply.tail)))
@@ -538,9 +551,12 @@ class Session:
         if use := use_clauses(statement.query):
             database = yield from self._used_database(use, reads_partition)
             statement.query = use.text
+        # A call of ``apoc.trigger`` in ``system`` runs in the database that it names.
         if database == SYSTEM_DATABASE:
-            given = partial(decode_parameters, statement.parameters, DIALECTS[statement.dialect])
-            database = requested_name(database_of_triggers(statement.query, given)) or database
+            parameters = partial(
+                decode_parameters, statement.parameters, DIALECTS[statement.dialect]
+            )
+            database = requested_name(database_of_triggers(statement.query, parameters)) or database
         self.reached_database = database
         if database == SYSTEM_DATABASE and not runs_on_system(statement.query):
             raise RequestFailed(codes.UNSUPPORTED_COMMAND, error_texts.NO_GRAPH)
@@ -565,9 +581,11 @@ class Session:
             outcome = yield step
             if isinstance(outcome, Reply):
                 return StatementResult(outcome)
+            # The command has returned a query for a server to run.
             statement = outcome
         if self._held:
             raise RequestFailed(codes.FORBIDDEN_IN_TRANSACTION, error_texts.NOT_ALONE)
+        # The first statement chooses the database. A later one may only use another name for it.
         if database != begin.database and transaction.used:
             names = transaction.database, database
             yield from one_database(self._delivery, self.client, names, _ACCESS_MODE)

@@ -23,14 +23,15 @@ def table_reply(
     the name as its home database.
     """
     fields, rows = table
-    named = {"db": database} if database else {}
+    database_field = {"db": database} if database else {}
     metadata: dict[str, Any] = {"fields": fields, "t_first": 0}
+    # A statement has a query id only in an explicit transaction.
     if qid >= 0:
         metadata["qid"] = qid
     elif dialect.home_database:
-        metadata |= named
+        metadata |= database_field
     columns = [list(column) for column in zip(*rows, strict=True)]
-    summary: dict[str, Any] = {"type": "r", "t_last": 0, **named, "has_more": False}
+    summary: dict[str, Any] = {"type": "r", "t_last": 0, **database_field, "has_more": False}
     summary |= ending(dialect, ROWS if rows else NO_ROWS if fields else OMITTED)
     summary.update(more or {})
     return Reply(

@@ -9,6 +9,9 @@ statement that the reader declines (``readers/DESIGN.md``).
 
 A ``StatementResult`` refers to a cursor, so a slow client uses memory only in the server. The
 gateway buffers rows only for a long result that comes from another host (``read_ahead.py``).
+
+Reader processes have negative ids, so ``server < 0`` means a reader. Below, a ``bookmark`` is one
+integer for a group and a log index: ``group * INDEXES_PER_GROUP + index``.
 """
 
 from collections.abc import Callable
@@ -140,6 +143,7 @@ class GatewayTransaction:
                 return StatementResult(reply, self.begin.id, self.server, reply.committed)
             request = Run(transaction=self.begin.id, statement=statement)
             reply = yield from self._ask(request, self.server)
+            # The transaction needs more than a reader, so the next ones like it skip the readers.
             if self._opening and not reply.unwritten and reply.status is not Status.FAILED:
                 self._delivery.readers.record_move(self._opening)
                 self._opening = 0
@@ -164,9 +168,12 @@ class GatewayTransaction:
         begin, delivery = self.begin, self._delivery
         reader = delivery.readers.get(self.server)
         self.forget()
+        # A reader's refusal has ``rows`` if results are still open there, and its ``body`` is what
+        # a server needs in order to take the transaction over.
         self._former_reader = self.server if declined.rows else 0
         self.server = 0
         begin.first_id, begin.moved = begin.id, declined.body
+        # In read mode, first try the reader's own server, at the state that the reader had.
         if begin.read_only and reader is not None:
             begin.statement, begin.timeout_ms = statement, self._ms_left()
             begin.staleness_ms_max, begin.bookmark = ANY_STALENESS, declined.index
@@ -184,6 +191,8 @@ class GatewayTransaction:
         if (locator.has_groups or self._bookmark >= INDEXES_PER_GROUP) and not begin.moved:
             self._switch_to((yield from locator.locate(self._client, begin.database)), begin)
         begin.statement = statement
+        # Offer the statement to a reader, or else send it to a server. If the database is in
+        # another group, follow the redirect and start again.
         while True:
             delivery, answer = self._delivery, None
             if delivery.readers and not (begin.autocommit or begin.moved):
@@ -218,6 +227,7 @@ class GatewayTransaction:
             request.bookmark = request.staleness_ms_max = 0
 
     def _begun(self, answer: ServerReply) -> Reply:
+        """Record which server has begun the transaction. Return its reply, or raise its error."""
         begin, delivery = self.begin, self._delivery
         begin.statement, begin.moved = None, b""  # these fields may be large
         self.server = answer.server
@@ -228,6 +238,7 @@ class GatewayTransaction:
         return answer.reply
 
     def _ms_left(self) -> int:
+        """The milliseconds until the transaction's deadline. Raises ``RequestFailed`` after it."""
         left = self._deadline - self._delivery.view.clock()
         if left <= 0:
             raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.TIMED_OUT)
@@ -276,10 +287,12 @@ class GatewayTransaction:
             request.for_reader = True
         reply = yield from self._ask_for_part(server, request)
         if reply.status is Status.DECLINED:
+            # The server has left the query to a reader, and has described the snapshot's state.
             request.for_reader = False
             request.index = reply.index
             request.number = reply.rows
             request.database = reply.database
+            # Mark the statement as long, so that the parts are spread over the readers.
             delivery.readers.record_answer(request.statement, inf)
             answer = yield from delivery.offer(self._client, request)
             reply = answer.reply if answer else (yield from self._ask_for_part(server, request))
@@ -358,18 +371,22 @@ class GatewayTransaction:
         if not self.server:
             yield from self.open()
         delivery, identity = self._delivery, self.begin.id
-        intact = identity in delivery.open_transactions and delivery.view.clock() < self._deadline
+        is_intact = (
+            identity in delivery.open_transactions and delivery.view.clock() < self._deadline
+        )
         self.forget()
+        # Adding this to a log index makes it a bookmark of this group.
         base = self.group * INDEXES_PER_GROUP
-        if self._unwritten and intact:
+        if self._unwritten and is_intact:
             self._notify(Release(transaction=identity, group=self.group), self.server)
             return base + self._index
         request = Commit(transaction=identity)
         if self.server < 0:
             return base + self._checked((yield from self._ask(request, self.server))).index
+        # ``tx.setMetaData`` has changed the metadata, so the commit carries the new value.
         if (packed := self._client.metadata) is not self._metadata:
-            own = packed and own_metadata(unpack(packed, 0, RESULTS)[0])
-            request.metadata = own or Packer().pack({})
+            user_metadata = packed and own_metadata(unpack(packed, 0, RESULTS)[0])
+            request.metadata = user_metadata or Packer().pack({})
         reply = yield from delivery.commit(self._client, request, self.server, self._term)
         if reply.status in _NOT_COMMITTED:
             raise leader_switched()
@@ -415,6 +432,7 @@ class GatewayTransaction:
             raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.NO_ANSWER) from None
 
     def _checked(self, reply: Reply) -> Reply:
+        """Remember a reply's index and ``unwritten`` flag. Return the reply, or raise its error."""
         self._index, self._unwritten = reply.index, reply.unwritten
         return reply if reply.status in SUCCESSES else _succeeded(reply)
 

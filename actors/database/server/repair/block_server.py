@@ -51,6 +51,7 @@ class BlockServer:
         blocks: list[bytes | None] = []
         offset = wanted.offset
         room = ANSWER_BYTES_MAX
+        # ``offset`` applies only to the first block. A block that does not fit is sent in part.
         for name in wanted.names[:NAMES_MAX]:
             data = self._cut.get(name) or self._read(peer, name)
             blocks.append(data and data[offset : offset + room])
@@ -61,6 +62,7 @@ class BlockServer:
         return BlocksFound(wanted.question, blocks, is_cut=room < 0)
 
     def _read(self, peer: int, name: bytes) -> bytes | None:
+        """An intact block from the newest checkpoint or the one offered to ``peer``, or None."""
         for checkpoint in filter(None, (self._snapshots.blocks.base, self._offered.get(peer))):
             with suppress(CorruptionError):  # this server now repairs the block, too
                 if (data := checkpoint.read(name)) is not None:

@@ -5,6 +5,10 @@ in an index), in the dead blocks of files, and in the log. So each graph is purg
 the blocks that contain garbage. Then the dead blocks are punched out of their files, or those files
 are emptied, and the log is truncated. Each part of the state reports whether it may still hold
 deleted values (``execution/state_parts.py``).
+
+A *holder* is something that may still hold deleted data afterwards, and is reported with a remedy.
+A ``Job`` is a generator that yields whenever it waits, so that the state machine's thread can do
+other work.
 """
 
 from collections.abc import Callable
@@ -48,6 +52,7 @@ _PAUSE_SECONDS = 1.0
 WAITING_MAX = 4
 _SCRATCH = "rewriting"
 _LOG = "raft"
+# The prefixes of folders in which old files were set aside.
 _ASIDE = "diverged-", "before-recovery-"
 
 _Holder = list[str]  # something that may still hold deleted data: [kind, name, remedy]
@@ -117,6 +122,11 @@ class Erasure:
         self.waiting.pop(0).done(self._thread.snapshot_index, holders)
 
     def _erase(self, wanted: _ErasureRequest, holders: list[_Holder]) -> Job[None]:
+        """Perform one erasure, and append to ``holders`` whatever may still have deleted data.
+
+        The steps are: catch up with the log; purge the graphs in rounds; clear the dead blocks of
+        the files; and wait until the old log segments and files are gone.
+        """
         deadline = self._clock() + PATIENCE_SECONDS
         if not self._thread.takes_snapshots:
             raise GraphError(
@@ -137,6 +147,7 @@ class Erasure:
             while numbers:
                 with closing(PurgedGraphs(self._snapshots)) as purged:
                     some = numbers[:ROUND_DATABASES]
+                    # ``_rewrite`` returns how many of them it has handled.
                     del numbers[: (yield from self._rewrite(purged, some, holders))]
                     branches = {one.name for one in self._chosen(wanted) if one.is_branch}
                     yield from self._space.checkpoint()
@@ -169,6 +180,7 @@ class Erasure:
         return True
 
     def _chosen(self, wanted: _ErasureRequest) -> list[DatabaseRecord]:
+        """The databases and branches that a request is about."""
         held = (one.record for one in self._replica.databases)
         return [one for one in held if wanted.database in (None, one.number, one.parent)]
 
@@ -246,6 +258,7 @@ def _purge(
                 state = database.state(root)
                 holders[number] = [one for part in PARTS for one in part.holders(state)]
                 if past is not None and len(past.periods) == 1:
+                    # ``~number`` is the key of the database's past.
                     graphs[~number] = past.roots_of(past.periods[0])[0]
                 tops.update({n: purged.purge(one) for n, one in graphs.items() if one is not None})
             except CorruptionError:
@@ -257,7 +270,7 @@ def _purge(
         elif (database := side.databases.get(number)) and not database.is_suspended:
             database.replace_graph(graph)
             if number in used:
-                _ = database.head
+                _ = database.head  # reading it opens the graph
     return holders
 
 

@@ -86,22 +86,24 @@ class Fetching:
         self, peer: int, names: Sequence[bytes], take: Callable[[bytes, bytes], None]
     ) -> Job[None]:
         """Fetch the blocks ``names`` from a peer; call ``take(name, data)`` for each intact one."""
-        done = 0
-        begun = bytearray()
+        done_count = 0
+        partial_block = bytearray()
         while True:
-            some = list(names[done : done + NAMES_MAX])
-            wanted = BlocksWanted(next(self._questions), some, len(begun))
-            found = yield from self._ask(peer, wanted, BlocksFound)
-            for count, (name, piece) in enumerate(zip(some, found.blocks, strict=False), 1):
-                begun += piece or b""
-                if not (found.is_cut and count == len(found.blocks)):
-                    if block_name(data := bytes(begun)) == name:
+            batch = list(names[done_count : done_count + NAMES_MAX])
+            wanted = BlocksWanted(next(self._questions), batch, len(partial_block))
+            answer = yield from self._ask(peer, wanted, BlocksFound)
+            for count, (name, piece) in enumerate(zip(batch, answer.blocks, strict=False), 1):
+                partial_block += piece or b""
+                # Only the last block of an answer can be incomplete. The next request gets its
+                # rest.
+                if not (answer.is_cut and count == len(answer.blocks)):
+                    if block_name(data := bytes(partial_block)) == name:
                         take(name, data)
-                    done += 1
-                    begun = bytearray()
-            if done == len(names) or not found.blocks:
+                    done_count += 1
+                    partial_block = bytearray()
+            if done_count == len(names) or not answer.blocks:
                 return
-            if len(begun) > limits.TRANSACTION_BYTES_MAX:
+            if len(partial_block) > limits.TRANSACTION_BYTES_MAX:
                 raise GraphError(f"server {peer} has sent a block that exceeds the size limit")
 
     def offer(self, peer: int, databases: list[int], at_least: int) -> Job[CheckpointOffered]:
@@ -141,6 +143,7 @@ class PartialCopy:
         self._table = BlockTable()
 
     def find(self, name: bytes) -> MappedBlock | None:
+        """Look up a block that the copy has so far; None if it lacks it."""
         row = self._table.get(name)
         draft = self._draft
         return row and MappedBlock(draft.base.files.get(row.file, draft.file), row.place)
@@ -148,6 +151,7 @@ class PartialCopy:
     def run(self, top: bytes, databases: Collection[int]) -> Job[Checkpoint]:
         """Fetch the checkpoint whose top block is ``top``. Only ``databases`` can be opened."""
         try:
+            # Fetch the checkpoint's catalog first, and then the trees of the wanted graphs.
             yield from self._get([top])
             pages = DirectoryReader(self, top)
             yield from self._get([*pages.directories, *pages.leaves])
@@ -161,6 +165,7 @@ class PartialCopy:
             self._draft.file.unlink()
         for file in fetched.values():
             file.is_left = True
+        # The fetched blocks also mend the damaged ones of the same names.
         damage = self._blocks.damage
         for row in filter(None, map(self._table.get, list(damage.missing))):
             # Use mapped views, not copies, since a lost file may be larger than the memory.
@@ -187,8 +192,8 @@ class PartialCopy:
         """Add blocks to the copy: from this server's files if intact, and else from the peer."""
         names = [name for name in dict.fromkeys(names) if self._table.get(name) is None]
         for start in range(0, len(names), _STEP_NAMES):
-            some = names[start : start + _STEP_NAMES]
-            lacking = yield from self._runner.in_thread(partial(self._keep_own, some))
+            batch = names[start : start + _STEP_NAMES]
+            lacking = yield from self._runner.in_thread(partial(self._keep_own, batch))
             yield from self._fetch(lacking, self._add)
             if not all(map(self._table.get, lacking)):
                 raise GraphError("the other server's copy is damaged, too")

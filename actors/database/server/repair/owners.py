@@ -23,6 +23,7 @@ def owners_of(names: Set[bytes], checkpoint: Checkpoint) -> set[int]:
 
     @cache
     def leads_to_one(name: bytes, *, is_top: bool = False) -> bool:
+        """Whether the tree below a directory block has one of ``names``, or cannot be read."""
         try:
             directory = DirectoryReader(checkpoint, name)
             if is_top and (searches := searches_of(directory)):

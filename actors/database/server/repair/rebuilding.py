@@ -64,7 +64,7 @@ class Rebuilder:
         self._machine = machine
         self._clock = machine.executor.runtime.clock
         self._entries: deque[Entry] = deque()  # the same objects as in Raft's log
-        self._pins: list[int] = []
+        self._pins: list[int] = []  # the log indexes after which ``keeping`` holds entries
 
     def applied(self, entries: Sequence[Entry]) -> None:
         self._entries.extend(entries)
@@ -72,8 +72,8 @@ class Rebuilder:
     def trim(self, snapshot_index: int) -> None:
         """Drop the entries that a snapshot covers, except pinned ones within a size limit."""
         entries, last = self._entries, min([snapshot_index, *self._pins])
-        most = min(limits.LOG_BYTES_MAX, self._machine.executor.memory.limit_bytes // 8)
-        if last < snapshot_index and sum(len(entry.data) for entry in entries) > most:
+        bytes_max = min(limits.LOG_BYTES_MAX, self._machine.executor.memory.limit_bytes // 8)
+        if last < snapshot_index and sum(len(entry.data) for entry in entries) > bytes_max:
             last = snapshot_index
         while entries and entries[0].index <= last:
             entries.popleft()
@@ -113,13 +113,13 @@ class Rebuilder:
         while waiting and self._clock() < deadline:
             if self._catch_up(side):
                 for number in waiting.copy():
-                    own = replica.databases.get(number)
-                    other = side.databases.get(number)
-                    if own is None or other is None or other.is_suspended:
+                    live = replica.databases.get(number)
+                    rebuilt = side.databases.get(number)
+                    if live is None or rebuilt is None or rebuilt.is_suspended:
                         waiting.remove(number)
-                    elif self.is_quiet(own):
+                    elif self.is_quiet(live):
                         replica.databases.exchange_count += 1
-                        replica.databases.take_over(own, other, side.pasts)
+                        replica.databases.take_over(live, rebuilt, side.pasts)
                         waiting.remove(number)
                         taken.add(number)
             if waiting:

@@ -2,6 +2,9 @@
 
 This module chooses among four strategies, which ``DESIGN.md`` explains. ``fetching.py`` gets blocks
 from other servers, and ``rebuilding.py`` rebuilds databases from a checkpoint and the log.
+
+A database is *suspended* when the server has stopped applying its writes because of damage. A
+``Job`` is a generator that yields whenever it waits. A block's *name* is its hash.
 """
 
 from collections.abc import Callable, Collection
@@ -90,7 +93,7 @@ class Repairer:
         self._unsavable: set[int] = set()  # these need a missing block for a checkpoint
         self._replayed: set[int] = set()  # these are suspended, though their replay was tried
         self._lost: set[int] = set()
-        self._owners_found_for: object = None
+        self._owners_found_for: object = None  # the ``_owners_key`` for which ``_owners`` holds
         # The missing blocks, affected databases and reachable peers at the last attempt.
         self._tried_in: object = None
         self._failures = 0
@@ -124,6 +127,7 @@ class Repairer:
 
     @any_thread
     def may_have_last_copy(self) -> bool:
+        """Whether this server has applied state, and has given up none of its databases as lost."""
         machine = self._machine
         return machine.has_graph and machine.replica.applied_index > 0 and not self._lost
 
@@ -228,6 +232,12 @@ class Repairer:
         self._runner.start(self._attempt(peers))
 
     def _attempt(self, peers: list[int]) -> Job[None]:
+        """Try each kind of repair once, the cheapest first.
+
+        The damaged blocks are read again, then fetched from peers, then corrected by parity.
+        Databases whose blocks are good again are replayed from the log. Those that remain are
+        copied from a peer.
+        """
         names = set(self._damage.missing)
         yield from self._runner.in_thread(partial(self._read_again, names))
         self._copies_bytes = sum(map(len, list(self._damage.copies.values())))
@@ -253,6 +263,10 @@ class Repairer:
         self._end_attempt(names, left)
 
     def _end_attempt(self, names: set[bytes], left: set[int]) -> None:
+        """Schedule the next attempt, and give up the databases ``left`` after too many failures.
+
+        ``names`` are the blocks that were missing when the attempt began.
+        """
         self._failures += 1
         pause = RETRY_SECONDS * 2 ** min(self._failures - 1, 16)
         self._retry_at = self._clock() + min(pause, RETRY_SECONDS_MAX)
@@ -277,6 +291,7 @@ class Repairer:
                     self._damage.forget(name)
 
     def _mend(self, name: bytes, data: bytes) -> None:
+        """Keep a peer's good copy of a block in memory, up to ``COPIES_BYTES_MAX`` in all."""
         if self._copies_bytes > COPIES_BYTES_MAX:
             raise GraphError("too many blocks are damaged")
         self._copies_bytes += len(data)
@@ -288,6 +303,7 @@ class Repairer:
         return {row for name in list(self._damage.missing) if (row := table.get(name))}
 
     def _find_owners(self) -> Job[None]:
+        """Update ``_owners``, unless the damaged blocks are the same as at the last search."""
         key = self._owners_key()
         base = self._snapshots.blocks.base
         if not key:
@@ -354,6 +370,10 @@ class Repairer:
     def _rebuild(
         self, checkpoint: Checkpoint, index: int, needed: set[int], wanted: set[int]
     ) -> Job[set[int]]:
+        """Open the databases ``needed`` from a checkpoint, replay the log, and swap in ``wanted``.
+
+        Returns the numbers of the databases that were swapped in.
+        """
         graphs = StoredGraphs(checkpoint)
         side = SideReplica(graphs, index, self._machine.replica.format, needed)
         if taken := (yield from self._rebuilder.take_over(side, wanted)):
@@ -371,6 +391,7 @@ class Repairer:
         return ", ".join(names[:_NAMED_MAX]) + more
 
     def _report(self) -> None:
+        """Update this server's notes about damage, and send them to the leader."""
         machine = self._machine
         damaged = self._damaged()
         texts = []
@@ -401,6 +422,7 @@ class Repairer:
             self._send(leader, DamageReport(machine.damage))
 
     def _hand_over(self) -> None:
+        """As the leader, hand over to an undamaged server if a repair takes too long."""
         machine = self._machine
         now = self._clock()
         if not (machine.replica.leading_term and self._damaged() - self._lost):

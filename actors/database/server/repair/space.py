@@ -107,7 +107,12 @@ class Space:
             yield
 
     def punch_files(self, runner: JobRunner) -> Job[set[int]]:
-        """Punch holes over unused blocks where possible; return the files that now have none."""
+        """Punch holes over unused blocks where possible; return the files that now have none.
+
+        Running transactions may still read blocks that are dead in the newest checkpoint. So a
+        checkpoint first gives the files new numbers, and the holes are punched once the users of
+        the old ones have let go of them.
+        """
         blocks = self._blocks
         disk = self._snapshots.disk
         used = blocks.base.manifest.used
@@ -145,6 +150,7 @@ class Space:
         sizes = manifest.lengths.items()
         left = frozenset(n for n, size in sizes if size - manifest.used[n] > dead_fraction * size)
         left = left.difference(kept)
+        # Each checkpoint moves live blocks out of these files. Stop when one makes no progress.
         while left and left != blocks.to_empty:
             blocks.to_empty = left
             yield from self.checkpoint()
