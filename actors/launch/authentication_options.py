@@ -110,8 +110,8 @@ def read_logins(
         if error.file != file or given.get("auth_reset_password") or not has_cluster():
             raise
         warning = f"{FILE_FLAG} is ignored, since the cluster exists: {file}: {error.message}"
-    without: dict[str, Any] = {**given, "auth_administrator_file": None, "environment": {}}
-    return read_authentication_options(**without), (warning,)
+    without_file: dict[str, Any] = {**given, "auth_administrator_file": None, "environment": {}}
+    return read_authentication_options(**without_file), (warning,)
 
 
 def read_authentication_options(
@@ -139,6 +139,7 @@ def read_authentication_options(
 
 
 def _oidc_settings(given: dict[str, str]) -> OidcSettings:
+    """Validate the ``--auth_oidc_*`` flags, which ``given`` has without that prefix."""
     for name in ("issuer", "audience", *given):
         if not given.get(name, "").strip(" ,;"):
             remedy = "give it a value; tokens need at least an issuer and an audience"
@@ -146,6 +147,7 @@ def _oidc_settings(given: dict[str, str]) -> OidcSettings:
     if {"jwks_uri", "discovery_uri"} <= given.keys():
         message = f"the OIDC discovery URL is not needed with {_OIDC}jwks_uri"
         refuse_flag(f"{_OIDC}discovery_uri", message, "leave one of them out")
+    # Check the first URL that will be fetched in order to get the issuer's keys.
     fetched = next(name for name in ("jwks_uri", "discovery_uri", "issuer") if name in given)
     if problem := url_problem(given[fetched]):
         refuse_flag(_OIDC + fetched, problem, "write https://host/path")
@@ -171,19 +173,20 @@ def _group_to_role(text: str) -> dict[str, list[str]]:
 def _with_passwords(
     auth_enabled: bool, auth_administrator_file: str | None, environment: Mapping[str, str]
 ) -> AuthenticationSettings:
+    """The settings for passwords, with the first administrator from the file or a variable."""
     if not auth_enabled:
         if auth_administrator_file:
             message = "an administrator is only needed if clients must log on"
             refuse_flag(FILE_FLAG, message, f"add {ENABLED_FLAG}")
         return AuthenticationSettings()
     if auth_administrator_file:
-        place = os.path.expanduser(auth_administrator_file)
-        name, password = _parted(read_text(place), place)
+        source = os.path.expanduser(auth_administrator_file)
+        name, password = _parted(read_text(source), source)
     elif environment.get(NEO4J, "none") != "none":
-        place = f"the variable {NEO4J}"
-        name, password = _parted(environment[NEO4J], place)
+        source = f"the variable {NEO4J}"
+        name, password = _parted(environment[NEO4J], source)
     elif MEMGRAPH_USER in environment or MEMGRAPH_PASSWORD in environment:
-        place = f"the variables {MEMGRAPH_USER} and {MEMGRAPH_PASSWORD}"
+        source = f"the variables {MEMGRAPH_USER} and {MEMGRAPH_PASSWORD}"
         name = environment.get(MEMGRAPH_USER, "")
         password = environment.get(MEMGRAPH_PASSWORD, "")
     else:
@@ -192,7 +195,7 @@ def _with_passwords(
     if not problem and not is_allowed(password):
         problem = f"the password must have 1 to {PASSWORD_BYTES_MAX} bytes"
     if problem:
-        raise ConfigurationError(place, "", problem, f"write {_FORM}")
+        raise ConfigurationError(source, "", problem, f"write {_FORM}")
     return AuthenticationSettings(True, (name, hash_password(password)))
 
 
@@ -228,18 +231,18 @@ def access_warnings(
 ) -> list[str]:
     """Return warnings for the operator about insecure access."""
     if not bolt.authentication.enabled:
-        found = []
+        warnings = []
         if environment.get(NEO4J, "none") != "none" or MEMGRAPH_PASSWORD in environment:
-            found.append(
+            warnings.append(
                 f"a password is set for an administrator, but without {ENABLED_FLAG} clients "
                 "need no password"
             )
         if not is_loopback(address):
-            found.append(
+            warnings.append(
                 f"everybody who can reach {address} can read, change and delete all data, "
                 "because clients need no password"
             )
-        return found
+        return warnings
     if bolt.plain and not is_loopback(address):
         return [
             "passwords and data can be intercepted, because clients may connect without "

@@ -170,6 +170,8 @@ def read_bolt_options(given: Mapping[str, Any]) -> BoltSettings:
         advertised_port=port,
         plain=not has_certificate or tls_level == "optional",
         processes=processes or 1,
+        # With "auto", the supervisor chooses the number, and the first process deals out the
+        # connections.
         dealt=processes is None,
         **settings,
     )
@@ -180,20 +182,20 @@ def bolt_warnings(settings: BoltSettings) -> list[str]:
 
     Raises ``ConfigurationError`` if the certificate or the key cannot be used.
     """
-    found = []
+    warnings = []
     if settings.certificate_file:
         from rayft.actors.base.certificates import bolt_certificate  # only if TLS is used
 
         validity = bolt_certificate(settings.certificate_file, settings.key_file).loaded.validity
         if validity.is_ending(now := time.time()):
             expiry = validity.expiry_text(now)
-            found.append(f"the certificate in {settings.certificate_file} {expiry}")
+            warnings.append(f"the certificate in {settings.certificate_file} {expiry}")
     needed = descriptors_needed(settings.connections_max)
     allowed = hard_limit()
     if needed > allowed:
-        found.append(
+        warnings.append(
             f"{settings.connections_max} Bolt connections need {needed} open files, and the hard "
             f"limit is {allowed}: fewer clients will be served. Raise it (ulimit -Hn {needed}), or "
             "lower --bolt_connections_max"
         )
-    return found
+    return warnings

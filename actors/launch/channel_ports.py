@@ -44,16 +44,17 @@ def with_channel_ports(
     """
     if coordination.all_loopback:
         return tuple(servers)
+    # The (machine, port) pairs in use: RPC ports, Bolt ports, and each channel port chosen so far.
     taken = {(machine(member.host), member.rpc_port) for member in coordination.members}
     taken |= {(machine(server.member.host), server.bolt_port) for server in servers}
     placed = []
     for server in servers:
-        here = machine(server.member.host)
-        others = {port for where, port in taken if where == here}
+        its_machine = machine(server.member.host)
+        ports_in_use = {port for other_machine, port in taken if other_machine == its_machine}
         if chosen is not None:
-            _check(chosen, others)
-        port = chosen or channel_port(server.member.rpc_port, others)
-        taken.add((here, port))
+            _check(chosen, ports_in_use)
+        port = chosen or channel_port(server.member.rpc_port, ports_in_use)
+        taken.add((its_machine, port))
         placed.append(replace(server, channel_port=port))
     return tuple(placed)
 

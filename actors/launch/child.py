@@ -74,9 +74,9 @@ class Child:
     def is_found_again(self, stopping: threading.Event, report: Callable[[str], None]) -> bool:
         """After a failed watch, wait until the child answers (True) or its process is gone."""
         call = None
-        looks = 0
+        poll_count = 0
         while not stopping.is_set() and self._may_be_alive():
-            if (looks := looks + 1) == QUIET_LOOKS:
+            if (poll_count := poll_count + 1) == QUIET_LOOKS:
                 report(f"{self.name} does not answer; it is started again when its process ends")
             try:
                 call = call or self.introduction.handle.describe.remote()
@@ -102,6 +102,7 @@ class Child:
         if self.process is None or now - self._probed_at < PROBE_SECONDS:
             return False
         self._probed_at = now
+        # The probe counts as missed, unless the last one turns out to have been answered.
         self.missed_probes += 1
         if self._probe is None or ray.wait([self._probe], timeout=0)[0]:
             with suppress(RayError):

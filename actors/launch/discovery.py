@@ -4,6 +4,9 @@ Actors in the same Ray cluster are found by their names, ``kind-server_id-...``.
 separate Ray, because it could not join ours at its start. Such a host is contacted at its server's
 channel port (``actors/database/rpc/bridge.py``). Both searches run at startup and then
 periodically; queries do not depend on them.
+
+An *introduction* says who an actor is and how to reach it. In the names below, a host is *apart* if
+it runs a separate Ray. In a host's answer, the first introduction is that of its server.
 """
 
 import threading
@@ -99,26 +102,28 @@ class Discovery:
 
         Ray still lists the actors of a host that has lost power and come back with another Ray.
         """
-        there = {introduction.server_id for introduction in self._ours()}
+        own_ids = {introduction.server_id for introduction in self._ours()}
         # A host without a server records which callers have data, and then bootstraps no cluster
         # (``report_listener.py``).
         caller = self._endpoint if self._has_data() else ""
-        asked = {}
-        for server_id in set(members) - there:
+        calls = {}
+        for server_id in set(members) - own_ids:
             host, rpc_port = parse_address(members[server_id])
             for port in self._ports.candidates(rpc_port):
                 endpoint = "tcp:" + write_host_port(host, port)
                 peer = RemoteActor(endpoint)
                 peer.vacant_address.remote(caller)
-                asked[peer.introductions.remote().future()] = server_id, endpoint
+                calls[peer.introductions.remote().future()] = server_id, endpoint
         # A host that does not answer stays known, since the network may be partitioned.
         with suppress(TimeoutError):
-            for call in as_completed(asked, ANSWER_SECONDS_MAX):
+            for call in as_completed(calls, ANSWER_SECONDS_MAX):
                 with suppress(RayError):
-                    server_id, endpoint = asked[call]
-                    found = call.result()
-                    if found and _is_sought(found[0], server_id, members, there, checks_ports):
-                        self._found_apart(endpoint, found, ask_ray=ask_ray)
+                    server_id, endpoint = calls[call]
+                    introductions = call.result()
+                    if introductions and _is_sought(
+                        introductions[0], server_id, members, own_ids, checks_ports
+                    ):
+                        self._found_apart(endpoint, introductions, ask_ray=ask_ray)
 
     def _found_apart(self, endpoint: str, found: list[Introduction], *, ask_ray: bool) -> None:
         """Record the actors that have answered at a channel port, unless Ray can reach them."""
@@ -133,12 +138,12 @@ class Discovery:
             with self._lock:
                 self._apart.pop(server_id, None)
             return
-        now = {one.process_key: one for one in as_seen_from_other_ray(found, endpoint)}
+        present = {one.process_key: one for one in as_seen_from_other_ray(found, endpoint)}
         with self._lock:
-            before = self._apart.get(server_id, {})
-            self._apart[server_id] = now
-        for incarnation in now.keys() - before.keys():
-            self._introduce(now[incarnation])
+            previous = self._apart.get(server_id, {})
+            self._apart[server_id] = present
+        for process_key in present.keys() - previous.keys():
+            self._introduce(present[process_key])
 
     def _forget_predecessors(self, server: Introduction) -> None:
         """Forget other ids at a server's address, since calls for them would reach that server."""
@@ -149,35 +154,36 @@ class Discovery:
                     del self._apart[server_id]
 
     def _find_by_name(self) -> None:
+        """List the actors of our Ray cluster, forget those that are gone, and meet the new ones."""
         if (names := actor_names()) is None:
             return  # keep the servers that are already known
-        mine = {introduction.server_id for introduction in self._ours()}
+        own_ids = {introduction.server_id for introduction in self._ours()}
         with self._lock:
             self._known = {n: i for n, i in self._known.items() if n in names}
-            new = sorted(names - set(self._known))
-        self._meet([name for name in new if _is_of_others(name, mine)])
+            new_names = sorted(names - set(self._known))
+        self._meet([name for name in new_names if _is_of_others(name, own_ids)])
 
     def _meet(self, names: list[str]) -> None:
         """Ask the named actors for their introductions, all at once.
 
         The sooner the hosts know one another, the sooner they can survive the loss of the leader.
         """
-        asked: dict[Any, tuple[str, Any]] = {}
+        pending: dict[Any, tuple[str, Any]] = {}
         for name in names:
             try:
                 handle = ray.get_actor(name, namespace="rayft")
             except Exception as error:
                 log.info("cannot meet", name=name, error=repr(error))
                 continue
-            asked[handle.describe.remote()] = name, handle
+            pending[handle.describe.remote()] = name, handle
         deadline = time.monotonic() + ANSWER_SECONDS_MAX
-        while asked:
-            left = max(0.0, deadline - time.monotonic())
-            answered, silent = ray.wait(list(asked), num_returns=1, timeout=left)
+        while pending:
+            seconds_left = max(0.0, deadline - time.monotonic())
+            answered, silent = ray.wait(list(pending), num_returns=1, timeout=seconds_left)
             if not answered:
-                log.info("cannot meet", names=[asked[call][0] for call in silent], error="silent")
+                log.info("cannot meet", names=[pending[call][0] for call in silent], error="silent")
                 return
-            name, handle = asked.pop(answered[0])
+            name, handle = pending.pop(answered[0])
             try:
                 described: Any = ray.get(answered[0])
             except Exception as error:
@@ -190,6 +196,7 @@ class Discovery:
                 self._introduce(other)
 
     def _introduce(self, other: Introduction) -> None:
+        """Introduce a newly found actor and this command's actors to one another."""
         if not other.group:
             self._ports.remember(other.server_id, other.endpoints)
         ours = self._ours()
@@ -228,5 +235,6 @@ def actor_names() -> set[str] | None:
 
 
 def _is_of_others(name: str, mine: set[int]) -> bool:
+    """Whether an actor's name is that of a server or gateway with an id outside ``mine``."""
     kind, server_id = name.split("-")[:2]
     return int(server_id) not in mine and kind in ("server", "gateway")

@@ -74,7 +74,9 @@ class GroupedHelp(click.Command):
             formatter.write_text((self.help or "").replace("rayft --", f"{name} --"))
         flags = self.get_params(ctx)
         for title, pattern in _SUBJECTS.items():
-            own = [flag for flag in flags if re.match(pattern, flag.name or "")]
-            flags = [flag for flag in flags if flag not in own]
+            in_section = [flag for flag in flags if re.match(pattern, flag.name or "")]
+            flags = [flag for flag in flags if flag not in in_section]
             with formatter.section(title):
-                formatter.write_dl([row for flag in own if (row := flag.get_help_record(ctx))])
+                formatter.write_dl(
+                    [row for flag in in_section if (row := flag.get_help_record(ctx))]
+                )

@@ -3,6 +3,10 @@
 The common Ray cluster is a convenience. A host that cannot join it runs a Ray of its own, and its
 server reaches the others over the bridge (``rpc/bridge.py``). Only servers on loopback addresses,
 which have no port for the bridge, depend on the first one's head.
+
+The *head* is the Ray node that holds a Ray cluster's metadata. It keeps its *tables* on disk, so
+that it can resume that cluster after a restart (``head_tables.py``). ``HeadChoice.head`` is the
+other host whose head this one joins, or None if this host is a head itself.
 """
 
 import hashlib
@@ -79,17 +83,19 @@ class HostRay:
         self._has_bridge = bool(self._server.channel_port)
         listed = plan.coordination.members if self._has_bridge else plan.coordination.members[:1]
         self.relocation = Relocation(self._server.directory, self._member)
+        # A directory that has moved may be a copy, and must not call the members of its log.
         has_stayed = self._is_member and not self.relocation.has_moved
         known = known_members(self._server.directory) if has_stayed else []
         self._others = other_hosts(self._member, listed, known if self._has_bridge else [])
         self._choice = HeadChoice(None)
         self._head_address = ""  # resolved once, because Ray does not follow a name that moves
         self._head_port = 0
-        self._cluster = ""
+        self._cluster = ""  # the id of the Ray cluster, once its head has answered
         self._head_problem = ""  # as of the last probe
         self._has_kept_token = False
         self._installation = _installation()
         self._node: ray_node.RayNode | None = None
+        # On a head: the thread that records its actors.
         self._noting: threading.Thread | None = None
         self.head: HeadWatch | None = None  # watches another host's head
         self.has_alternative = False  # whether a failed start may succeed with a new, own Ray
@@ -113,6 +119,7 @@ class HostRay:
         self._head_port = self._choice.port or (head or self._member).rpc_port
         if not self._has_bridge:
             return True
+        # Old tables are of no use if this host joins another head, begins anew, or may not resume.
         tables = self._tables()
         if (
             head
@@ -143,6 +150,7 @@ class HostRay:
         )
         if self._is_member or self._is_first or self._choice.head:
             self._keep_token()
+        # Called for its side effect: it records the Ray cluster's id.
         self._is_head_usable()
         if self.head is not None:
             self.head.start()
@@ -167,6 +175,7 @@ class HostRay:
             PortRelay(listener, (own, self._head_port)).start(self._stopped)
 
     def _patience(self, *, is_restart: bool) -> float:
+        """How many seconds to wait for another host's head."""
         if not self._has_bridge:
             return inf
         if is_restart:
@@ -175,18 +184,19 @@ class HostRay:
 
     def _wait_for_head(self, seconds: float) -> HeadChoice:
         """Probe the hosts with lower ids, again only while the whole cluster may be starting."""
-        earlier = [one for one in self._others if one.server_id < self._member.server_id]
-        if not earlier:
+        lower_ids = [one for one in self._others if one.server_id < self._member.server_id]
+        if not lower_ids:
             return HeadChoice(None)
         deadline = time.monotonic() + seconds
         is_last = not seconds
         is_announced = False
         while True:
             with ThreadPoolExecutor(PROBES_AT_ONCE) as pool:
-                answers = dict(zip(earlier, pool.map(_probe, earlier), strict=True))
+                answers = dict(zip(lower_ids, pool.map(_probe, lower_ids), strict=True))
             choice = choose_head(answers, own_versions())
             if choice.head is not None:
                 return choice
+            # Some host has answered, but its head cannot be joined, so waiting would not help.
             if set(answers.values()) != {NoHead.SILENT}:
                 self._check_may_be_apart(choice, is_refused=NoHead.TOKEN in answers.values())
                 return choice
@@ -196,7 +206,7 @@ class HostRay:
             if is_last := time.monotonic() >= deadline or self._is_any_serving():
                 continue
             if not is_announced:
-                first = earlier[0]
+                first = lower_ids[0]
                 self._report(
                     f"waiting for server {first.server_id} at {first.host}:{first.rpc_port}, whose "
                     f"host is Ray's head: start it there with --server_id {first.server_id}"
@@ -243,6 +253,7 @@ class HostRay:
                         yield status
 
     def _tables(self) -> HeadTables:
+        """This host's head tables, with a digest of the settings under which they are valid."""
         address = self._head_address
         if goes_by_name():  # the nodes know the name, but keep their first IP address for it
             address += " " + ray_node.address_of(self._member.host)
@@ -259,6 +270,7 @@ class HostRay:
     # ----------------------------------------------------------------- running
 
     def _is_head_usable(self) -> bool:
+        """Probe the head, and record its cluster's id and any problem for ``facts``."""
         head = self._choice.head or self._member
         node_id = self._node.node_id if self._node else ""
         answer = probe_head(self._head_address, self._head_port)
@@ -273,6 +285,7 @@ class HostRay:
         return not problem
 
     def _keep_noting(self, tables: HeadTables) -> None:
+        """Record the Ray cluster's actors beside the head's tables, until the command stops."""
         is_last = False
         while not is_last:
             is_last = self._stopped.wait(NOTE_SECONDS)

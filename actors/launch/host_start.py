@@ -121,6 +121,7 @@ class HostStart:
         if not _has_data(self._host):
             if not start.bootstraps:
                 return start
+            # The id is fixed by now, so an empty host only checks again whether it may bootstrap.
             host = structs.replace(host, replaces=False)
         decision = self._decide(host, CONFIRM_SECONDS_MAX)
         if self._stopped.is_set():
@@ -148,6 +149,7 @@ class HostStart:
             if self._has_changed():
                 return None
             decision = decide(host, peers, listened_seconds)
+            # ``Wait()`` without a reason means that only the time for listening is missing.
             if may_skip_listening and decision == Wait():
                 decision = decide(host, peers, inf)
             host = self._remember(host, peers, decision)
@@ -288,11 +290,15 @@ class HostStart:
 
     def _has_changed(self) -> bool:
         """Whether a volume was mounted, which may also have the host's token and certificates."""
-        now = self._plan.read_host()
+        current = self._plan.read_host()
         before = self._host
-        return (_has_data(now), now.missing_volume) != (_has_data(before), before.missing_volume)
+        return (_has_data(current), current.missing_volume) != (
+            _has_data(before),
+            before.missing_volume,
+        )
 
     def _ask(self, question: AskLeader) -> Start | Wait:
+        """Ask the leader for a server id. It answers with the id, or with a reason to wait."""
         host = self._host
         leader = Member(question.leader, *parse_address(question.members[question.leader]))
         highest = max(one.server_id for one in host.listed.members)
@@ -306,6 +312,7 @@ class HostStart:
             return Wait(offer or f"server {leader.server_id} at {place} leads, but does not answer")
         if offer == host.entry.server_id:
             return Start(offer)
+        # With a new id, note the members, so that the new server can find them.
         root = self._plan.durability_directory
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         remember_members(root / f"server_{offer}", question.members | {offer: host.address})

@@ -80,6 +80,7 @@ class LogRelay:
     def pass_on(self) -> None:
         """Write the lines that were completed since the last call."""
         for path in self._paths():
+            # For DATA/group_2/server_1/log/reader_3.log, the name is "reader" and the group is 2.
             name = path.stem.replace("-", "_").partition("_")[0]
             group = path.parents[2].name.removeprefix("group_")
             is_additional = path.parents[2].name == f"group_{group}" and group.isdecimal()
@@ -96,6 +97,7 @@ class LogRelay:
                     yield from (directory / "log").glob(pattern)
 
     def _new_lines(self, path: Path) -> Iterator[str]:
+        """Yield the lines that were added to a log. After a rotation, finish the old file first."""
         with suppress(OSError):
             if (file := self._files.get(path)) is not None:
                 is_current = os.path.samestat(os.fstat(file.fileno()), path.stat())
@@ -108,6 +110,7 @@ class LogRelay:
 
 
 def _whole_lines(file: BinaryIO) -> Iterator[str]:
+    """Yield a file's complete lines, and leave an unfinished last one for the next call."""
     while line := file.readline(LINE_BYTES_MAX):
         if not line.endswith(b"\n") and len(line) < LINE_BYTES_MAX:
             file.seek(-len(line), os.SEEK_CUR)

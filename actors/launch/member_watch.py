@@ -4,6 +4,8 @@ A host answers only callers that have the cluster's token. ``rayft status`` may 
 has a login but no token. So each supervisor asks the other hosts in its place, and its servers show
 the reports in SHOW STORAGE INFO. While all members are connected and have a leader, nobody is
 asked.
+
+An *idle log* is that of a data directory in which no server runs.
 """
 
 import threading
@@ -93,8 +95,10 @@ class MemberWatch:
         own_id = self._plan.servers[0].member.server_id
         current = next((one for one in host.directories if one.server_id == own_id), None)
         groups = {one.group for one in running}
-        own = stored_logs(current, State.STARTING, skipped_groups=groups) if current else []
-        return [*own, *unused_logs(host, current)]
+        current_logs = (
+            stored_logs(current, State.STARTING, skipped_groups=groups) if current else []
+        )
+        return [*current_logs, *unused_logs(host, current)]
 
     def _idle_logs_of_machine(self, running: Sequence[LogReport]) -> list[LogReport]:
         """The directories without a server, where all servers share one durability directory."""
@@ -102,10 +106,13 @@ class MemberWatch:
         logs = []
         for directory in read_directories(self._plan.durability_directory):
             reason = reasons.get(directory.server_id)
+            # No entry: not this command's server. A reason: it is refused. Else it is starting.
             state = State.STOPPED if reason is None else State.DAMAGED if reason else State.STARTING
             groups = {one.group for one in running if one.server_id == directory.server_id}
-            found = stored_logs(directory, state, skipped_groups=groups)
-            logs += [structs.replace(one, reason=one.reason or reason or "") for one in found]
+            directory_logs = stored_logs(directory, state, skipped_groups=groups)
+            logs += [
+                structs.replace(one, reason=one.reason or reason or "") for one in directory_logs
+            ]
         return logs
 
 

@@ -262,6 +262,7 @@ class LaunchPlan:
             self._check_bolt_port(server)
         for directory, uses in Counter(_real_places(self.servers)).items():
             if uses > 1:
+                # The pair is (machine, path).
                 message = f"{directory[1]} would be the data directory of {uses} servers"
                 refuse_flag("--durability_directory", message, "remove the symbolic links in it")
 
@@ -284,6 +285,7 @@ def _machine(host: str) -> str:
 
 
 def _real_places(servers: Sequence[ServerPlan]) -> list[tuple[str, str]]:
+    """Each server's machine, and its data directory with symbolic links resolved."""
     return [(_machine(s.member.host), os.path.realpath(s.directory)) for s in servers]
 
 
@@ -563,6 +565,11 @@ def plan_launch(options: LaunchOptions, start: Start | None = None) -> LaunchPla
 
     Writes nothing. Raises :class:`ConfigurationError`, or
     :class:`~rayft.actors.base.errors.DirectoryRefused` for a foreign data directory.
+
+    First the cluster's members are determined: from the coordination file, from the ids that
+    replacements have now, or as server 1 alone if the cluster began so. Then each server to start
+    gets its directory and ports. Last, the data directories correct that list, and ``--servers``
+    may add to it.
     """
     options.validate()
     listing = _listing(options)
@@ -574,8 +581,8 @@ def plan_launch(options: LaunchOptions, start: Start | None = None) -> LaunchPla
         if mode == "all" and len(coordination.initial_voters) > 1:
             warnings.append(_BEGAN_ALONE)
         first, *others = coordination.members
-        kept = (member for member in others if member.server_id in coordination.joining)
-        coordination = Coordination((first, *kept), joining=coordination.joining)
+        joining = (member for member in others if member.server_id in coordination.joining)
+        coordination = Coordination((first, *joining), joining=coordination.joining)
     members = _members_to_start(options, coordination)
     servers = _place(members, coordination.joining, replace(options, join=coordination.gaps))
     servers = with_channel_ports(servers, coordination, options.channel_port, _machine)
@@ -648,15 +655,15 @@ def _as_replacement(
     root = options.durability_directory
     chosen = start or current_directory(_read_host(root, listing, replaces=True)) or listing.entry
     server_id = chosen.server_id
-    known = known_members(_directory_of(root, server_id))
-    own = replace(listing.entry, server_id=server_id)
+    recorded_members = known_members(_directory_of(root, server_id))
+    own_entry = replace(listing.entry, server_id=server_id)
     options = replace(options, server_id=server_id)
     if zone := options.zones.of(listing.entry.server_id):
         options = replace(options, zones=Zones(zone))
-    coordination = with_current_ids(listing.coordination, own, known)
-    if own != listing.entry and not is_member(_directory_of(root, server_id), server_id):
+    coordination = with_current_ids(listing.coordination, own_entry, recorded_members)
+    if own_entry != listing.entry and not is_member(_directory_of(root, server_id), server_id):
         # A new replacement must call the members, since they look for another id at its address.
-        coordination = with_unlisted(coordination, known)
+        coordination = with_unlisted(coordination, recorded_members)
     return options, coordination
 
 
@@ -688,19 +695,22 @@ def _bootstrapped_once(servers: Sequence[ServerPlan], root: Path) -> tuple[Serve
     """Keep a machine's empty servers from bootstrapping a cluster beside a member's directory."""
     directories = read_directories(root)
     planned = {server.member.server_id for server in servers}
-    held = [one for one in directories if one.has_data]
-    if held and planned.isdisjoint(one.server_id for one in held):
-        message = f"{held[0].path} has a cluster's data, but none of the servers to start has any"
+    with_data = [one for one in directories if one.has_data]
+    if with_data and planned.isdisjoint(one.server_id for one in with_data):
+        message = (
+            f"{with_data[0].path} has a cluster's data, but none of the servers to start has any"
+        )
         remedy = "put their directories back, or name a new directory to begin a new cluster"
         refuse_flag("--durability_directory", message, remedy)
     last_seen = [seen for one in directories for seen in one.last_seen]
 
     def completed(server: ServerPlan) -> ServerPlan:
-        own = server.member.server_id
-        # A server that began alone may elect itself before it meets those that know better.
-        is_hasty = DataDirectory.began_alone(server.directory)
-        seen = tuple(one for one in last_seen if one[0] == own and is_hasty)
-        return replace(server, bootstraps=may_bootstrap(own, directories), last_seen=seen)
+        server_id = server.member.server_id
+        # A server that began alone may elect itself before it meets its peers. So it gets their
+        # last-seen records of it now, to detect a rollback (``hosts/rollbacks.py``).
+        began_alone = DataDirectory.began_alone(server.directory)
+        seen = tuple(one for one in last_seen if one[0] == server_id and began_alone)
+        return replace(server, bootstraps=may_bootstrap(server_id, directories), last_seen=seen)
 
     return tuple(map(completed, servers))
 
@@ -708,6 +718,7 @@ def _bootstrapped_once(servers: Sequence[ServerPlan], root: Path) -> tuple[Serve
 def _cluster(
     options: LaunchOptions, listing: Listing | None
 ) -> tuple[Mode, Coordination, RaftConfig]:
+    """Choose the mode, and read the coordination file and the Raft settings."""
     raft = SEED_RAFT if options.raft_config_file is None else load_raft(options.raft_config_file)
     if listing is not None:
         return "one", listing.coordination, raft
@@ -717,11 +728,14 @@ def _cluster(
     if options.server_id is None:
         return "all", load_coordination(file), raft
     directory = _directory_of(options.durability_directory, options.server_id)
+    # A member's file may have any ids, and may even lack this server.
     if is_member(directory, options.server_id):
         listed = load_coordination(file, gaps=True)
-        own = [one for one in known_members(directory) if one.server_id == options.server_id]
-        if own and listed.member(options.server_id) is None:
-            members = sorted((*listed.members, *own), key=lambda member: member.server_id)
+        own_entries = [
+            one for one in known_members(directory) if one.server_id == options.server_id
+        ]
+        if own_entries and listed.member(options.server_id) is None:
+            members = sorted((*listed.members, *own_entries), key=lambda member: member.server_id)
             return "one", replace(listed, members=tuple(members)), raft
         if listed.is_changed:
             return "one", listed, raft
@@ -855,6 +869,7 @@ def _as_the_directories_say(
 def _unused_settings(directory: Path, queries: QuerySettings) -> Iterator[str]:
     """Warn about settings that ``rayft.open`` has stored. A cluster takes them from its flags."""
     for name, value in stored_settings(directory).items():
+        # The stored value differs from the flag's, and the flag has its default.
         if value != getattr(queries, name) == getattr(DEFAULT_QUERIES, name):
             flag = f"--{name}" if value is True else f"--{name} {value}"
             yield f"rayft.open has used the data with {name}={value!r}. Add {flag} to keep that."
@@ -864,19 +879,20 @@ def _check_directory(directory: Path) -> None:
     """Check, without creating it, that ``directory`` can be created or else written to."""
     flag = "--durability_directory"
     remedy = "name a directory that the user who starts the database can create or write to"
-    place = directory
+    # Find the nearest ancestor that exists.
+    existing = directory
     while True:
         try:
-            mode = os.stat(place).st_mode
+            mode = os.stat(existing).st_mode
             break
         except FileNotFoundError, NotADirectoryError:
-            if place.is_symlink():
-                refuse_flag(flag, f"{place} is a broken symbolic link", remedy)
-            place = place.parent  # ends at the root, which exists
+            if existing.is_symlink():
+                refuse_flag(flag, f"{existing} is a broken symbolic link", remedy)
+            existing = existing.parent  # ends at the root, which exists
         except OSError as error:
-            refuse_flag(flag, f"{place} cannot be used: {error.strerror}", remedy)
+            refuse_flag(flag, f"{existing} cannot be used: {error.strerror}", remedy)
     if not stat.S_ISDIR(mode):
-        refuse_flag(flag, f"{place} is a file, not a directory", remedy)
-    if not os.access(place, os.W_OK | os.X_OK):
-        what = "it is" if place == directory else f"{place} is"
+        refuse_flag(flag, f"{existing} is a file, not a directory", remedy)
+    if not os.access(existing, os.W_OK | os.X_OK):
+        what = "it is" if existing == directory else f"{existing} is"
         refuse_flag(flag, f"{directory} cannot be written to: {what} not writable", remedy)

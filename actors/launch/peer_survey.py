@@ -2,6 +2,10 @@
 
 The reports say which hosts have data, and of which cluster. This module chooses whom to ask, and
 ``hosts/start_decision.py`` decides from the answers whether to start, wait or refuse.
+
+An *address* is a member's host:rpc_port, and an *endpoint* is a channel port at which its host may
+answer. A listed host may have several possible endpoints. An *unlisted* endpoint is that of a
+caller, or of a host that has had data, which no listed host has.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -41,24 +45,26 @@ def survey(
     has_data = own_report(host).has_data
     caller = own_endpoint(plan) if has_data else ""
     listed = {member: endpoints_of(plan, member) for member in _others(plan, host)}
-    known = {endpoint for endpoints in listed.values() for endpoint in endpoints}
-    unlisted = {*callers, *host.holders} - {UNNAMED, own_endpoint(plan)} - known
-    calls = {endpoint: ask(endpoint, caller) for endpoint in (*known, *unlisted)}
+    listed_endpoints = {endpoint for endpoints in listed.values() for endpoint in endpoints}
+    unlisted = {*callers, *host.holders} - {UNNAMED, own_endpoint(plan)} - listed_endpoints
+    calls = {endpoint: ask(endpoint, caller) for endpoint in (*listed_endpoints, *unlisted)}
     wait([call for each in calls.values() for call in each], seconds)
     peers = []
+    # Each listed host gets the reports from its endpoints, or else counts as silent.
     unanswered: dict[str, str] = {}  # the member's address, by endpoint
     for member, endpoints in listed.items():
         address = member_address(member)
-        found = [
+        answers = [
             peer for one in endpoints if (peer := _peer(address, one, calls[one], host, member))
         ]
-        if not found:
+        if not answers:
             unanswered |= {
                 one: address for one in endpoints if not any(map(is_answered, calls[one]))
             }
-        peers += found or [HostReport(address, State.SILENT)]
+        peers += answers or [HostReport(address, State.SILENT)]
     if not has_data:
         peers += _closed_peers(unanswered) + _spare_endpoints(listed, peers)
+    # An unlisted endpoint that is silent counts as having data, since it once showed some.
     answered = {one.address for one in peers if not one.is_silent}
     for endpoint in sorted(unlisted):
         address = endpoint.removeprefix("tcp:")
@@ -71,9 +77,9 @@ def survey(
     if UNNAMED in callers:
         peers.append(HostReport("a host that has called this one", has_data=True, is_listed=False))
     # This host is empty, whatever a peer remembers of its address.
-    own = {own_endpoint(plan), *endpoints_of(plan, host.entry)}
+    own_endpoints = {own_endpoint(plan), *endpoints_of(plan, host.entry)}
     return [
-        structs.replace(one, holders=tuple(at for at in one.holders if at not in own))
+        structs.replace(one, holders=tuple(at for at in one.holders if at not in own_endpoints))
         for one in peers
     ]
 
@@ -87,13 +93,14 @@ def _claimed_address(calls: Calls) -> str:
 def _spare_endpoints(
     listed: Mapping[Member, list[str]], peers: Sequence[HostReport]
 ) -> list[HostReport]:
-    """An empty answer for each further endpoint of the hosts that have answered as empty.
+    """An EMPTY report for each other possible endpoint of the hosts that answered as empty.
 
-    Another program may listen there, and was taken for a host with data while that was silent.
+    Another program may listen at such an endpoint. While the host was silent, that program may have
+    been recorded as a host with data, and only an answer clears such a record.
     """
-    others = {one.address for one in peers if one.is_silent or one.has_data}
+    not_empty = {one.address for one in peers if one.is_silent or one.has_data}
     taken = {one.endpoint for one in peers}
-    taken |= {at for one, each in listed.items() if member_address(one) in others for at in each}
+    taken |= {at for one, each in listed.items() if member_address(one) in not_empty for at in each}
     return [
         HostReport(member_address(member), State.EMPTY, endpoint=endpoint)
         for member, endpoints in listed.items()
@@ -132,7 +139,10 @@ def _others(plan: LaunchPlan, host: Host) -> list[Member]:
 def _peer(
     address: str, endpoint: str, calls: Calls, host: Host, expected: Member | None
 ) -> HostReport | None:
-    """The answer at one port; None if there is none, or an empty neighbour has given it."""
+    """The report from one endpoint; None if there is none.
+
+    The result is also None if an empty host other than ``expected`` has answered there.
+    """
     report = report_in(calls)
     if report is None:
         return None
@@ -147,8 +157,12 @@ def _peer(
 
 def _in_own_spelling(places: Mapping[int, str], host: Host) -> dict[int, str]:
     """The members' addresses, with another name of this host's server replaced by the file's."""
-    own = current_directory(host)
+    directory = current_directory(host)
     spelled = dict(places)
-    if own and (place := spelled.get(own.server_id)) and is_same_place(place, host.address):
-        spelled[own.server_id] = host.address
+    if (
+        directory
+        and (place := spelled.get(directory.server_id))
+        and is_same_place(place, host.address)
+    ):
+        spelled[directory.server_id] = host.address
     return spelled

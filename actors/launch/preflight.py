@@ -39,6 +39,7 @@ def check_host(plan: LaunchPlan) -> None:
 
 
 def _problem(plan: LaunchPlan) -> str:
+    """The first directory or port of the plan that is in use, as a message; "" if none is."""
     for server in plan.servers:
         if DataDirectory.holds_identity(server.directory):
             try:
@@ -68,8 +69,9 @@ def listening_problem(host: str, port: int) -> str:
     """Try to listen on an address, and return the error text, or "" on success."""
     try:
         name = None if host in ("", "::") else host
-        found = socket.getaddrinfo(name, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
-        for family, address in dict.fromkeys((entry[0], entry[4]) for entry in found):
+        resolved = socket.getaddrinfo(name, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        # Entries 0 and 4 of ``getaddrinfo`` are the family and the socket address.
+        for family, address in dict.fromkeys((entry[0], entry[4]) for entry in resolved):
             socket.create_server(address[:2], family=family).close()
     except OSError as error:
         return os.strerror(error.errno) if isinstance(error.errno, int) else str(error)

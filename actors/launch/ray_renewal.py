@@ -49,7 +49,7 @@ class RenewalOrder:
 
     def __init__(self, server_id: int) -> None:
         self._server_id = server_id
-        self._clear_polls = 0
+        self._clear_polls = 0  # consecutive polls in which this host could be spared
         self._leaderless_since: float | None = None
 
     def is_due(
@@ -60,48 +60,57 @@ class RenewalOrder:
         ``is_expired`` says that Ray's certificate has expired, and ``is_repair`` that the restart
         is needed to replace a dead server or gateway.
         """
-        own = {group: one for (group, host), one in statuses.items() if host == self._server_id}
-        working = [group for group, one in own.items() if one["leader"]]
+        own_statuses = {
+            group: one for (group, host), one in statuses.items() if host == self._server_id
+        }
+        working = [group for group, one in own_statuses.items() if one["leader"]]
+        # The groups that must be able to spare this host. For a repair, only those with a leader.
         if is_repair and not any(map(_has_gateway, statuses.values())):
             groups = []  # no client reaches these servers
         else:
-            groups = working if is_repair else list(own)
-        is_clear = bool(own) and all(
+            groups = working if is_repair else list(own_statuses)
+        is_clear = bool(own_statuses) and all(
             self._can_do_without_host(one, statuses, is_repair) for one in groups
         )
         self._clear_polls = self._clear_polls + 1 if is_clear else 0
         # If this host's servers are silent, the others tell whether the cluster works.
-        has_leader = any(one["leader"] for one in (own or statuses).values())
+        has_leader = any(one["leader"] for one in (own_statuses or statuses).values())
         if has_leader or not is_expired:
             self._leaderless_since = None
         elif self._leaderless_since is None:
             self._leaderless_since = now
-        members = {member[0] for one in own.values() for member in one["members"]}
+        # A member is (id, role, address). Hosts with lower ids go first after an expiry.
+        members = {member[0] for one in own_statuses.values() for member in one["members"]}
         rank = sum(host < self._server_id for host in members)
         waited = 0.0 if self._leaderless_since is None else now - self._leaderless_since
         return self._clear_polls >= CLEAR_POLLS or waited > EXPIRED_SECONDS * (rank + 1)
 
     def _can_do_without_host(self, group: int, statuses: Statuses, is_repair: bool) -> bool:
         """Whether a group can do without this host now."""
-        own = statuses[group, self._server_id]
-        roles = {member[0]: member[1] for member in own["members"]}
+        own_status = statuses[group, self._server_id]
+        roles = {member[0]: member[1] for member in own_status["members"]}
         if self._server_id not in roles:
             return True
         others = {host: statuses.get((group, host)) for host in roles if host != self._server_id}
         answers = {host: status for host, status in others.items() if status is not None}
+        # Wait for a host that is stopping, and for one with a lower id that must restart, too.
         for host, status in answers.items():
             if status.get("stopping") or (host < self._server_id and status.get("needs_restart")):
                 return False
-        current = {host: one for host, one in answers.items() if _is_current(one, own)}
-        is_building = any(one.get(BUILDING_INDEX) for one in current.values())
-        if not is_repair and (is_building or len(current) < len(others)):
+        up_to_date = {host: one for host, one in answers.items() if _is_current(one, own_status)}
+        is_building = any(one.get(BUILDING_INDEX) for one in up_to_date.values())
+        if not is_repair and (is_building or len(up_to_date) < len(others)):
             return False
+        # The up-to-date voters that remain must be a majority, and one must have a graph.
         voters = [host for host, role in roles.items() if role == "VOTER"]
-        left = [current[host] for host in voters if host in current]
-        return len(left) >= majority(len(voters)) and not all(one.get("is_witness") for one in left)
+        remaining = [up_to_date[host] for host in voters if host in up_to_date]
+        return len(remaining) >= majority(len(voters)) and not all(
+            one.get("is_witness") for one in remaining
+        )
 
 
 def _is_current(status: Status, own: Status) -> bool:
+    """Whether a server has a leader, and has applied nearly all that ``own`` has committed."""
     return bool(status["leader"] and own["commit_index"] - status["applied_index"] <= LAG_MAX)
 
 
@@ -190,10 +199,14 @@ def _statuses(servers: Sequence[Introduction], own_id: int) -> Statuses:
                 calls[handle.status.remote().future()] = server.group, server.server_id
     answered = (call for call in wait(calls, ANSWER_SECONDS_MAX).done if not call.exception())
     answers = ((calls[call], call.result()) for call in answered)
-    found = [(key, status) for key, status in answers if status and status["server_id"] == key[1]]
-    ours = {group: ClusterName(one["cluster_id"]) for (group, host), one in found if host == own_id}
+    statuses = [
+        (key, status) for key, status in answers if status and status["server_id"] == key[1]
+    ]
+    own_clusters = {
+        group: ClusterName(one["cluster_id"]) for (group, host), one in statuses if host == own_id
+    }
     return {
         key: status
-        for key, status in found
-        if not is_foreign(ours.get(key[0], NO_NAME), ClusterName(status["cluster_id"]))
+        for key, status in statuses
+        if not is_foreign(own_clusters.get(key[0], NO_NAME), ClusterName(status["cluster_id"]))
     }

@@ -36,15 +36,17 @@ def choose_token(directory: Path | None = None, *, creates: bool = True) -> None
     Raises:
         RayftError: there is none, and none can be made.
     """
+    # A server's host takes a held token, or else the one in the first of its files.
     if directory is not None and _is_on():
         from rayft.actors.database.rpc.host_secrets import TOKEN_FILES  # it loads OpenSSL
 
         files = _token_files(directory)
         os.environ[TOKEN_FILES] = json.dumps([os.path.abspath(file) for file in files])
-        if found := os.environ.get(HELD_TOKEN) or _first_token(files):
-            os.environ[_TOKEN] = found
+        if stored_token := os.environ.get(HELD_TOKEN) or _first_token(files):
+            os.environ[_TOKEN] = stored_token
         elif files and not _is_ours():
             raise RayftError(f"{files[0]} cannot be read, or is empty. Correct {_TOKEN_PATH}.")
+    # If no token is named yet, use the user's own, and create it if there is none.
     if not (_is_ours() and creates):
         return
     home = _home_file()
@@ -84,13 +86,13 @@ def put_token_back(directory: Path) -> bool:
     Programs on this host and ``rayft start-workers`` read it there. The file's previous contents
     are kept in ``auth_token.replaced``.
     """
-    kept = _read(directory / NAME)
+    cluster_token = _read(directory / NAME)
     home = _home_file()
-    found = _read(home)
-    if not kept or not found or found == kept or not _is_ours():
+    home_token = _read(home)
+    if not cluster_token or not home_token or home_token == cluster_token or not _is_ours():
         return False
     os.replace(home, home.with_name(f"{NAME}.replaced"))
-    _write(home, kept)
+    _write(home, cluster_token)
     return True
 
 
@@ -100,8 +102,8 @@ def choose_token_for_embedded() -> None:
         choose_token()
     except RayftError:
         os.environ[_TOKEN] = secrets.token_hex(32)
-    if _is_on() and (found := _first_token(_token_files(None))):
-        os.environ[_TOKEN] = found
+    if _is_on() and (token := _first_token(_token_files(None))):
+        os.environ[_TOKEN] = token
 
 
 def _token_files(directory: Path | None) -> list[Path]:
@@ -118,13 +120,14 @@ def _first_token(files: list[Path]) -> str:
 
 
 def _is_on() -> bool:
+    """Whether Ray's token authentication is switched on."""
     return os.environ.get(_MODE, "token").lower() == "token"
 
 
 def _is_ours() -> bool:
     """Whether token authentication is on, and the environment does not name a token yet."""
-    own = os.environ.get(_TOKEN) or os.environ.get(_TOKEN_PATH)
-    return _is_on() and not own
+    named_token = os.environ.get(_TOKEN) or os.environ.get(_TOKEN_PATH)
+    return _is_on() and not named_token
 
 
 def _home_file() -> Path:

@@ -30,7 +30,7 @@ class Readiness:
 
         A server that does not answer, or is unhealthy, is not waited for.
         """
-        found = {}
+        unapplied = {}
         for server_id, status in statuses.items():
             if status is None or status["health"] != "ok":
                 continue
@@ -38,8 +38,8 @@ class Readiness:
             # Uncommitted entries may have been truncated meanwhile.
             target = min(self._targets.setdefault(server_id, last), last)
             if status["applied_index"] < target:
-                found[server_id] = target - status["applied_index"]
-        return found
+                unapplied[server_id] = target - status["applied_index"]
+        return unapplied
 
 
 def wait_until_applied(

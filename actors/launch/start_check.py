@@ -72,6 +72,7 @@ class StartCheck:
         self._environment = environment
         self._stopped = stopped
         self._has_spare_memory = has_spare_memory
+        # Any argument, or value after "=", may be a file. Those that are none never change.
         words = [word.partition("=")[2] or word for word in command]
         words += [value for name, value in environment.items() if name.startswith("RAY_TLS_")]
         self._paths = [*map(os.path.expanduser, words), *map(str, paths)]
@@ -86,18 +87,20 @@ class StartCheck:
 
     def watch(self, report: Callable[[str], None]) -> None:
         """Keep ``problem`` up to date, and report its changes, until the command stops."""
-        seen = self._checked
-        said = ""
+        signature = self._checked
+        reported = ""
         while not self._stopped.wait(POLL_SECONDS):
-            before = seen
-            seen = self._signature()
+            previous = signature
+            signature = self._signature()
             pause = RETRY_SECONDS if self.problem or self._lacks_result else REPEAT_SECONDS
-            is_due = seen != self._checked or time.monotonic() > self._checked_at + pause
-            if is_due and seen == before:  # files that are still being replaced would fail
+            is_due = signature != self._checked or time.monotonic() > self._checked_at + pause
+            if is_due and signature == previous:  # files that are still being replaced would fail
                 self.rehearse(is_routine=True)
-            if self.problem != said and not self._stopped.is_set():
-                said = self.problem
-                report(f"warning: this host {said}" if said else "this host can start again")
+            if self.problem != reported and not self._stopped.is_set():
+                reported = self.problem
+                report(
+                    f"warning: this host {reported}" if reported else "this host can start again"
+                )
 
     def rehearse(self, *, is_planned_restart: bool = False, is_routine: bool = False) -> str:
         """Rehearse the start now, and return ``problem``: "" if it has succeeded."""
@@ -107,6 +110,7 @@ class StartCheck:
             is_wanted = is_planned_restart and self._has_spare_memory
             is_full = is_wanted or installed != self._sound_installation
             failure = self._run(FULL_REHEARSAL if is_full else REHEARSAL)
+            # One routine rehearsal without a result leaves ``problem`` as it was.
             is_excused = is_routine and not self._lacks_result
             self._lacks_result = failure in (_TOO_SLOW, _KILLED)
             if is_full and not self._lacks_result:

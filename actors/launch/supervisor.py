@@ -9,14 +9,17 @@ A server that says that it must not take part any more (it was removed, or it lo
 *retired*: it is not started again, its gateway goes too, and the operator is told why. Where this
 command runs all servers of the cluster, it also starts those that ``ADD SERVER`` asks for.
 
-A host also runs a server for each *further* group (a Raft group other than the first) that its copy
-of the catalog assigns to it. Such a server has no gateway of its own, and retiring it does not
+A host also runs a server for each *additional* group (a Raft group other than the first) that its
+copy of the catalog assigns to it. Such a server has no gateway of its own, and retiring it does not
 affect the host's other servers.
 
 ``RESTART SERVER`` stops a host's servers and gateway gracefully and starts them again. If this
 command runs one host of several, the supervisor instead ends with ``renewal`` set. Its caller then
 re-executes the command, which picks up a newly installed version. Nothing is stopped for a re-exec
 until that start has been rehearsed (``start_check.py``).
+
+A *child* is one server or gateway process (``child.py``). A *sibling* is a further process of a
+gateway. A *maker* is ``_new_server`` or ``_new_gateway``.
 """
 
 import os
@@ -166,9 +169,10 @@ class Supervisor:
         self._places = {m.server_id: member_address(m) for m in members}
         self._listed = dict(self._places)  # also has the servers that ADD SERVER has named here
         self._bolt_settings: dict[int, BoltSettings] = {}  # by server id
+        # How often each child has died in a row, by its ``_key``, for the backoff.
         self._deaths: dict[tuple[str, int, int, int], int] = {}
         self._pending = 0  # the number of children that are being restarted or stopped
-        self._search = plan.mode == "one"
+        self._search = plan.mode == "one"  # whether other commands run the other servers
         self._misses_members = True  # whether this host's server is not connected to all
         # The messages about refused servers that were already reported.
         self._said: set[str] = set()
@@ -238,6 +242,7 @@ class Supervisor:
             thread.start()
         for thread in threads:
             thread.join()
+        # Refusals are tolerated only while more members have started than were refused.
         members = [c for c in self._servers.values() if c.introduction.cluster_id]
         if errors or (refusals and len(refusals) >= len(members)):
             self.stop()
@@ -296,10 +301,10 @@ class Supervisor:
         """Wait until a gateway knows a leader, and return (leader, term); (0, 0) on timeout."""
         deadline = time.monotonic() + seconds
         while True:
-            known = self._leadership()
-            in_vain = time.monotonic() > deadline or self.all_refused()
-            if known[0] or in_vain or self.stopping.wait(0.05):
-                return known
+            leader_and_term = self._leadership()
+            is_hopeless = time.monotonic() > deadline or self.all_refused()
+            if leader_and_term[0] or is_hopeless or self.stopping.wait(0.05):
+                return leader_and_term
 
     def all_refused(self) -> bool:
         """Whether all of this command's servers have stopped permanently. ``run`` reports why."""
@@ -356,6 +361,7 @@ class Supervisor:
         self._end_children()  # ends the children that have started meanwhile
 
     def _end_children(self) -> None:
+        """Stop watching all children, and end them: the servers first, then the gateways."""
         with self._lock:
             servers, gateways = (
                 [*self._servers.values(), *self._additional.values()],
@@ -402,8 +408,8 @@ class Supervisor:
     def _follow_catalog(self) -> None:
         """Start and stop the servers of additional Raft groups, so that they match the catalog."""
         hosts = [plan for host, plan in list(self._hosts.items()) if host not in self.exit_reasons]
-        found = (self._catalog, *map(self._catalog_of, hosts))
-        self._catalog = catalog = max(found, key=lambda one: one.version)
+        catalogs = (self._catalog, *map(self._catalog_of, hosts))
+        self._catalog = catalog = max(catalogs, key=lambda one: one.version)
         wanted = {_place(plan): plan for host in hosts for plan in group_plans(host, catalog)}
         with self._lock:
             new, self._launched = wanted.keys() - self._launched, set(wanted)
@@ -417,18 +423,21 @@ class Supervisor:
             self._in_background(_kill, child)
 
     def _catalog_of(self, host: ServerPlan) -> Catalog:
+        """A host's catalog of groups: from its directory if it is local, else from its server."""
         if self._pid:
             return stored_catalog(host.directory)
         status = self._status(host.member.server_id) or {}
         return Catalog.decode(status["catalog"]) if "catalog" in status else NO_GROUPS
 
     def _is_wanted(self, plan: ServerPlan) -> bool:
+        """Whether a child should still run: its server is not retired, and its group is listed."""
         is_listed = not plan.group or _place(plan) in self._launched
         return is_listed and plan.member.server_id not in self.exit_reasons
 
     # ----------------------------------------------------------------- creating
 
     def _new_server(self, plan: ServerPlan) -> None:
+        """Create a server's actor, wait until it has opened its directory, and adopt it."""
         raft = self._plan.raft
         server_id = plan.member.server_id
         voters = plan.initial_voters or self._plan.coordination.initial_voters
@@ -467,6 +476,7 @@ class Supervisor:
         self._adopt(plan, Introduction.of(handle, started))
 
     def _new_gateway(self, plan: ServerPlan) -> None:
+        """Create the actor of one gateway process, wait until it listens, and adopt it."""
         server_id = plan.member.server_id
         actor: Any = ray.remote(concurrency_groups=_GATEWAY_GROUPS)(GatewayActor)  # type: ignore[call-overload]
         handle = actor.options(**self._placement("gateway", server_id)).remote(
@@ -489,6 +499,7 @@ class Supervisor:
         """The settings of a server's gateway. All its processes get the same."""
         bolt = self._plan.bolt
         server_id = plan.member.server_id
+        # With ``--bolt_num_workers=auto``, size the gateway by the cores and the memory.
         if bolt.dealt and bolt.plain and sys.platform == "linux":
             members = self._plan.coordination.members
             servers = max(sum(member.host == plan.member.host for member in members), 1)
@@ -508,6 +519,7 @@ class Supervisor:
                 self._in_background(self._make_again, self._new_gateway, sibling, 0.0)
 
     def _placement(self, kind: str, server_id: int, group: int = 0) -> dict[str, Any]:
+        """The Ray options for a new child: a unique name, its node, and no restarts by Ray."""
         name = f"{kind}-{server_id}-{time.time_ns()}" + (f"-{group}" if group else "")
         self._newest_actor = name
         return {
@@ -557,8 +569,12 @@ class Supervisor:
         handle = introduction.handle
         with self._lock:
             tables = self._servers, self._additional, self._gateways
-            known = [child.introduction for table in tables for child in table.values()]
-            known = [k for k in known if self._key(k) != self._key(introduction)]
+            others = [child.introduction for table in tables for child in table.values()]
+            others = [
+                other_child
+                for other_child in others
+                if self._key(other_child) != self._key(introduction)
+            ]
             child = Child(plan, introduction, process_of(introduction) if self._pid else None)
             child.begin_watch()
             if plan.group:
@@ -571,9 +587,9 @@ class Supervisor:
             else:
                 self._gateways[plan.member.server_id, plan.process] = child
         self._report_host(again=True)
-        known += self._neighbours.known()
-        handle.introduce.remote([*known, introduction])
-        for other in known:
+        others += self._neighbours.known()
+        handle.introduce.remote([*others, introduction])
+        for other in others:
             self._neighbours.tell(other, [introduction])
 
     def _report_host(self, *, again: bool = False) -> None:
@@ -616,6 +632,7 @@ class Supervisor:
             self._retire(child, exit_reason)
 
     def _keep_or_replace(self, child: Child) -> None:
+        """After a failed watch, watch the child again if it answers, and otherwise replace it."""
         if child.is_found_again(self.stopping, self._report):
             child.begin_watch()
         elif not self.stopping.is_set() and any(one is child for one in self._children()):
@@ -632,6 +649,7 @@ class Supervisor:
                 server.introduction.handle.gateway_silent.remote(child.name)
 
     def _retire(self, child: Child, exit_reason: dict[str, str]) -> None:
+        """Handle a server that has ended for good. In the first group, its gateway ends too."""
         server_id = child.introduction.server_id
         self._report(f"{child.name} has ended: {exit_reason['reason']}")
         if child.plan.group:
@@ -654,6 +672,7 @@ class Supervisor:
             self._pending -= 1
 
     def _replace(self, dead: Child) -> None:
+        """Forget a dead child, and start its successor in the background after a backoff."""
         key = kind, server_id, process, group = self._key(dead.introduction)
         lived = time.monotonic() - dead.born_at
         deaths = 0 if lived > STABLE_UPTIME_SECONDS else self._deaths.get(key, 0)
@@ -677,6 +696,7 @@ class Supervisor:
     def _make_again(
         self, maker: Callable[[ServerPlan], None], plan: ServerPlan, wait: float
     ) -> None:
+        """Start a child after ``wait`` seconds. The caller has counted it in ``_pending``."""
         try:
             self._try_to_make(maker, plan, wait)
         finally:
@@ -689,6 +709,7 @@ class Supervisor:
     def _try_to_make(
         self, maker: Callable[[ServerPlan], None], plan: ServerPlan, wait: float
     ) -> None:
+        """Try to start a child until that succeeds, it is no longer wanted, or the host stops."""
         attempt = 0
         while not self.stopping.wait(wait) and self._is_wanted(plan):
             if obstacle := self._ray_obstacle(maker == self._new_server):
@@ -709,8 +730,11 @@ class Supervisor:
                 wait = BACKOFF_SECONDS[min(attempt + 1, len(BACKOFF_SECONDS) - 1)]
                 if not self.stopping.is_set():
                     self._report(f"{error}")
-                is_rays = _is_rays_fault(error) and not plan.group
-                self._want_new_node(maker, plan, "Ray does not start processes any more" * is_rays)
+                # If Ray is at fault, ask for a new Ray node. Otherwise withdraw such a request.
+                needs_new_node = _is_rays_fault(error) and not plan.group
+                self._want_new_node(
+                    maker, plan, "Ray does not start processes any more" * needs_new_node
+                )
                 if plan.group and isinstance(error, ServerRemoved | DirectoryUnfit):
                     return
                 if self._search and isinstance(error, DirectoryUnfit):
@@ -803,15 +827,17 @@ class Supervisor:
 
     @staticmethod
     def _key(introduction: Introduction) -> tuple[str, int, int, int]:
+        """What a child and its successors have in common: kind, server id, process and group."""
         return introduction.kind, introduction.server_id, introduction.process, introduction.group
 
     # ----------------------------------------------------------------- leadership, for the operator
 
     def _leadership(self) -> tuple[int, int]:
-        known = self._first_answer(
+        """The (leader, term) that one of our gateways knows; (0, 0) if none knows a leader."""
+        answer = self._first_answer(
             lambda gateway: gateway.leadership.remote(), lambda found: bool(found[0])
         )
-        return (0, 0) if known is None else (known[0], known[1])
+        return (0, 0) if answer is None else (answer[0], answer[1])
 
     def _first_answer(
         self,
@@ -829,6 +855,7 @@ class Supervisor:
         return None
 
     def _report_leader(self, before: tuple[int, int]) -> tuple[int, int]:
+        """Tell the operator if the (leader, term) has changed, and return the last known one."""
         now = self._leadership()
         if now[0] and now != before:
             self._report(f"server {now[0]} leads (term {now[1]})")
@@ -916,6 +943,7 @@ class Supervisor:
             self._in_background(self._start_added, plan)
 
     def _node_for(self, host: str) -> str | None:
+        """The id of the Ray node on which this command can start a server for ``host``, if any."""
         if self._plan.coordination.all_loopback:
             return next(iter(self._nodes.values())) if is_loopback(host) else None
         try:
@@ -940,6 +968,7 @@ class Supervisor:
     # ----------------------------------------------------------------- other commands' servers
 
     def _keep_searching(self) -> None:
+        """Keep looking for other hosts' servers, more often while one is missing."""
         while True:
             # A host that boots listens for only a few seconds (``start_decision.py``).
             complete = not self._misses_members
@@ -965,6 +994,7 @@ class Supervisor:
         if relocation is None or not relocation.has_moved:
             self._neighbours.find(self._all_places(), ask_ray=ask_ray)
             return
+        # This directory has moved. Call only the listed hosts, and those met since the move.
         self._neighbours.find(self._listed, ask_ray=ask_ray, checks_ports=True)
         places = self._all_places()
         unlisted = relocation.met.items() - self._listed.items()
@@ -974,6 +1004,7 @@ class Supervisor:
         relocation.record_met({one.server_id: one.address for one in servers if one.address})
 
     def _misses_additional_servers(self) -> bool:
+        """Whether the catalog lists a server of an additional group that was not found yet."""
         found, own = self._neighbours.servers, self._hosts.keys()
         return any(
             {*group.servers} - found(group.number) - own
@@ -989,6 +1020,7 @@ class Supervisor:
         return places | self._places
 
     def _record_members(self, status: dict[str, Any]) -> None:
+        """Take the members and their addresses from a server's status, for later searches."""
         members = {server_id for server_id, _, _ in status["members"]}
         members = members or set(self._plan.coordination.initial_voters)
         self._misses_members = bool(members - {status["server_id"], *status["connected"]})
@@ -1086,6 +1118,7 @@ def _kill(child: Child) -> None:
 
 
 def _place(plan: ServerPlan) -> tuple[int, int]:
+    """The key of a server in ``_additional``: its id and its group."""
     return plan.member.server_id, plan.group
 
 

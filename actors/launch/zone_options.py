@@ -45,6 +45,7 @@ def read_preferred_leaders(flag: str, text: str) -> tuple[int | str, ...]:
     """Parse a list of server ids and zones. A number is always an id."""
     entries = [entry.strip() for entry in text.split(",")] if text else []
     preferred = tuple(int(one) if one.isdigit() else one for one in filter(is_zone_name, entries))
+    # The set is smaller if an entry was invalid, or is repeated.
     if 0 in preferred or len(set(preferred)) < len(entries):
         message = f"{shown(text)} is not a list of distinct server ids or zones"
         refuse_flag(flag, message, "write it like 2 or 2,1 or eu-central-1a")

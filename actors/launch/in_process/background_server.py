@@ -124,6 +124,7 @@ class _BackgroundServer:
             if was_reinstalled():
                 self.end_within(GIVE_WAY_SECONDS_MAX)
             now = time.monotonic()
+            # A server that was asked to end does so at its next idle moment, or at its deadline.
             is_asked = self._end_by < inf or now < self._gives_way_until
             if now >= self._end_by or (is_asked and not database.gateway.is_busy):
                 return
@@ -157,6 +158,7 @@ def _start_lock(root: Path) -> Iterator[None]:
 
 
 def _report(text: str) -> None:
+    """Print the one report for the starting program, and then close the output for good."""
     with suppress(OSError):  # the program that has started this one may have ended
         print(text, flush=True)
     with open(os.devnull, "wb") as nowhere:

@@ -2,6 +2,9 @@
 
 The program's threads only ask for these steps and wait for them, so an interrupt leaves nothing
 half done. The directory stays locked until no thread writes to it any more.
+
+A *handle* is the object that ``rayft.open`` returns. Each handle's connection pool is a *user* of
+the database, which closes when it has no user left.
 """
 
 import os
@@ -233,6 +236,7 @@ class InProcessDatabase:
         self.closing.set()
 
     def _live(self) -> None:
+        """The database's thread: open, serve until closing is asked for, and clean up."""
         try:
             with ExitStack() as cleanup:
                 self._start(cleanup)
@@ -254,6 +258,7 @@ class InProcessDatabase:
             self._started.set()
 
     def _start(self, cleanup: ExitStack) -> None:
+        """Lock the directory, and start the gateway and the server. ``cleanup`` undoes that."""
         if self.temporary:
             cleanup.callback(shutil.rmtree, self.root, ignore_errors=True)
         path = self.root / f"server_{SERVER_ID}"
@@ -268,6 +273,7 @@ class InProcessDatabase:
         cleanup.callback(self._unlock, directory)
         if not (read_only or DataDirectory.began_alone(path)):
             directory.begin_alone()
+        # The given settings override the stored ones, and are stored for the next opening.
         stored = stored_settings(path)
         self.settings = {**stored, **self.settings}
         self.queries = _queries(self.settings, self.access)
@@ -276,6 +282,7 @@ class InProcessDatabase:
         own_log = OwnLog(Path(os.devnull) if read_only else path / "log" / "server.log", SERVER_ID)
         use_own_log(own_log)
         cleanup.callback(own_log.close)
+        # Cleanup runs in reverse order, so the gateway stops before the server does.
         server_cleanup = cleanup.enter_context(ExitStack())
         self.gateway = InProcessGateway(self.queries)
         self._has_gateway = True
@@ -296,6 +303,7 @@ class InProcessDatabase:
         self.gateway.start(self.server)
 
     def _lock(self, path: Path) -> DataDirectory:
+        """Open and lock the data directory. Retry briefly if its last owner was just killed."""
         is_patient = self._sharing is not None and self._sharing.follows_a_kill
         deadline = time.monotonic() + is_patient * KILLED_SECONDS_MAX
         while True:
@@ -327,6 +335,7 @@ class InProcessDatabase:
             sharing.release()
 
     def _wait_until_ready(self) -> None:
+        """Tick the server until it is ready, or has led for ``FIRST_WRITES_SECONDS_MAX``."""
         assert self.server is not None
         pause = READY_POLL_SECONDS_MIN
         led_seconds = 0.0
@@ -338,6 +347,7 @@ class InProcessDatabase:
             pause = min(1.1 * pause, READY_POLL_SECONDS_MAX)
 
     def _run(self) -> None:
+        """Do the periodic work until the database closes, and then take a last snapshot."""
         assert self.server is not None
         assembly = self.server.assembly
         while not self.closing.wait(SWEEP_SECONDS):
@@ -345,6 +355,7 @@ class InProcessDatabase:
                 # Further writes would be acknowledged, and be missing at the next open.
                 self._fail(RayftError("its directory was removed or moved"))
                 break
+            # A database that serves a port stays open without a handle.
             if self.gateway.port or not self._begin_closing_if_unused():
                 assembly.sweep()
                 self._share()

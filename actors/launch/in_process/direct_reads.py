@@ -131,21 +131,24 @@ class DirectReads:
         slow_seconds = self._executor.settings.slow_seconds
         calls = totals.calls
         seconds = min(_SHORT_SECONDS_MAX, _TIMEOUT_SHARE_MAX * timeout, slow_seconds)
+        # On average, the earlier calls must have used at most half the limit, and had few rows.
         if 2 * totals.seconds > calls * seconds or totals.rows > calls * ROWS_BEFORE_COLUMNS:
             return 0.0
         return seconds if calls >= totals.direct_from_call and self._thread.is_free else 0.0
 
     def _run_generated(self, read: _Read, seconds: float) -> DirectResult | None:
+        """Run a read's generated code in the caller's thread; None if it is declined."""
         began = read.database.used_at = self._executor.runtime.clock()
-        before = use_own_log(self._own_log)  # the thread that finds a damaged block logs it
+        previous_log = use_own_log(self._own_log)  # the thread that finds a damaged block logs it
         try:
             work = read.context.limited(deadline_s=began + seconds).new_transaction(read.view.root)
             result = work.run_small(read.prepared, decode_parameters(read.values, DIALECT))
             return None if result is None else self._encoded(read, result, began)
         finally:
-            use_own_log(before)
+            use_own_log(previous_log)
 
     def _hand_over(self, read: _Read, seconds: float) -> DirectResult | None:
+        """Run a read with operators in the ``ReadThread``, and wait; None if it is declined."""
         began = read.database.used_at = self._executor.runtime.clock()
         result = self._thread.call(partial(self._run_operators, read, began, seconds), seconds)
         if result is None:

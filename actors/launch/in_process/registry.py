@@ -46,22 +46,27 @@ class Registry:
         ``ServedElsewhere`` if the directory is to be shared, and another process serves it.
         """
         with self._lock:
-            self._databases = {r: d for r, d in self._databases.items() if not d.closed.is_set()}
-            found = self._databases.get(root) if root else None
-            if found is not None:
-                is_in_place = found.is_in_place()
-                if is_in_place and found.has_settings(settings) and found.access is access:
-                    if found.add_user(user):
-                        return found
-                elif is_in_place and not found.release_if_unused():
+            self._databases = {
+                its_root: its_database
+                for its_root, its_database in self._databases.items()
+                if not its_database.closed.is_set()
+            }
+            existing = self._databases.get(root) if root else None
+            # Share the open database if it fits. Otherwise close it, and open the directory again.
+            if existing is not None:
+                is_in_place = existing.is_in_place()
+                if is_in_place and existing.has_settings(settings) and existing.access is access:
+                    if existing.add_user(user):
+                        return existing
+                elif is_in_place and not existing.release_if_unused():
                     raise ConfigurationError(
                         "rayft.open",
                         "",
                         f"{root} is open in this process already, with other arguments"
-                        + ("" if found.access is access else f" ({found.access.value})"),
+                        + ("" if existing.access is access else f" ({existing.access.value})"),
                         "close its handles first, or give the same arguments",
                     )
-                found.close()
+                existing.close()
             path = root or Path(tempfile.mkdtemp(prefix="rayft-")).resolve()
             database = InProcessDatabase(
                 path, settings, access, temporary=root is None, idle_seconds=idle_seconds
