@@ -20,6 +20,12 @@ cells would be, since servers may differ in which names are dense. Likewise, a p
 *Scrubbing.* A cached digest would hide memory corruption in a chunk that is never written. So each
 ``quick_digest`` with another ``scrub_round`` rehashes a different part of the chunks, and after
 ``SCRUB_ROUNDS`` of them every chunk has been read again.
+
+A *root* is one version of the graph. A *cell* is one stored value: a type tag and eight bytes,
+which for a string or object are its number in a *heap*. In the code, ``state`` is the hash that is
+being fed, and ``rows`` is the function that feeds one chunk of an array to a hash. ``_digest``
+lists all that is hashed, in order. Servers compare digests, so any change of these bytes makes them
+disagree.
 """
 
 import hashlib
@@ -133,15 +139,18 @@ def _digest(root: Reads, scan: _Scan) -> bytes:
 
 
 def _numbers(state: _Hash, *numbers: int) -> None:
+    """Feed integers to the hash, in 64 bits each."""
     state.update(struct.pack(f"<{len(numbers)}q", *numbers))
 
 
 def _block(state: _Hash, data: bytes) -> None:
+    """Feed bytes to the hash, after their length."""
     _numbers(state, len(data))
     state.update(data)
 
 
 def _framed(*texts: str) -> bytes:
+    """Encode texts unambiguously: their number, and then each text after its length."""
     encoded = [text.encode("utf-8", "surrogatepass") for text in texts]
     return b"".join([_NUMBER.pack(len(texts)), *[_NUMBER.pack(len(one)) + one for one in encoded]])
 
@@ -169,6 +178,7 @@ def _of_schema(schema: Schema) -> bytes:
     return bytes(out)
 
 
+# Feeds the arrays of one chunk to a hash, and returns whether the chunk has any entity.
 _Rows = Callable[[_Hash, Chunked, Arrays], bool]
 
 
@@ -189,18 +199,19 @@ def _entries(piece: Chunked, packing: Packing, rows: _Rows, scan: _Scan) -> IntA
                 chunk.digest = _of_packed_chunk(piece, chunk.arrays, pack)
                 scan.rest()
             found += chunk.digest
-        elif kept := _of_chunk(piece, chunk, rows, scan.anew(number), scan.rest):
-            found += _NUMBER.pack(number) + kept
+        elif chunk_digest := _of_chunk(piece, chunk, rows, scan.anew(number), scan.rest):
+            found += _NUMBER.pack(number) + chunk_digest
     return np.frombuffer(found, "<i8").reshape(-1, 3)
 
 
 def _of_packed_chunk(piece: Chunked, arrays: Arrays, pack: Pack) -> bytes:
     """Hash the chunks that a packed chunk would unpack to. Return their numbers and digests."""
-    held = arrays[0].nonzero()[0]
-    ids = pack.ids.take(held)
-    fields = [array.take(held) for array in arrays]
+    filled = arrays[0].nonzero()[0]
+    ids = pack.ids.take(filled)
+    fields = [array.take(filled) for array in arrays]
     numbers = ids >> CHUNK_BITS
     offsets = ids & CHUNK_MASK
+    # Cut the cells wherever their ids pass into another unpacked chunk.
     starts = np.diff(numbers, prepend=-1).nonzero()[0]
     if isinstance(piece, Column | Bitmap):
         heap = piece.heap if isinstance(piece, Column) else None
@@ -238,6 +249,8 @@ def _table(state: _Hash, table: CellTable[Any], names: int, scan: _Scan) -> None
     entries = np.concatenate(parts)  # rows of (key or label id, chunk number, digest)
     entries = entries[np.lexsort((entries[:, 1], entries[:, 0]))]
     lengths = np.bincount(entries[:, 0], minlength=names)
+    # For each name, feed its cell count and its number of chunks, followed by three integers for
+    # each chunk: its number and its digest.
     heads = np.column_stack([counts, lengths]).ravel()
     starts = 3 * (lengths.cumsum() - lengths)
     state.update(np.insert(entries[:, 1:].ravel(), starts.repeat(2), heads).tobytes())
@@ -250,14 +263,15 @@ def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew
     """
     chunk = table.sparse.chunks[number]
     is_hashed = chunk.is_hashed  # read before ``digests``, which another thread may be setting
-    kept: IntArray | None = None if anew else chunk.digests
-    if kept is not None and is_hashed:
-        return kept
+    cached: IntArray | None = None if anew else chunk.digests
+    if cached is not None and is_hashed:
+        return cached
     arrays = chunk.arrays()
     found = bytearray()
-    if kept is not None:
+    # Only the names with edits have changed. Keep the cached digests of the others.
+    if cached is not None:
         edited = chunk.edits().names
-        found += kept[~np.isin(kept[:, 0], edited)].tobytes()
+        found += cached[~np.isin(cached[:, 0], edited)].tobytes()
         arrays = arrays.take(np.isin(arrays.names, edited))
     arrays = arrays.take(arrays.names.argsort(kind="stable"))
     ids = table.packing.ids_in(number, arrays.offsets)
@@ -265,8 +279,8 @@ def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew
     numbers = ids >> CHUNK_BITS
     starts = (np.diff(names, prepend=-1) | np.diff(numbers, prepend=-1)).nonzero()[0]
     hashed = _of_ranges(starts, ids & CHUNK_MASK, arrays.tags, arrays.cells, heap)
-    for start, one in zip(starts.tolist(), hashed, strict=True):
-        found += struct.pack("<qq", names.item(start), numbers.item(start)) + one
+    for start, name_digest in zip(starts.tolist(), hashed, strict=True):
+        found += struct.pack("<qq", names.item(start), numbers.item(start)) + name_digest
     digests = chunk.digests = np.frombuffer(found, "<i8").reshape(-1, 4)
     chunk.is_hashed = True
     return digests
@@ -334,6 +348,7 @@ def _values(state: _Hash, tags: TagArray, cells: IntArray, heap: Heap) -> None:
             if is_small:
                 _block(state, encode(values))
                 continue
+            # Large values take two passes, because their total length comes before their bytes.
             _numbers(state, sum(map(len, map(encode, peeked(heap, numbers)))))
             for data in map(encode, peeked(heap, numbers)):
                 state.update(data)

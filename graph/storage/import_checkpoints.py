@@ -33,4 +33,5 @@ def import_checkpoint_count(root: Root) -> int:
 def is_bookkeeping(labels: Iterable[str], keys: Iterable[str]) -> bool:
     """Whether such a node is an import checkpoint other than a subscriber's position."""
     allowed = CHECKPOINT_KEYS.get(tuple(labels))
+    # ``allowed`` is (required keys, optional keys). The keys of a position are not accepted.
     return allowed is not None and (allowed[0] | allowed[1] - _POSITION_KEYS).issuperset(keys)

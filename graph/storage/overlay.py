@@ -10,6 +10,11 @@ An overlay deals with the common cases only. Where a root would refuse a change,
 cannot be answered cheaply, it raises ``NeedsRootError``. Its owner then drops it, and does the same
 work on a root. So the errors of the storage are raised in one place. Only the overlay of a piece
 accepts a duplicate of a unique key, since its statement checks those when the clause ends.
+
+A *root* is one version of the graph, and *generated code* is the Python function that runs a small
+statement. In the code, ``owner`` is the id of a node or relationship, and ``stored`` is what the
+root has, or a function that reads it. A node is *rewired* if it has gained or lost a relationship.
+To *enter* an entity is to record its new key for an index.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -246,10 +251,12 @@ class Overlay:
         return Relationship(relationship, type_name, source, target, properties, self.database)
 
     def each_node(self, label: str | None) -> Iterator[int]:
+        """Yield the ids of all nodes, or of those with ``label``, in ascending order."""
         has = self.has_node if label is None else self.label_test(label)
         changed = self._labels
         added = set(changed) if label is None else self._labelled.get(label, set())
         stored = self._root.each_node(label)
+        # The stored nodes that still qualify and are not in ``added``, so that none comes twice.
         others = (n for n in stored if n not in changed or (n not in added and has(n)))
         return merge(others, sorted(filter(has, added)))
 
@@ -281,6 +288,7 @@ class Overlay:
         return sorted(filter(self.has_node if label is None else self.label_test(label), {*found}))
 
     def _add_to_tables(self, node: int) -> None:
+        """List a node under its current values in each hash table of ``nodes_with``."""
         for (_, keys), table in self._tables.items():
             nodes = table.setdefault(
                 tuple([key_of(self.node_reader(key)(node)) for key in keys]), []
@@ -294,6 +302,7 @@ class Overlay:
         return partial(self._incident, self._root.expander(direction, types), direction, types)
 
     def _incident(self, stored: Expander, direction: str, types: Types, node: int) -> Incident:
+        """Return a node's relationships and neighbours: the stored ones, with the changes."""
         if node not in self._rewired:
             return stored(node)
         relationships, neighbours = ((), ()) if node in self._nodes.created else stored(node)
@@ -349,8 +358,10 @@ class Overlay:
     def _between(
         self, stored: Connector, direction: str, types: Types, source: int, target: int
     ) -> tuple[list[int], int]:
+        """Return the relationships between two nodes, and how many stored ones were examined."""
         is_new = source in self._nodes.created or target in self._nodes.created
         found, looked_at = ([], 0) if is_new else stored(source, target)
+        # Creating or deleting a relationship between the two has rewired both of them.
         if source in self._rewired and target in self._rewired:
             found = [each for each in found if each not in self._relationships.deleted]
             new = min(self._new_at(source, types), self._new_at(target, types), key=len)
@@ -381,15 +392,18 @@ class Overlay:
         """The sorted entities that have a key in an index. The caller must not change the list."""
         info = index.info
         name = info.name
+        # Start with the entities that have the key in the root.
         if (found := self._stored.get((name, key))) is None:
             found = self._root.lookup_key(index, key)
             if index.unique and len(self._stored) < _STORED_MAX:
                 self._stored[name, key] = found
+        # Add those to which the overlay has given the key.
         if name in self._unentered:
             for owner in self._unentered.pop(name):
                 self._note_entry(info, equality_key(self._indexed(info, owner)), owner)
         if name in self._entered and (entered := self._entered[name].get(key)):
             found = sorted({*found, *entered})
+        # Remove those that have lost the key since.
         if self._rekeyed.isdisjoint(found):
             return found
         changed = (self._nodes if info.entity == NODE else self._relationships).values
@@ -412,11 +426,12 @@ class Overlay:
             member = self._root.is_member(info, owner)
         if not member or owner in entities.deleted:
             return [None]
-        changed = entities.values[owner].get
+        # This is the ``get`` of the changed values, so a stored value can be its default below.
+        changed_value = entities.values[owner].get
         if owner in entities.created:
-            values = [*map(changed, info.top_keys)]
+            values = [*map(changed_value, info.top_keys)]
         else:
-            values = [*map(changed, info.top_keys, self._root.indexed_values(info, owner))]
+            values = [*map(changed_value, info.top_keys, self._root.indexed_values(info, owner))]
         return values_at(info.properties, values) if info.has_paths else values
 
     def _enter(self, indexes: Iterable[Index], owner: int) -> None:
@@ -507,6 +522,7 @@ class Overlay:
         values = checked_values(values, self.write_set.allows_nested)
         for journal in self._journals:
             journal.append((of_node, owner, values))
+        # Removing a property that does not exist is not counted.
         count = len(values)
         for key, value in values.items():
             if value is None:
@@ -514,10 +530,12 @@ class Overlay:
                 count -= reader(key)(owner) is None
         self.counters.properties_set += count
         is_plain = self._plain_keys.issuperset(values)
-        known, indexes = (True, ()) if is_plain else self._note_keys(of_node, owner, values)
+        are_keys_known, indexes = (
+            (True, ()) if is_plain else self._note_keys(of_node, owner, values)
+        )
         # Fold the values into the step that creates the entity, unless they have new keys. New keys
         # need a step of their own, because keys enter the catalog in the order of the steps.
-        if known and owner in entities.fresh:
+        if are_keys_known and owner in entities.fresh:
             entities.values[owner].update(values)
         else:
             entities.fresh.discard(owner)
@@ -629,6 +647,7 @@ for _name in set(dir(Root)) - set(dir(Overlay)):
 
 
 def _value(entities: _EntityOverlay, stored: Callable[[int], Any], key: str, owner: int) -> Any:
+    """Return an entity's value of ``key``: the changed one, or else the stored one."""
     changed = entities.values.get(owner)
     if changed is None:
         return stored(owner)
@@ -644,6 +663,7 @@ def _refuse_deleted(entities: _EntityOverlay, owner: int) -> None:
 
 
 def _with_names(names: Names, mentioned: Iterable[str]) -> Names:
+    """Return ``names`` extended by ``mentioned``; the same object if it has them all."""
     for name in mentioned:
         if name not in names.ids:
             return names.with_names(mentioned)

@@ -15,7 +15,8 @@ from msgspec import Meta, Struct
 
 from rayft.graph.values.vector import IntArray
 
-# Ids are named by at most this many ranges. The closest are joined, which only confirms more.
+# Ids are recorded as at most this many ranges. Beyond that, the closest ranges are joined, so the
+# dependency covers some additional entities.
 RANGES_MAX: Final = 50_000
 
 # Stands for all keys, or all labels, that an entity lacks. No real name is empty.
@@ -70,10 +71,7 @@ type ReadDependency = Confirmation | Match | Identity | str
 
 
 class ReadDependencies(Struct, eq=False):
-    """Collects a transaction's read dependencies from any thread, until a commit takes them.
-
-    Any thread may add some, and its commits take them.
-    """
+    """Collects a transaction's read dependencies from any thread, until a commit takes them."""
 
     _lock: AbstractContextManager[object]
     size_bytes: int = 0
@@ -84,6 +82,8 @@ class ReadDependencies(Struct, eq=False):
         ids = b""
         if isinstance(dependency, Match):
             ids = np.asarray(dependency.ids, np.int64).tobytes()
+            # Matches that differ only in their ids share one entry, whose key has 0 in place of
+            # them.
             dependency = Match(*dependency[:3], 0)
         size_bytes = len(ids)
         with self._lock:
@@ -110,9 +110,7 @@ class ReadDependencies(Struct, eq=False):
 
 
 def replaced_properties(of_nodes: bool, ids: IntArray | int) -> Match:
-    """The read dependency that some entities are to have no properties but those that were just
-    set.
-    """
+    """Return the dependency that these entities have no properties but those just set."""
     return Match(of_nodes, (), OTHER_NAMES, ids)
 
 
@@ -135,6 +133,7 @@ def bounds_of(ids: IntArray) -> tuple[int, ...]:
     """The bounds of at most ``RANGES_MAX`` ranges that have all ``ids``, which must ascend."""
     if not len(ids):
         return ()
+    # Cut at the widest gaps. For the ids [3, 4, 9], the result is (3, 5, 9, 10).
     gaps = np.diff(ids)
     cuts = np.flatnonzero(gaps > 1)
     cuts = np.sort(cuts[np.argsort(-gaps[cuts], kind="stable")[: RANGES_MAX - 1]])

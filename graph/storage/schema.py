@@ -232,6 +232,8 @@ def shown(rule: IndexInfo | ConstraintInfo | IndexSpec | ConstraintSpec) -> str:
     return f":{'|'.join((rule.label, *more))}({', '.join(map(dotted, rule.properties))})"
 
 
+# The *form* of an index: (kind, entity kind, labels or types, properties). Indexes with the same
+# form are equivalent, and only one of them has entries.
 _Form = tuple[str, str, tuple[str, ...], tuple[str, ...]]
 
 # Up to this many indexes or constraints, trying each is faster than reading a node's labels.
@@ -252,6 +254,7 @@ class Guarded(NamedTuple):
 
     def count_rule(self, rule: ConstraintInfo, change: int) -> None:
         """Count a constraint that is added (``change`` is 1) or dropped (-1)."""
+        # The first two fields are for nodes, and the last two for relationships.
         names, keys = self[:2] if rule.entity == NODE else self[2:]
         for counts, name in ((names, rule.label), *((keys, key) for key in rule.properties)):
             counts[name] = counts.get(name, 0) + change
@@ -273,6 +276,9 @@ class Schema:
     for schemas with the same indexes. ``has_required`` says that there is a constraint other than
     uniqueness, which may be violated until a transaction ends. ``enforcing`` maps a label to the
     constraints that require it.
+
+    In the code, a *rule* is a constraint, ``entity`` is ``NODE`` or ``RELATIONSHIP``, and an index
+    is *filled* if it has entries of its own.
     """
 
     __slots__ = (
@@ -338,6 +344,7 @@ class Schema:
             self._add_constraint(constraint)
 
     def _forked(self) -> Schema:
+        """Return a copy whose tables may be changed without affecting this schema."""
         twin = copy(self)
         twin.indexes, twin.constraints = forked(self.indexes), forked(self.constraints)
         twin.by_label, twin.by_type = forked(self.by_label), forked(self.by_type)
@@ -350,6 +357,7 @@ class Schema:
         return twin
 
     def _add_index(self, index: Index) -> None:
+        """Enter an index in all lookup tables. Only a schema that is being built may call this."""
         info = index.info
         self.count += info.name not in self.constraints
         self.indexes[info.name] = index
@@ -410,6 +418,7 @@ class Schema:
         self._count_constraint(rule, -1)
 
     def _count_constraint(self, rule: ConstraintInfo, change: int) -> None:
+        """Update the counters and flags for an added (``change`` 1) or dropped (-1) constraint."""
         self.count += change * (rule.name not in self.indexes)
         self._required_count += change * (rule.kind != UNIQUE)
         self.has_required = self._required_count > 0
@@ -453,6 +462,7 @@ class Schema:
         return [rule for _, rule in self._rules.get((entity, label), ()) if rule.is_dependent]
 
     def declaration(self, entity: str, label: str) -> Declaration:
+        """Summarize the constraints on a label or type. The result is cached."""
         found = self._declarations.get((entity, label))
         if found is None:
             rules = self.rules_on([(entity, label)])
@@ -620,6 +630,7 @@ def _remove[T](table: MutableMapping[Any, tuple[T, ...]], key: object, item: T) 
 
 
 def _less[T](items: tuple[T, ...], item: T) -> tuple[T, ...]:
+    """Return ``items`` without the first occurrence of ``item``."""
     place = items.index(item)
     return items[:place] + items[place + 1 :]
 

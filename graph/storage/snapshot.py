@@ -20,12 +20,14 @@ Adjacency and indexes are rebuilt from the tables: they are larger than what the
 
 Measured on 100,000 nodes with seven properties and 500,000 relationships (33 MB): Zstandard 1 gives
 13.9 MB in 0.15 s and gives it back in 0.08 s, zlib 1 15.6 MB in 0.58 and 0.18 s; higher levels cost
-more than they save. An image is written in version 8, unless it needs version 9. All versions are
-read. Version 1 has zlib in its
-place. Version 3 adds constraints to META, and 4 the labels and options of search indexes. Version 5
-adds the change log in CHANGES: its position, and then its segments. Version 6 adds the graph
-catalog in PROJECTIONS, and 7 a section TRIGGERS for each trigger. In version 8, the constraints of
-a graph type have a sixth text. Version 9 adds a section SOURCES for the records of sources.
+more than they save.
+
+An image is written in version 8, unless it needs version 9. All versions are read. Version 1 has
+zlib in place of Zstandard. Version 3 adds constraints to META, and 4 the labels and options of
+search indexes. Version 5 adds the change log in CHANGES: its position, and then its segments.
+Version 6 adds the graph catalog in PROJECTIONS, and 7 a section TRIGGERS for each trigger. In
+version 8, the constraints of a graph type have a sixth text. Version 9 adds a section SOURCES for
+the records of sources.
 
 An image is the same graph whatever its bytes: two servers may write different images of equal
 roots. ``digest.py`` compares roots.
@@ -153,6 +155,7 @@ def _framed(tag: _Tag, raw: bytes, *, goes_on: bool) -> bytes:
 
 
 def _sections(root: Root) -> Iterator[_Section]:
+    """Yield the tag and the contents of each section except END, in their stored order."""
     yield _Tag.META, describe(root)
     yield from _bitmap_sections(_Tag.NODES, 0, root.alive, root.alive.packing)
     for number, members in sorted(root.labels_members.arrays.items()):
@@ -208,6 +211,7 @@ def _bitmap_sections(
 
 
 def _bitmap_section(number: int, chunks: list[int], members: Iterable[Any]) -> bytes:
+    """Encode the label ``number``, and each chunk as its number and one bit for each id."""
     out = bytearray(struct.pack("<I", number))
     for chunk, bits in zip(chunks, members, strict=True):
         out += struct.pack("<Q", chunk) + np.packbits(bits).tobytes()
@@ -234,7 +238,11 @@ def _property_batches(
 def _column_section(
     key: int, chunks: list[int], tags: TagArray, cells: IntArray, heap: Heap
 ) -> Iterator[bytes]:
-    """Encode the snapshot section of a property column in pieces. ``cells`` excludes nulls."""
+    """Encode the snapshot section of a property column in pieces. ``cells`` excludes nulls.
+
+    The section has the key, the chunk numbers, and a tag for each id of those chunks. Then come the
+    distinct strings with an index for each string cell, the same for objects, and all other cells.
+    """
     yield struct.pack(f"<II{len(chunks)}Q", key, len(chunks), *chunks) + tags.tobytes()
     tags = tags[tags != NULL]
     for tag, kind in ((STRING, Kind.STRING), (OBJECT, Kind.OBJECT)):
@@ -260,6 +268,7 @@ def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
     if len(parts) == 1:
         yield encoded(numbers)
         return
+    # Encode each part as a vector of its own, and splice their bytes into those of one vector.
     head = encoded(numbers[:0])
     length_bytes = 4 if kind is Kind.STRING else 0
     yield head
@@ -284,6 +293,7 @@ def describe(root: Root) -> bytes:
         write_options(out, info.options)
     out += struct.pack("<I", len(root.schema.constraints))
     for rule in root.schema.constraints.values():
+        # The optional sixth text of a constraint.
         role = [_DEPENDENT] if rule.is_dependent else [CLOSED] if rule.kind == CLOSED else []
         _put_texts(out, (rule.name, rule.kind, rule.entity, rule.label, rule.type, *role))
         _put_texts(out, rule.properties)
@@ -431,6 +441,7 @@ class _SnapshotLoader:
         self.begun = False
 
     def load(self, tag: _Tag, reader: ByteReader) -> None:
+        # This is true for a second META, and for any other section before META.
         if self.begun is (tag == _Tag.META):
             raise CorruptionError("the first section, and no other, must be META")
         self.begun = True
@@ -463,6 +474,7 @@ class _SnapshotLoader:
             raise CorruptionError(f"the section has {reader.end - reader.position} trailing bytes")
 
     def _meta(self, reader: ByteReader) -> None:
+        """Read what ``describe`` has written: the next ids, names, indexes and constraints."""
         root = self.root
         root.next_node_id, root.next_relationship_id = reader.i64(), reader.i64()
         if not (0 <= root.next_node_id <= ID_MAX and 0 <= root.next_relationship_id <= ID_MAX):
@@ -483,12 +495,13 @@ class _SnapshotLoader:
         for _ in range(count):
             name, kind, entity, label, constraint = _get_texts(reader)
             properties = tuple(_get_texts(reader))
-            later = self.version >= 4
-            more = tuple(_get_texts(reader)) if later else ()
-            options = reader.options() if later else ()
+            has_options = self.version >= 4
+            more = tuple(_get_texts(reader)) if has_options else ()
+            options = reader.options() if has_options else ()
             place = (name, kind, entity, label, properties)
             info = IndexInfo(*place, constraint or None, more, options)
             self.indexes.append(info)
+        # Before version 3, each constraint was a uniqueness constraint, stored only as its index.
         if self.version < 3:
             self.constraints = [
                 ConstraintInfo(info.name, info.kind, info.entity, info.label, info.properties)
@@ -500,9 +513,11 @@ class _SnapshotLoader:
         if count > (most := INDEXES_MAX + DEPENDENT_CONSTRAINTS_MAX):
             raise CorruptionError(f"{count} constraints exceed the limit of {most}")
         for _ in range(count):
-            name, kind, entity, label, wanted, *role = _get_texts(reader)
+            name, kind, entity, label, type_text, *role = _get_texts(reader)
             properties = tuple(_get_texts(reader))
-            rule = ConstraintInfo(name, kind, entity, label, properties, wanted, _DEPENDENT in role)
+            rule = ConstraintInfo(
+                name, kind, entity, label, properties, type_text, _DEPENDENT in role
+            )
             self.constraints.append(rule)
 
     def _bitmap(self, members: Bitmap, reader: ByteReader) -> None:
@@ -513,6 +528,7 @@ class _SnapshotLoader:
             members.count += int(np.count_nonzero(bits))
 
     def _new_chunk(self, table: Chunked, number: int) -> int:
+        """Return a chunk number after checking that it is in range and not loaded yet."""
         if number in table.chunks or not 0 <= number < ID_MAX >> CHUNK_BITS:
             raise CorruptionError(f"chunk {number} occurs twice or is out of range")
         return number
@@ -524,8 +540,11 @@ class _SnapshotLoader:
             raise CorruptionError("a node has a label twice")
 
     def _property(self, columns: Properties, key: int, reader: ByteReader) -> None:
+        """Load one section of the property ``key``."""
         numbers = reader.array("<u8", reader.u32()).tolist()
         tags = reader.array(np.uint8, len(numbers) * CHUNK_IDS)
+        # Well filled chunks go straight into the key's column. Otherwise, the values are written by
+        # id, and the table decides how to store them.
         if np.count_nonzero(tags) > DENSE_CELLS_MIN * len(numbers):
             self._column(columns.array_to_load(key), numbers, tags, reader)
             return
@@ -536,9 +555,9 @@ class _SnapshotLoader:
         ):
             raise CorruptionError("a chunk occurs twice or is out of range")
         ids = (chunks[rows >> CHUNK_BITS] << CHUNK_BITS) + rows % CHUNK_IDS
-        held = TaggedCells()
-        cells = _read_cells(held, tags[rows], reader)
-        if columns.write(key, ids, held.vector_of(tags[rows], cells)):
+        scratch = TaggedCells()
+        cells = _read_cells(scratch, tags[rows], reader)
+        if columns.write(key, ids, scratch.vector_of(tags[rows], cells)):
             raise CorruptionError("an entity has a property twice")
 
     def _column(
@@ -552,6 +571,7 @@ class _SnapshotLoader:
             own_cells[:] = cells[start : start + CHUNK_IDS]
 
     def _relationships(self, reader: ByteReader) -> None:
+        """Load one section of the relationship table, and add its adjacency entries."""
         root = self.root
         table = root.table
         parts: list[tuple[IntArray, npt.NDArray[Any], IntArray, IntArray]] = []
@@ -562,6 +582,7 @@ class _SnapshotLoader:
             types = reader.array("<i4", count)
             sources = reader.array("<i8", count).astype(np.int64)
             targets = reader.array("<i8", count).astype(np.int64)
+            # Types are stored as their ids plus 1.
             if count and not (0 < int(types.min()) <= int(types.max()) <= len(root.type_names)):
                 raise CorruptionError("a relationship has an unknown type")
             own_types, own_sources, own_targets = table.own(chunk)

@@ -6,6 +6,10 @@ They are a part of the root, so they are forked, committed, replicated and saved
 A transaction that fires an after-commit trigger has an ``Enqueue`` in its own write set. The
 trigger's transaction has the matching ``Dequeue``. So a change is committed atomically with its
 queued firing, and the trigger's writes atomically with the removal of that firing.
+
+A *root* is one version of the graph. A *firing* is one pending run of an after-commit trigger, and
+its *backlog* is the queue of those. The classes from ``Define`` to ``Alter`` are the changes that a
+write set can make to one trigger.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -176,6 +180,7 @@ class Triggers:
         by_name = dict(self.by_name)
         for change in changes:
             name = change.name
+            # ``Define`` needs a free name, and every other change needs an existing trigger.
             if (name in by_name) is isinstance(change, Define):
                 raise _conflict(name)
             if isinstance(change, Define):
@@ -199,14 +204,15 @@ class Triggers:
     def with_backlogs_of(self, earlier: Triggers) -> Triggers:
         """Return a copy in which unchanged triggers have their backlogs from ``earlier``."""
         by_name = dict(self.by_name)
-        for name, then in earlier.by_name.items():
-            if (now := by_name.get(name)) is None:
+        for name, old in earlier.by_name.items():
+            if (current := by_name.get(name)) is None:
                 continue
-            definition = replace(then.definition, owner=now.definition.owner)
-            if any(map(old_zone_names, definition.parameters)):  # they have got offsets since
-                definition = replace(definition, parameters=now.definition.parameters)
-            if now.definition == definition:
-                by_name[name] = replace(now, backlog=then.backlog)
+            # Compare the definitions without their owners.
+            definition = replace(old.definition, owner=current.definition.owner)
+            if any(map(old_zone_names, definition.parameters)):  # UTC offsets were added since
+                definition = replace(definition, parameters=current.definition.parameters)
+            if current.definition == definition:
+                by_name[name] = replace(current, backlog=old.backlog)
         return Triggers(by_name)
 
     def parts(self) -> Iterator[bytes]:

@@ -111,6 +111,7 @@ def expired(root: Root, entity: str, moment: int) -> Iterator[int]:
     index = root.schema.indexes[INDEX_NAMES[entity]].info
     # Date-times of one instant sort by their offsets, of which this is the least.
     date_time = date_time_of_instant(moment * NANOS_PER_SECOND, fixed_zone(-18 * 3_600))
+    # A ``ttl`` may be in milliseconds, in microseconds, or a date-time. Each has its own range.
     return chain(
         root.index_walk(index, _BETWEEN, (MILLISECONDS_MIN, moment * 1_000)),
         root.index_walk(index, _BETWEEN, (MICROSECONDS_MIN, moment * 1_000_000)),

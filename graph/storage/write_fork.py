@@ -10,6 +10,10 @@ Constraints are checked on the outcome of a write set, so they hold in both orde
 This module checks the remaining cases where order matters. Names are numbered in order of first
 use. Blind writes (``SetNodeProperty.blind``) and changes of the graph catalog may conflict, since
 they neither hold other writes back, nor are held back by a COMMIT.
+
+The *head* is the newest version of the graph, and a *fork* is a copy-on-write copy of it. A *blind*
+write stores an algorithm's result without taking locks. If the fork cannot stand in for the head,
+``in_place_of`` returns None.
 """
 
 from collections.abc import Iterable
@@ -34,6 +38,7 @@ class WriteFork:
     """
 
     def __init__(self, root: Root, write_set: WriteSet) -> None:
+        # The fork; None once a concurrent write has made it unusable.
         self._root: Root | None = root
         self._changes_catalog = bool(write_set.projections)
         self._trigger_changes = write_set.triggers
@@ -54,6 +59,7 @@ class WriteFork:
             self._root = None
 
     def _commutes_with(self, write_set: WriteSet) -> bool:
+        """Whether the large write and ``write_set`` may be applied in either order."""
         if self._changes_catalog and write_set.projections:
             return False
         own = self._steps
@@ -68,8 +74,14 @@ class WriteFork:
         root = self._root
         if root is None:
             return None
-        for found, before, own in zip(_names(root), _names(head), self._names, strict=True):
-            if found is not before and found.names != before.with_names(own.names).names:
+        # The fork's names must be in the order of the log: the head's first, and then the new ones.
+        for fork_names, head_names, written_names in zip(
+            _names(root), _names(head), self._names, strict=True
+        ):
+            if (
+                fork_names is not head_names
+                and fork_names.names != head_names.with_names(written_names.names).names
+            ):
                 return None
         try:  # queue the large write's trigger firings after the others, to match the log order
             root.triggers = head.triggers.changed(self._trigger_changes)

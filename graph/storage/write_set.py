@@ -10,6 +10,9 @@ entity (``entity_changes.py``). Code that only deals in columns reads ``WriteSet
 each change of one entity appears as an operation of one row.
 
 Arrays and vectors handed in are kept, not copied: the caller must not change them afterwards.
+
+A *root* is one version of the graph. For example, ``UNWIND $rows AS x CREATE (:User {id: x.id})``
+can give one ``CreateNodes`` step with an array of ids and a column ``id``.
 """
 
 from __future__ import annotations
@@ -271,11 +274,12 @@ class WriteSet:
     triggers: tuple[TriggerChange, ...] = ()
     # Changes of the records of sources. Only format 15 and later can have these.
     sources: tuple[SourceChange, ...] = ()
-    # Whether relationships may come back with their ids. A release that would list them twice at
-    # their nodes cannot decode this, and so its standby stops.
+    # Whether deleted relationships may be created again with their old ids. An older release would
+    # list them twice at their nodes. It cannot decode this flag, so a standby of that release stops
+    # instead.
     restores_relationships: bool = False
-    # The encoded ``Assignments`` of what a log entry's commits have found to be right. Such a write
-    # set has nothing else, and only a past keeps it.
+    # The read dependencies of a log entry's commits (``read_dependencies.py``), as encoded
+    # ``Assignments``. Such a write set has nothing else, and only the time-travel history keeps it.
     confirmed: bytes = b""
     # Set if the leader has already applied this write set to an identical graph. Constraints then
     # need no second check.
@@ -485,6 +489,7 @@ class WriteSet:
         self._append_schema(DropConstraint(name, if_exists), (name,))
 
     def _append(self, operation: Operation, rows: IntArray) -> None:
+        """Add a columnar operation, unless it is empty. One row becomes a single-entity change."""
         if not len(rows):
             return
         if len(rows) > OPERATION_ROWS_MAX:
@@ -492,6 +497,7 @@ class WriteSet:
                 f"one operation may touch at most {OPERATION_ROWS_MAX} rows, this one has "
                 f"{len(rows)}; write in smaller batches"
             )
+        # A single-entity change has no ``blind`` flag, so a blind write stays columnar.
         single = len(rows) == 1 and not is_blind_step(operation)
         self._add(_AS_CHANGE[type(operation)](operation) if single else operation)
 
@@ -517,6 +523,7 @@ class WriteSet:
         self.merged = [step for step in self.steps if isinstance(step, creations)]
 
     def footprint(self) -> Footprint:
+        """Return the entities that the steps touch, without those that they create."""
         steps = self.steps
         new_nodes = ids_in(steps, (CreateNodes, NewNode))
         links = CreateRelationships, NewRelationship
@@ -577,6 +584,7 @@ def names_in(steps: list[Step]) -> tuple[list[str], list[str], list[str]]:
 
 
 def _is_for_nested(step: Step) -> bool:
+    """Whether a step creates a constraint of the type MAP, or an index on a path."""
     if isinstance(step, CreateConstraint):
         return step.spec.kind == TYPE and MAP in step.spec.type
     return isinstance(step, CreateIndex) and any(map(is_path, step.spec.properties))
@@ -671,37 +679,40 @@ def _ids(ids: npt.ArrayLike) -> IntArray:
 
 def checked_columns(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str, Vector]:
     """Validate property columns, and convert their values to the stored form."""
-    found = properties
+    checked = properties
     for key, vector in properties.items():
         _check_name(key)
         kind = vector.kind
         if len(vector) != rows:
             raise GraphError(f"property {key!r} has {len(vector)} values for {rows} rows")
+        # Some forms of columns can hold only valid values, and need no check of each one.
         if isinstance(vector, TemporalVector) and is_ordinary(vector):
             continue
         if isinstance(vector, (FloatLists, ArrowTexts)) or is_plain_lists(vector):
             continue
         if is_for_kernels(vector) and (buffered := where_present([vector], _in_buffers)):
-            found = {**found, key: buffered}
+            checked = {**checked, key: buffered}
             continue
         if kind is Kind.OBJECT or kind is Kind.STRING:
-            given = vector.data.tolist()
+            values = vector.data.tolist()
             if kind is Kind.STRING:
-                texts = list(filter(None, given))
+                texts = list(filter(None, values))
                 # UTF-8 needs at most 4 bytes per character, so these strings fit the limit.
                 if max(map(len, texts), default=0) <= VALUE_BYTES_MAX // 4:
                     for text in filterfalse(str.isascii, texts):
+                        # This raises for a lone surrogate.
                         utf8_bytes(text)
                     continue
-            elif rows >= NESTED_ROWS_MIN and (lists := float_lists(given)):
-                found = {**found, key: lists}
+            elif rows >= NESTED_ROWS_MIN and (lists := float_lists(values)):
+                checked = {**checked, key: lists}
                 continue
-            kept = _kept(given, nested)
-            if any(map(is_not, kept, given)):
-                found = {**found, key: Vector.objects(kept)}
+            stored_values = _kept(values, nested)
+            if any(map(is_not, stored_values, values)):
+                checked = {**checked, key: Vector.objects(stored_values)}
         elif kind is Kind.NODE or kind is Kind.RELATIONSHIP:
+            # This raises the error for a value that cannot be stored.
             property_value(kind)
-    return found
+    return checked
 
 
 def _is_flat(column: Vector) -> bool:
@@ -710,6 +721,7 @@ def _is_flat(column: Vector) -> bool:
 
 
 def _in_buffers(texts: Vector) -> Vector | None:
+    """Convert a column of strings to Arrow's form; None if that is not possible."""
     array = text_array(texts)
     return None if array is None else ArrowTexts.of_array(array)
 

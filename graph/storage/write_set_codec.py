@@ -18,6 +18,11 @@ The change of one entity has the bytes of an operation with one row, and is read
 Version 2 adds a column form: a float32 matrix, for equally long lists of floats that lose no
 precision in 32 bits. Only the Raft log and imports use it, and only for a write set that has such a
 column.
+
+``encode`` and ``decode`` are the entry points. An *annex* is data other than a step, such as
+before-images or a change of a trigger. It is written after the steps as a tag, a length and its
+bytes, and the header counts it as an operation. A new tag needs a case in ``encoded_pieces`` and
+one in ``_read_other``.
 """
 
 import struct
@@ -104,6 +109,7 @@ _TWO_IDS = struct.Struct("<BIqBIq")
 _ONE_FLOAT = struct.Struct("<BBd")
 _ONE_STRING = struct.Struct("<BBI")
 
+# The forms of an array of ids: consecutive, 32 bits each, or 64 bits each.
 _RANGE, _NARROW, _WIDE = range(3)
 _HAS_NULLS = 1
 _MATRIX_KIND = 16
@@ -117,6 +123,7 @@ _INTEGER_HEAD = bytes([Kind.INT, 0, len(_INT_DTYPES) - 1])
 _STRING_KIND = int(Kind.STRING)
 _FLOAT_KIND = int(Kind.FLOAT)
 _OBJECT_KIND = int(Kind.OBJECT)
+# The bytes after the tag of an operation with one row: a range of ids of length 1.
 _ONE_ID = bytes([_RANGE]) + _U32.pack(1)
 
 _ColumnWriter = Callable[[bytearray, Vector], None]
@@ -237,6 +244,7 @@ def has_matrices(data: bytes | bytearray) -> bool:
 
 
 def _write_change(out: bytearray, change: Any) -> None:
+    """Append a single-entity change, with the bytes of an operation of one row."""
     kind = type(change)
     out += _ONE_ROW.pack(_CHANGE_TAGS[kind], _RANGE, 1, change.id)
     if kind is NodeValue or kind is RelationshipValue:
@@ -428,10 +436,12 @@ def write_vector(out: bytearray, vector: Vector) -> None:
 
 
 def _write_integers(out: bytearray, data: npt.NDArray[Any]) -> None:
+    """Append integers in the narrowest of 1, 2, 4 or 8 bytes, after that type's index."""
     width = 3
     if len(data) >= _NARROW_ROWS_MIN:
         low = int(data.min())
         high = int(data.max())
+        # The next narrower type has ``8 << (width - 1)`` bits. Take it while both extremes fit.
         while (
             width and -(1 << (8 << (width - 1)) - 1) <= low and high < 1 << (8 << (width - 1)) - 1
         ):
@@ -441,6 +451,7 @@ def _write_integers(out: bytearray, data: npt.NDArray[Any]) -> None:
 
 
 def _write_strings(out: bytearray, vector: Vector) -> None:
+    """Append a column of strings: a mask of its nulls if any, each length, and all UTF-8."""
     array = None
     if isinstance(vector, ArrowTexts):
         present = ~vector.null_mask()
@@ -518,6 +529,7 @@ def decode(data: bytes) -> WriteSet:
 
 
 def _read_change(data: bytes, position: int, kind: type, steps: list[Any]) -> int:
+    # The id follows the tag, the form of the ids, and their count of four bytes.
     (entity,) = _I64.unpack_from(data, position + 6)
     position += _ONE_ROW.size
     if kind is NodeValue or kind is RelationshipValue:
@@ -526,6 +538,7 @@ def _read_change(data: bytes, position: int, kind: type, steps: list[Any]) -> in
     elif kind is NewNode:
         labels = []
         position += 2
+        # The two bytes just passed are the number of labels.
         for _ in range(data[position - 2] | data[position - 1] << 8):
             label, position = _read_name(data, position)
             labels.append(label)
@@ -556,6 +569,7 @@ def _read_name(data: bytes, position: int) -> tuple[str, int]:
 def _read_properties(data: bytes, position: int) -> tuple[dict[str, Any], int]:
     properties = {}
     position += 2
+    # The two bytes just passed are the number of properties.
     for _ in range(data[position - 2] | data[position - 1] << 8):
         key, value, position = _read_property(data, position)
         properties[key] = value
@@ -565,6 +579,7 @@ def _read_properties(data: bytes, position: int) -> tuple[dict[str, Any], int]:
 def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
     """Read a property key and its one-row column; return key, value and next position."""
     key, start = _read_name(data, position)
+    # A column starts with its kind and its null flag. The common forms are read directly.
     if data.startswith(_INTEGER_HEAD, start):
         return key, _I64.unpack_from(data, start + 3)[0], start + 11
     kind = data[start]
@@ -682,6 +697,7 @@ class ByteReader:
     def u8(self) -> int:
         start = self.position
         if start >= self.end:
+            # This raises the error.
             self.take(1)
         self.position = start + 1
         return self.data[start]
@@ -727,6 +743,7 @@ class ByteReader:
             if not isinstance(value, (str, int, bool)):
                 raise CorruptionError(f"the option {name} of an index has a damaged value")
             found.append((name, value))
+        # This raises if the values have run past the end.
         self.take(0)
         return tuple(found)
 
@@ -754,6 +771,7 @@ class ByteReader:
         if tag == _MATRIX_KIND:
             return self._matrix(rows)
         if tag == Kind.OBJECT:
+            # Try the bulk decoders, which return (vector, end position) or None.
             column = self.data, self.position, rows
             if (
                 found := read_float_lists(*column)
@@ -767,6 +785,7 @@ class ByteReader:
             for _ in range(rows):
                 value, self.position = read_value(view, self.position)
                 values.append(value)
+            # This raises if the values have run past the end.
             self.take(0)
             return Vector.objects(values)
         nulls = self.bits(rows) if flags & _HAS_NULLS else None

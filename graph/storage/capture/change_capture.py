@@ -6,6 +6,11 @@ reader makes a small graph of them, applies the transaction, and compares (``cha
 
 The entities of a small transaction are read one by one. Both ways list the entities, labels and
 keys in the same order, on which the order of the labels and properties in the events depends.
+
+A *before-image* is an entity as it was before the transaction. The *ends* are the nodes of touched
+relationships that are not changed themselves. *Keys* are the properties of key constraints, which
+an event shows to identify an entity. In the mode FULL, an image has all properties. In the mode
+DIFF, that of an updated entity has only its keys and the written properties.
 """
 
 from abc import ABC, abstractmethod
@@ -198,6 +203,7 @@ class _Images[Ids: (IntArray, list[int])](ABC):
         return WriteSet(steps)
 
     def _changed(self, entity: str, ids: Ids, keys: set[str]) -> list[Step]:
+        """Return the steps that create the images of changed or deleted entities."""
         if self._root.changes.mode == FULL or not len(ids):
             return self._images(entity, ids, None)
         deleted, updated = self._split_deleted(entity, ids)
@@ -225,6 +231,8 @@ class _Images[Ids: (IntArray, list[int])](ABC):
 
 
 class _ColumnImages(_Images[IntArray]):
+    """Reads the before-images in columns, for any write set."""
+
     def __init__(self, root: Root, write_set: WriteSet) -> None:
         super().__init__(root, write_set)
         self._nodes, self._relationships, self._ends = Extent.of(root, write_set)
@@ -266,6 +274,8 @@ class _ColumnImages(_Images[IntArray]):
 
 
 class _SingleImages(_Images[list[int]]):
+    """Reads the before-images one by one, for a few single-entity changes."""
+
     def __init__(self, root: Root, write_set: WriteSet) -> None:
         super().__init__(root, write_set)
         nodes: set[int] = set()
@@ -296,6 +306,7 @@ class _SingleImages(_Images[list[int]]):
         groups: dict[tuple[str, ...], list[int]] = {}
         for id in ids:
             groups.setdefault(self._root.labels_of(id), []).append(id)
+        # Where an event can show the order of labels or keys, use the order of ``_ColumnImages``.
         is_ordered = len(groups) > 1 and (keys != set() or self._may_show_several_labels(groups))
         for labels in self._root.label_sets(np.array(ids, np.int64))[1] if is_ordered else groups:
             group = groups[labels]
@@ -330,6 +341,8 @@ class _SingleImages(_Images[list[int]]):
                 {name: value for name, read in readers if (value := read(id)) is not None}
                 for id in ids
             ]
+        # Give the first entity every key, with None if it lacks one. The keys then enter the
+        # reader's catalog in the same order as from columns.
         if len(rows) > 1:
             order = root.key_names.ids.__getitem__ if names is None else None
             rows[0] = {key: rows[0].get(key) for key in sorted(set().union(*rows), key=order)}

@@ -63,16 +63,17 @@ class LoggedTransaction:
         touched = Touched(self._write_set.steps)
         nodes = touched.entities(NODE)
         relationships = touched.entities(RELATIONSHIP)
-        nodes_there = new.nodes_alive(nodes)
+        node_survives = new.nodes_alive(nodes)
         relationships_there = new.relationships_alive
-        kept = relationships_there(relationships)
-        for ids in _pages(nodes[nodes_there]):
+        relationship_survives = relationships_there(relationships)
+        # Nodes are created before their relationships, and deleted after them.
+        for ids in _pages(nodes[node_survives]):
             yield from self._node_events(old, new, ids, whole)
-        for ids in _pages(relationships[kept]):
+        for ids in _pages(relationships[relationship_survives]):
             yield from self._relationship_events(old, new, ids, whole)
-        for ids in _pages(relationships[~kept]):
+        for ids in _pages(relationships[~relationship_survives]):
             yield from self._relationship_events(old, new, ids, whole)
-        for ids in _pages(nodes[~nodes_there]):
+        for ids in _pages(nodes[~node_survives]):
             yield from self._node_events(old, new, ids, whole)
 
     def _node_events(self, old: Root, new: Root, ids: IntArray, whole: bool) -> Iterator[Event]:
@@ -80,18 +81,18 @@ class LoggedTransaction:
         is_there = new.nodes_alive(ids).tolist()
         pairs = zip(old.nodes(ids), new.nodes(ids), was, is_there, strict=True)
         for before, after, existed, exists in pairs:
-            first = before if existed else None
-            last = after if exists else None
-            states = _states(_node_state(first), _node_state(last), whole)
+            old_node = before if existed else None
+            new_node = after if exists else None
+            states = _states(_node_state(old_node), _node_state(new_node), whole)
             if states is None:
                 continue
-            shown = last or first
+            shown = new_node or old_node
             assert shown is not None
             yield {
                 "elementId": shown.element_id,
                 "eventType": "n",
-                "operation": _operation(first, last),
-                "labels": list((first or shown).labels),  # the old labels, as in Neo4j
+                "operation": _operation(old_node, new_node),
+                "labels": list((old_node or shown).labels),  # the old labels, as in Neo4j
                 "keys": self._keys_of(shown),
                 "state": states,
             }
@@ -101,21 +102,29 @@ class LoggedTransaction:
     ) -> Iterator[Event]:
         for number in ids.tolist():
             alone = np.array([number])
-            first = old.relationship(number) if old.relationships_alive(alone)[0] else None
-            last = new.relationship(number) if new.relationships_alive(alone)[0] else None
-            states = _states(_relationship_state(first), _relationship_state(last), whole)
+            old_relationship = (
+                old.relationship(number) if old.relationships_alive(alone)[0] else None
+            )
+            new_relationship = (
+                new.relationship(number) if new.relationships_alive(alone)[0] else None
+            )
+            states = _states(
+                _relationship_state(old_relationship), _relationship_state(new_relationship), whole
+            )
             if states is None:
                 continue
-            shown = last or first
+            shown = new_relationship or old_relationship
             assert shown is not None
-            ends = new if last is not None else old
+            ends = new if new_relationship is not None else old
             rules = [
-                n for e, label, n in self._before.keys if (e, label) == (RELATIONSHIP, shown.type)
+                names
+                for entity, label, names in self._before.keys
+                if (entity, label) == (RELATIONSHIP, shown.type)
             ]
             yield {
                 "elementId": shown.element_id,
                 "eventType": "r",
-                "operation": _operation(first, last),
+                "operation": _operation(old_relationship, new_relationship),
                 "type": shown.type,
                 "start": self._end(ends, shown.start),
                 "end": self._end(ends, shown.end),
@@ -124,6 +133,7 @@ class LoggedTransaction:
             }
 
     def _end(self, root: Root, number: int) -> dict[str, Any]:
+        """Describe the node ``number`` as the start or end of a relationship's event."""
         node = root.node(number)
         return {
             "elementId": node_element_id(self._database, number),
@@ -152,6 +162,7 @@ def _operation(first: _Entity | None, last: _Entity | None) -> str:
 
 
 def _key_values(rules: list[tuple[str, ...]], properties: Mapping[str, Any]) -> list[Any]:
+    """Return the values of each key constraint whose properties are all present."""
     return [
         {name: properties[name] for name in names}
         for names in rules
@@ -174,12 +185,12 @@ def _states(
 ) -> dict[str, Any] | None:
     """The ``before`` and ``after`` states of an entity's event; None if they are equal."""
     if before is not None and after is not None:
-        less = _difference(before, after)
-        more = _difference(after, before)
-        if not any([*less.values(), *more.values()]):
+        lost = _difference(before, after)
+        gained = _difference(after, before)
+        if not any([*lost.values(), *gained.values()]):
             return None
         if not whole:
-            return {"before": less, "after": more}
+            return {"before": lost, "after": gained}
     return None if before is after else {"before": before, "after": after}
 
 

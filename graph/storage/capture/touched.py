@@ -97,6 +97,7 @@ class Touched:
 
     def cells(self, entity: str) -> Iterator[Cells]:
         """Yield the updates of nodes or of relationships, by label and property."""
+        # For each (name, is label): its steps, the first row of each, and each one's row count.
         groups: dict[tuple[str, bool], tuple[list[Any], list[int], list[int]]] = {}
         row = 0
         for step in self.steps((entity, UPDATE)):
@@ -125,6 +126,7 @@ def first_places(ids: IntArray) -> IntArray | slice:
 
 
 def _ids_of(steps: Sequence[Any]) -> IntArray:
+    """Concatenate the ids of columnar and single-entity steps, in the order of the steps."""
     arrays: list[IntArray] = []
     singles: list[int] = []
     for step in steps:

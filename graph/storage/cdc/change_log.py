@@ -152,16 +152,16 @@ class ChangeLog(Struct, frozen=True):
     def appended(self, transaction: bytes) -> ChangeLog:
         """Return a copy of the log with one more transaction."""
         newest = (*self.newest, transaction)
-        following = self.next + 1
+        next_number = self.next + 1
         if len(newest) < _SEGMENT_COUNT and sum(map(len, newest)) < _SEGMENT_BYTES:
-            return replace(self, next=following, newest=newest)
-        segments = (*self.segments, ChangeSegment.of(following - len(newest), newest))
+            return replace(self, next=next_number, newest=newest)
+        segments = (*self.segments, ChangeSegment.of(next_number - len(newest), newest))
         size = sum([segment.size for segment in segments])
         dropped = 0
         while size > CHANGE_LOG_BYTES_MAX and dropped < len(segments) - 1:
             size -= segments[dropped].size
             dropped += 1
-        log = replace(self, next=following, segments=segments[dropped:], newest=())
+        log = replace(self, next=next_number, segments=segments[dropped:], newest=())
         return log if log.first < log.old_end else replace(log, zone_rules=(), old_end=0)
 
     def applied(self, write_set: WriteSet, encoded: bytes) -> ChangeLog:
@@ -180,8 +180,10 @@ class ChangeLog(Struct, frozen=True):
     def set(self, settings: LogSettings) -> ChangeLog:
         """Return the log with new settings. Switching it off drops its transactions."""
         changed = replace(self, mode=settings.mode, following=settings.following)
+        # Switching the log on or off leaves a gap, so earlier positions become invalid.
         if OFF in (self.mode, settings.mode) and self.mode != settings.mode:
             changed = changed.interrupted()
+        # A timeline begins when the log is switched on, and when a standby stops following.
         if (self.mode == OFF and settings.mode != OFF) or (
             self.following and not settings.following
         ):
@@ -240,6 +242,8 @@ class ChangeLog(Struct, frozen=True):
         if timeline not in names:
             return False
         place = names.index(timeline)
+        # A timeline has the positions from just before its first transaction up to the next
+        # timeline.
         ends = self.timelines[place + 1][0] if place + 1 < len(names) else self.next
         return self.timelines[place][0] - 1 <= number < ends
 
@@ -259,6 +263,7 @@ def log_parts(log: ChangeLog) -> Iterator[bytes]:
         yield _SEGMENT.pack(segment.first, segment.count, segment.size) + segment.packed
     if log.newest:
         newest = ChangeSegment.of(log.next - len(log.newest), log.newest)
+        # The count 0 marks the newest transactions. Their real count takes the place of the size.
         yield _SEGMENT.pack(newest.first, 0, newest.count) + newest.packed
 
 
@@ -279,4 +284,5 @@ def with_part(log: ChangeLog, part: bytes) -> ChangeLog:
     packed = part[_SEGMENT.size :]
     if count:
         return replace(log, segments=(*log.segments, ChangeSegment(first, count, size, packed)))
+    # The count 0 marks the newest transactions, and ``size`` then has their count.
     return replace(log, newest=tuple(ChangeSegment(first, size, 0, packed).transactions()))

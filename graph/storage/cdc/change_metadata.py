@@ -47,11 +47,13 @@ class ChangeMetadata[Time: (driver.DateTime, UtcNanos)](Struct, frozen=True):
         """Decode the metadata from its list of values, in any format version."""
         user, server, mode, started, committed, flat, *later = values
         items = iter(flat)
-        own = _nested(items) if later else dict(zip(items, items, strict=True))
-        return ChangeMetadata(user, server, mode, started, committed, own, *later[:3])
+        # Format 3 has no later values, and its client metadata alternates keys and values.
+        client_metadata = _nested(items) if later else dict(zip(items, items, strict=True))
+        return ChangeMetadata(user, server, mode, started, committed, client_metadata, *later[:3])
 
 
 def _flattened(value: Any) -> Iterator[Any]:
+    """Yield a nested value as a flat sequence of tags and payloads."""
     if isinstance(value, dict):
         yield from (_MAP, len(value))
         for key, item in value.items():
@@ -66,6 +68,7 @@ def _flattened(value: Any) -> Iterator[Any]:
 
 
 def _nested(items: Iterator[Any]) -> Any:
+    """Consume the output of ``_flattened``, and return the value."""
     mark = next(items)
     value = next(items)
     if mark == _MAP:

@@ -70,6 +70,8 @@ class CatalogChange(Struct, frozen=True):
         """Decode the output of ``encode``. Raises ``CorruptionError``."""
         try:
             action, identity, time_ms, added, removed = _HEAD.unpack_from(data)
+            # The fields are the owner, the name, the removed names, the added names, and the added
+            # parts.
             total = 2 + removed + 2 * added
             position = _HEAD.size + _LENGTH.size * total
             fields = []
@@ -175,6 +177,11 @@ def _conflict(change: CatalogChange) -> ConflictError:
 
 
 def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredProjection | None:
+    """Return a projection after one change, or None if it is dropped.
+
+    Raises ``ConflictError`` if the projection has another identity than the change expects, lacks a
+    part that it removes, or has one that it adds.
+    """
     parts = {} if before is None else before.parts
     expected = None if change.action is CatalogAction.CREATE else change.identity
     if (

@@ -7,6 +7,11 @@ as its timestamp (Bernstein, Hadzilacos and Goodman 1987, chapter 4).
 
 An access whose rows are unknown is in order with no other. An access whose entities are unknown
 meets all others of its name. So whatever the log does not know is a conflict.
+
+For example, in ``UNWIND $ids AS i MATCH (n {id: i}) SET n.x = n.x + 1``, a batch reads ``x`` for
+all rows and then writes it. If two rows name the same node, the second row's read comes before the
+first row's write, and the batch is refused with ``OutOfOrderError``. An access's *space* says what
+its name is: a property key of nodes or of relationships, a label, or a type.
 """
 
 from collections import defaultdict
@@ -80,6 +85,7 @@ class Entities(Struct, frozen=True, eq=False, dict=True):
         """Whether no entity has a higher row here than it has in ``later``."""
         if not len(self.ids) or not len(later.ids):
             return True
+        # Rows are compared in the innermost clause that both accesses share.
         clause = next((name for name in reversed([*self.rows]) if name in later.rows), None)
         if len(later.ids) == 1:  # the same test without arrays, which is several times faster
             order, ascending = self._sorted
@@ -87,6 +93,7 @@ class Entities(Struct, frozen=True, eq=False, dict=True):
             if ascending[place] != later.ids[0]:
                 return True
             return clause is not None and self.rows[clause][order[place]] <= later.rows[clause][0]
+        # Without common row numbers, the two are in order only if they share no entity.
         if clause is None:
             small, large = sorted((self, later), key=lambda each: len(each.ids))
             return not len(small._last_places(large.ids)[0])
@@ -206,6 +213,7 @@ class AccessLog:
 
     def _meeting(self, later: Access) -> Iterator[Access]:
         """The accesses whose order with ``later`` matters if they concern the same entity."""
+        # Before a write is tested, turn the buffered single reads into accesses.
         while self._singles and later.action in _WRITES:
             (space, name), ids = self._singles.popitem()
             self._ids -= len(ids)
@@ -216,10 +224,13 @@ class AccessLog:
                 yield from by_name.get(name, ())
 
     def _are_in_order(self, earlier: Access, later: Access) -> bool:
+        """Whether two accesses to the same name certainly give the row-by-row outcome."""
         if earlier.merge is not None and earlier.merge == later.merge:
             return True
         if earlier.entities is not None and later.entities is not None:
             return earlier.entities.precede(later.entities)
+        # One access may concern any entity. If it is a search within a label, it cannot meet a
+        # write to nodes without that label.
         label = earlier.label or later.label
         written = earlier.entities or later.entities
         if label is None or written is None:

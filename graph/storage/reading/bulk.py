@@ -3,6 +3,10 @@
 Reads take and give int64 arrays of ids and cost a few NumPy calls for a whole batch; each has a
 short path for a single row. An id that is not alive behaves as absent: no labels, no
 properties, no neighbours. Nothing here changes the root.
+
+A *root* is one version of the graph; ``state.py`` has the structures that these methods read. The
+*catalog* numbers the names of labels, types and keys. So most methods first translate a name to its
+``number``, and treat an unknown name as one that nothing has.
 """
 
 from collections.abc import Iterator
@@ -356,6 +360,7 @@ class Reads(RootState):
         selection = self._selection(types)
         share = None
         if ids is not None and not self.topology.has_matrix(direction, selection):
+            # Estimate, from a sample of degrees, which share of the matrix the caller would expand.
             sample = ids[:: len(ids) // _SAMPLED_NODES + 1]
             entries = self.degree_bounds(sample, direction, types).sum() * len(ids)
             count = self.topology.count(self.table, selection) * (1 + (direction == "both"))
@@ -378,15 +383,23 @@ class Reads(RootState):
         changes.
         """
         ends = matrix.targets if side else matrix.sources
-        state = self.labels_members.epoch
-        known = matrix.labelled.get((side, label))
-        if known is None or known[0] is not state:
+        labels_epoch = self.labels_members.epoch
+        # The cached value is (epoch of the label table, answer).
+        cached = matrix.labelled.get((side, label))
+        if cached is None or cached[0] is not labels_epoch:
             # Cache nothing if this root owns the label table: labels would then change in place,
             # without a new epoch to invalidate the result.
-            if state is self.epoch or 2 * asked < len(ends) or self.label_count(label) < len(ends):
+            if (
+                labels_epoch is self.epoch
+                or 2 * asked < len(ends)
+                or self.label_count(label) < len(ends)
+            ):
                 return False
-            known = matrix.labelled[side, label] = state, bool(self.has_label(ends, label).all())
-        return known[1]
+            cached = matrix.labelled[side, label] = (
+                labels_epoch,
+                bool(self.has_label(ends, label).all()),
+            )
+        return cached[1]
 
     def degree(
         self, ids: IntArray, direction: str, types: tuple[str, ...] | None = None

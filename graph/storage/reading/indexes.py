@@ -2,6 +2,12 @@
 
 Each root has its own, exact entries for every index. An ``IndexInfo`` only describes an index; its
 entries are looked up in the root by the index's name.
+
+A *root* is one version of the graph. A *range index* has sorted entries (``self.ranges``). A
+*search index* is a text, point, full-text or vector index, and consists of *segments*
+(``self.searches``). A damaged segment raises ``DamagedSegmentError`` and is rebuilt by the next
+call of ``search_segments``, which is why lookups retry in ``while True`` loops. A ``rule`` is the
+description of an index or a constraint, and ``owner`` is the id of an entity.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -89,14 +95,14 @@ class IndexReads(Reads):
 
     def index_distinct(self, index: IndexInfo) -> int:
         """An estimate of the number of distinct keys in an index."""
-        owner = self.serving_index(index)
-        if isinstance(owner, RangeIndex):
-            return owner.distinct_keys(self.ranges[owner.info.name])
+        serving = self.serving_index(index)
+        if isinstance(serving, RangeIndex):
+            return serving.distinct_keys(self.ranges[serving.info.name])
         entries = self.searches.get(index.name)
-        if entries is None or index.kind in SEARCHED or owner.expected:
-            return owner.expected
+        if entries is None or index.kind in SEARCHED or serving.expected:
+            return serving.expected
         segments = [
-            live_segment.segment for live_segment in entries.refreshed(self, owner).live_segments
+            live_segment.segment for live_segment in entries.refreshed(self, serving).live_segments
         ]
         counts = [segment.dictionaries[0].term_count for segment in segments]
         # The answer lies between the largest segment's key count and the sum over all segments.
@@ -108,8 +114,12 @@ class IndexReads(Reads):
 
     def index_size(self, index: IndexInfo) -> int:
         """Count the indexed entities: exactly for a range index, otherwise as an upper bound."""
-        owner = self.serving_index(index)
-        return self.exact_entries(owner.info.name).size if owner.ordered else self.live_max(owner)
+        serving = self.serving_index(index)
+        return (
+            self.exact_entries(serving.info.name).size
+            if serving.ordered
+            else self.live_max(serving)
+        )
 
     def range_entries(self, index: IndexInfo) -> SortedEntries:
         """The entries of a range index. Raises ``SchemaError`` if the index has gone."""
@@ -121,6 +131,7 @@ class IndexReads(Reads):
     def exact_entries(self, name: str) -> SortedEntries:
         """The entries of a range index, which are built again first if they have proved wrong."""
         entries = self.ranges[name]
+        # Entries with a doubt are unverified, and are first compared with the graph.
         if entries.lineage.doubt is not None and not entries.lineage.is_wrong:
             for _ in doubt_steps(self.fork(), self.schema.indexes[name], entries):
                 pass
@@ -151,6 +162,7 @@ class IndexReads(Reads):
     # equality
 
     def _is_unique(self, index: IndexInfo) -> bool:
+        """Whether a lookup may stop at its first match."""
         return index.constraint is not None and not self.has_duplicates
 
     def index_lookup(
@@ -180,9 +192,9 @@ class IndexReads(Reads):
         """Return the sorted ids of the entities whose indexed properties equal ``values``."""
         entries = self.ranges.get(index.name)
         if entries is None or entries.lineage.is_wrong or entries.lineage.doubt is not None:
-            owner = self.serving_index(index)
+            serving = self.serving_index(index)
             return self.lookup_key(
-                owner, equality_key(values) if owner.ordered else owner.key(values)
+                serving, equality_key(values) if serving.ordered else serving.key(values)
             )
         key = equality_key(values)
         return [] if key is None else entries.ids_with(key, self._is_unique(index))
@@ -212,6 +224,8 @@ class IndexReads(Reads):
         """
         low, high = shape.bounds(values)
         found = self.range_entries(index).walk(low, high, shape.descending)
+        # If the scan stands in for ORDER BY over all members, it must add those without the
+        # property.
         if not shape.missing or low or not self._missing_count(index):
             return found
         pages = self._missing(index, shape, repeat(CHUNK_ROWS))
@@ -230,6 +244,7 @@ class IndexReads(Reads):
         return chain(missing, found) if shape.descending else chain(found, missing)
 
     def _missing_count(self, index: IndexInfo) -> int:
+        """The number of members that have no entry, since they lack the first property."""
         count = self.label_count if index.entity == NODE else self.type_count
         return count(index.label) - self.range_entries(index).size
 
@@ -240,13 +255,14 @@ class IndexReads(Reads):
 
         They are found by a scan of the label or type, which stops once all have been seen.
         """
-        left = self._missing_count(index)
+        remaining = self._missing_count(index)
         ordered = NO_ENTRIES
         start: int | None = 0
-        while left and start is not None:
+        while remaining and start is not None:
             ids, start = self.scan_members(index, start, next(sizes))
             ids = ids[self._column_of(index, 0, ids).null_mask()]
-            left -= len(ids)
+            remaining -= len(ids)
+            # They must be sorted by the later properties, so collect them in a temporary index.
             if shape.missing > 1 and len(ids):
                 later = range(1, len(index.properties))
                 columns = [self._column_of(index, place, ids).to_list() for place in later]
@@ -272,10 +288,10 @@ class IndexReads(Reads):
 
     def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
         """A reader of a full-text index. The root must not be changed while it is in use."""
-        owner = self.serving_index(index)
-        live_segments = self.search_segments(owner, before_long_step)
-        assert isinstance(owner, FulltextIndex), "only a full-text index knows words"
-        return FulltextReader(owner, live_segments, partial(self.entry_keys, owner))
+        serving = self.serving_index(index)
+        live_segments = self.search_segments(serving, before_long_step)
+        assert isinstance(serving, FulltextIndex), "only a full-text index knows words"
+        return FulltextReader(serving, live_segments, partial(self.entry_keys, serving))
 
     def index_search(
         self, index: IndexInfo, comparison: str, text: str, sizes: Iterator[int]
@@ -286,10 +302,11 @@ class IndexReads(Reads):
             comparison: ``STARTS WITH``, ``ENDS WITH`` or ``CONTAINS``.
             sizes: the number of distinct strings that each successive array covers.
         """
-        owner = self.serving_index(index)
+        serving = self.serving_index(index)
         yielded = list[IntArray]()
         while True:
-            live_segments = self.search_segments(owner)
+            live_segments = self.search_segments(serving)
+            # After a retry, leave out the ids that were yielded before the damage was found.
             earlier = joined_ids(yielded)
             with suppress(DamagedSegmentError):
                 for ids in find_strings(live_segments, comparison, text, sizes):

@@ -2,6 +2,12 @@
 
 The view offers only what the tables below describe. Any other attribute ends the batch. So a new
 method of ``Root`` makes a write slower until it is entered here, and never makes it wrong.
+
+The log (``accesses.py``) decides whether running a write's rows as one batch gives the same result
+as running them one by one. To *end the batch* is to raise ``OutOfOrderError``. Each table maps
+names of ``Root`` to what they read, and the loop at the end of the file turns each entry into a
+method or property of ``RecordedReads``. For example, ``view.has_label(ids, "User")`` logs a read of
+the label ``User`` of ``ids``, and then calls the graph's method.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -63,6 +69,7 @@ def _in_index(index: IndexInfo, *_: Any) -> _Accesses:
 
 
 def _reads(ids: IntArray, *places: tuple[str, str | None]) -> _Accesses:
+    """Return a read of ``ids`` for each (space, name) in ``places``. The name None means all."""
     entities = Entities(ids)
     return [Access(Action.READ, space, name, entities) for space, name in places]
 
@@ -116,6 +123,7 @@ _OF_ONE = {
 }
 # The methods that return a function of one entity, with the space of the name that they take.
 _ACCESSORS = {"node_reader": NODE, "relationship_reader": RELATIONSHIP, "label_test": LABEL}
+# What reading an attribute counts as. ``tuple`` returns no accesses.
 _ATTRIBUTES: dict[str, Callable[[], _Accesses]] = {
     "node_count": _of_label,
     "relationship_count": _of_type,

@@ -55,10 +55,12 @@ class _Connector:
         self._source = self._target = -1
 
     def between(self, source: int, target: int) -> tuple[list[int], int]:
+        """Return the relationships from ``source`` to ``target``, and how many were examined."""
         relationships, neighbours = self._last
         is_known = source == self._source or target == self._target
         if not is_known or len(neighbours) > _FEW_RELATIONSHIPS:
             relationships, neighbours = self._shorter(source, target)
+        # The list belongs to one of the two nodes. Search it for the other.
         far = target if source == self._source else source
         if far not in neighbours:
             return [], len(neighbours)

@@ -3,6 +3,8 @@
 ``RootState`` only holds data; queries and writes are implemented elsewhere. Each structure may be
 shared with other roots, and carries the epoch of the root that may modify it. A fork gives both
 roots new epochs. Neither then owns any structure, so each copies a structure before writing to it.
+
+A *root* is one version of the graph. An *epoch* is a token that is compared by identity.
 """
 
 from collections.abc import Mapping, MutableMapping
@@ -61,12 +63,15 @@ class RootState:
 
     def __init__(self) -> None:
         self.epoch = Epoch()
+        # The catalog: it numbers the names of labels, relationship types and property keys.
         self.label_names = Names()
         self.type_names = Names()
         self.key_names = Names()
+        # Which nodes exist, which labels they have, and their properties.
         self.alive = Bitmap(self.epoch)
         self.labels_members = Labels(self.epoch)
         self.node_columns = Properties(self.epoch)
+        # The type and the ends of each relationship, its properties, and the adjacency lists.
         self.table = RelationshipTable(self.epoch)
         self.relationship_columns = Properties(self.epoch)
         self.topology = Topology(self.epoch)

@@ -3,6 +3,10 @@
 The reads behind those values are in an ``AccessLog``. Each later write gets the test that decides
 about batches, ``AccessLog.conflicts_with``. It counts as a write of the watch's current row,
 whichever clause, procedure or nested statement makes it.
+
+For example, a clause may look up the nodes of 1,000 rows at once, and then write row by row. If the
+write of row 3 changes a property that the lookup has read for row 7, the watch marks the log as
+refused. The values computed in advance must then not be used.
 """
 
 from collections.abc import Iterable
@@ -41,6 +45,7 @@ class Watch:
         self._may_conflict.clear()
 
     def note_write(self, write: Access) -> None:
+        """Test a write of the current row, and refuse the log if it conflicts with a read."""
         if self.log.is_refused:
             return
         entities = write.entities
@@ -68,6 +73,7 @@ class Watch:
 
 
 def _accesses_of(change: object) -> list[Access]:
+    """Return the kinds of write that one change makes, without its entity."""
     match change:
         case c.NodeValue():
             return [Access(Action.WRITE, NODE, change.key)]
