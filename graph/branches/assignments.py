@@ -2,6 +2,11 @@
 
 A diff of two states does not show a commit that set a value which was there already. But that
 commit's client relies on the value, so a revert of earlier commits must not take it away.
+
+A *cell* is one property or label of one entity, and a ``Column`` names that property or label.
+Cells are *assigned* by writes, and by a MERGE that matches them. An import *confirms* ranges of ids
+whose data it found to be right (``storage/read_dependencies.py``). A *rule* is an index or a
+constraint. ``merge.py`` asks ``in_column``, ``still_held`` and ``were_deleted`` before it reverts.
 """
 
 from array import array
@@ -80,9 +85,11 @@ class _Ranges:
         self.bounds.extend(bounds)
 
     def cover(self, ids: IntArray) -> BoolArray:
+        """Return a mask of the ``ids`` that lie in any of the ranges."""
         if self._sorted.size < len(self.bounds):
             self._sorted = np.sort(np.array(self.bounds, np.int64).reshape(-1, 2).T)
         starts, stops = self._sorted
+        # An id is inside if more ranges have started than have stopped up to it.
         is_inside: BoolArray = starts.searchsorted(ids, "right") > stops.searchsorted(ids, "right")
         return is_inside
 
@@ -113,6 +120,7 @@ class Assignments:
         return not (has_cells or self.identities or self.rules or has_gaps)
 
     def add(self, write_set: w.WriteSet) -> None:
+        """Record all that a write set sets, deletes or drops, and its read dependencies."""
         if write_set.confirmed:
             self.add_encoded(write_set.confirmed)
         steps: list[Any] = write_set.steps
@@ -124,15 +132,16 @@ class Assignments:
 
     def add_read_dependencies(self, read_dependencies: Iterable[ReadDependency]) -> None:
         matched = defaultdict[tuple[Any, ...], array[int]](lambda: array("q"))
-        for each in read_dependencies:
-            if isinstance(each, Match):
-                _append(matched[each[:-1]], each.ids)
-            elif isinstance(each, Identity):
-                self.identities.add(each)
-            elif isinstance(each, str):
-                self.rules.add(each)
+        for dependency in read_dependencies:
+            if isinstance(dependency, Match):
+                # Group the matches by all their fields except the ids.
+                _append(matched[dependency[:-1]], dependency.ids)
+            elif isinstance(dependency, Identity):
+                self.identities.add(dependency)
+            elif isinstance(dependency, str):
+                self.rules.add(dependency)
             else:
-                self._confirmed[structs.replace(each, bounds=())].add(each.bounds)
+                self._confirmed[structs.replace(dependency, bounds=())].add(dependency.bounds)
         for (of_nodes, labels, keys), ids in matched.items():
             columns = [Column(of_nodes, "label", label) for label in labels]
             columns += [Column(of_nodes, "property", key) for key in keys]
@@ -169,6 +178,7 @@ class Assignments:
         self.unknown_until |= record.unknown_until
 
     def assign(self, column: Column, ids: IntArray | list[int] | array[int]) -> None:
+        """Record that the entities ``ids`` were assigned in ``column``."""
         if not len(ids):
             return
         _append(gathered := self._gathered.setdefault(column, array("q")), ids)
@@ -176,6 +186,7 @@ class Assignments:
             self._of(column)
 
     def _of(self, column: Column) -> IntArray:
+        """Return a column's ascending ids, after merging in the newly gathered ones."""
         ids = self._ids.get(column, np.empty(0, np.int64))
         if gathered := self._gathered.pop(column, None):
             ids = self._ids[column] = distinct(np.concatenate([ids, np.array(gathered, np.int64)]))
@@ -187,14 +198,15 @@ class Assignments:
     def in_column(self, root: Root, ids: IntArray, column: Column) -> BoolArray:
         """Whether each entity's cell in a column was assigned. ``root`` has the entities."""
         found = among(ids, self._of(column))
-        # A replacement leaves alone what is hidden from its user, so only absent names count.
+        # ``SET n = map`` also assigns each property that the map lacks, by removing it. It keeps
+        # the values that are hidden from its user, so only a name that is now absent counts.
         replaced = self._of(Column(column.of_nodes, column.kind, *OTHER_NAMES))
         if len(rows := np.flatnonzero(among(ids, replaced) & ~found)):
             found[rows] = ~_holds(root, ids[rows], column)
-        for each, ranges in self._confirmed.items():
-            names = (each.name,) if column.kind == "label" else each.keys
-            if each.of_nodes == column.of_nodes and column.name in names:
-                found |= ranges.cover(ids) & _has_name(root, ids, each)
+        for confirmation, ranges in self._confirmed.items():
+            names = (confirmation.name,) if column.kind == "label" else confirmation.keys
+            if confirmation.of_nodes == column.of_nodes and column.name in names:
+                found |= ranges.cover(ids) & _has_name(root, ids, confirmation)
         return found
 
     def still_held(self, root: Root, ids: IntArray, of_nodes: bool) -> BoolArray:
@@ -207,9 +219,9 @@ class Assignments:
             if not len(rows):
                 continue
             found[rows] = column.kind == "matched" or _holds(root, ids[rows], column)
-        for each, ranges in self._confirmed.items():
-            if each.of_nodes == of_nodes:
-                found |= ranges.cover(ids) & _has_name(root, ids, each)
+        for confirmation, ranges in self._confirmed.items():
+            if confirmation.of_nodes == of_nodes:
+                found |= ranges.cover(ids) & _has_name(root, ids, confirmation)
         return found
 
     def were_deleted(self, ids: IntArray, of_nodes: bool) -> BoolArray:
@@ -244,6 +256,7 @@ class Assignments:
         return any(self._names_any(s.ids, not isinstance(s, _ON_RELATIONSHIPS)) for s in steps)
 
     def _names_any(self, ids: IntArray, of_nodes: bool) -> bool:
+        """Whether any of ``ids`` was assigned in some column, or was confirmed."""
         cells = (among(ids, own) for one, own in self._columns() if one.of_nodes == of_nodes)
         rows = (own.cover(ids) for one, own in self._confirmed.items() if one.of_nodes == of_nodes)
         return any(map(np.any, chain(cells, rows)))
@@ -266,14 +279,17 @@ def _holds(root: Root, ids: IntArray, column: Column) -> BoolArray:
 
 
 def _has_name(root: Root, ids: IntArray, confirmation: Confirmation) -> BoolArray:
+    """Whether each entity has the label or type of a confirmation."""
     if confirmation.of_nodes:
         return root.has_label(ids, confirmation.name)
     number = root.type_names.ids.get(confirmation.name)
+    # -2 matches nothing, since even a missing relationship has the type -1.
     has_type: BoolArray = root.relationship_types(ids) == (-2 if number is None else number)
     return has_type
 
 
 def _column_of(step: object) -> Column | None:
+    """Return what a step assigns; None for a creation or a change of the schema."""
     of_nodes = not isinstance(step, _ON_RELATIONSHIPS)
     if isinstance(step, w.PROPERTY_STEPS):
         return Column(of_nodes, "property", step.key)

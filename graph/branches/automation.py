@@ -3,6 +3,9 @@
 Both write by themselves. No diff shows them, and no merge carries them to the parent. So a review
 warns if they differ, an update of the branch keeps what the branch has done to them, and a merge is
 refused while it would discard a definition that only the branch has.
+
+``base`` is the parent as it was when the branch began. So a difference between ``base`` and the
+branch is the branch's own doing.
 """
 
 from dataclasses import replace
@@ -20,7 +23,7 @@ _NAMED_MAX: Final = 10  # the most triggers that a warning names
 
 
 def differing_triggers(one: Root, other: Root) -> list[str]:
-    """The names of the triggers that only one root has, or that are defined or paused unlike."""
+    """The names of the triggers whose existence, definition or pause differs in two roots."""
     first, second = (root.triggers.definitions_only().by_name for root in (one, other))
     return sorted(name for name in {*first, *second} if first.get(name) != second.get(name))
 
@@ -32,6 +35,7 @@ def _inherited_schedule(root: Root) -> ttl.Schedule | None:
 
 
 def _listed(names: list[str]) -> str:
+    """Format the first few names for a message, in parentheses."""
     listed = ", ".join(f"`{name}`" for name in names[:_NAMED_MAX])
     return f" ({listed}{', ...' * (len(names) > _NAMED_MAX)})"
 
@@ -43,6 +47,7 @@ def _definition(root: Root, name: str) -> TriggerDefinition | None:
 
 
 def _times(root: Root) -> tuple[int, str] | None:
+    """The period and the time of day of a root's time to live; None if it is disabled."""
     schedule = ttl.schedule_of(root.schema)
     return None if schedule is None else (schedule.period_seconds, schedule.at)
 
@@ -55,6 +60,7 @@ def unmerged_definitions(sides: Sides, *, with_names: bool) -> str:
         for name in differing_triggers(base, branch)
         if _definition(branch, name) not in (_definition(base, name), _definition(parent, name))
     ]
+    # Multiplying by ``with_names`` gives the names or an empty string.
     found = [f"triggers{_listed(names) * with_names}"] if names else []
     if _times(branch) not in (_times(base), _times(parent)):
         found.append("time to live")

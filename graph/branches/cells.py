@@ -5,6 +5,12 @@ identity. Only this module of the folder knows how a root keeps its arrays.
 
 Where one root has repacked a chunk, equal slots stand for different ids. All ids that either root
 has in such a chunk count as changed, and the caller compares their values.
+
+A *cell* is one entity's stored value: a type tag and eight bytes, which for a string or object
+(``tag >= STRING``) are its number in a *heap*. A *chunk* has the cells of 4,096 *slots*, and a
+*packing* says which id each slot holds. The *catalog* numbers the names of labels and keys. Two
+versions may number new names, and new heap values, differently. ``renamed`` and ``diverged`` are
+the first numbers at which that may be so.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -51,10 +57,15 @@ def changed_names(
         return
     found: dict[str, list[IntArray]] = {}
     packings = before.packing, after.packing
-    first, second = ({c.names[n]: array for n, array in t.arrays.items()} for c, t in (old, new))
-    for name in second | first:
-        if first.get(name) is not second.get(name) and (wanted is None or name in wanted):
-            found[name] = [changed_cells(first.get(name), second.get(name), check, packings)]
+    # The dense arrays of the old and of the new table, by the text of their name.
+    old_arrays, new_arrays = (
+        {names.names[n]: array for n, array in table.arrays.items()} for names, table in (old, new)
+    )
+    for name in new_arrays | old_arrays:
+        if old_arrays.get(name) is not new_arrays.get(name) and (wanted is None or name in wanted):
+            found[name] = [
+                changed_cells(old_arrays.get(name), new_arrays.get(name), check, packings)
+            ]
     if before.sparse is not after.sparse:
         renamed = _first_renamed(old_names, new_names)
         sides = _changed_sparse(before.sparse, after.sparse, renamed, check, packings)
@@ -100,6 +111,8 @@ def _changed_sparse(
             continue
         check()
         both = first.arrays(), second.arrays()
+        # Compare each side with the other. A cell is listed if the other side lacks it, has other
+        # bytes, or may mean something else by the same bytes.
         for side, packing, one, other in zip(sides, packings, both, both[::-1], strict=True):
             found = other.find(one.places)
             differs = (found < 0) | (number in repacked)
@@ -115,6 +128,7 @@ def _changed_sparse(
 
 
 def _are_stored_alike(first: SparseChunk, second: SparseChunk) -> bool:
+    """Whether two sparse chunks have the same block and the same edits."""
     one = first.rows.block
     other = second.rows.block
     if one is None or other is None or one.name != other.name:
@@ -159,6 +173,7 @@ def _first_difference(first: Heap, second: Heap) -> int | None:
     """
     if first is second:
         return None
+    # Skip the pages that are the same block, and then compare a limited number of values.
     start = 1
     stop = min(first.filled(), second.filled())
     for one, other in zip(first.written.pages, second.written.pages, strict=False):
@@ -184,8 +199,10 @@ def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> boo
 
 
 def _changed_offsets(first: CellChunk, second: CellChunk, diverged: int | None) -> IntArray:
+    """Return the offsets at which two chunks may have different values."""
     patch, arrays = first.layers()
     other_patch, other_arrays = second.layers()
+    # Chunks that share their arrays can differ only in their patches.
     if arrays is other_arrays and diverged is None:
         return differing_offsets(patch, other_patch)
     arrays = first.arrays

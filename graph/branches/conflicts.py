@@ -1,6 +1,10 @@
 """Defines the conflicts of a merge or a revert, and formats them as result rows.
 
 ``merge.py`` finds the conflicts. A row shows each side's values only as the user may see them.
+
+A merge carries a branch's changes since the *base* into its parent. A revert is run as a merge,
+too: its "branch" is the state before the reverted commits, and its "parent" is the present. A
+*rule* is an index or a constraint.
 """
 
 from collections.abc import Mapping
@@ -113,6 +117,7 @@ class Describer:
     def __init__(self, views: Sides) -> None:
         self._views = views
         self._rules = [rules_of(view) for view in views]
+        # Maps (is of nodes, label or type) to the properties of its indexes, unique ones first.
         self._keys: dict[tuple[bool, str], list[tuple[str, ...]]] = {}
         indexes = [*views.parent.indexes(), *views.branch.indexes()]
         for index in sorted(indexes, key=lambda each: each.constraint is None):
@@ -128,6 +133,7 @@ class Describer:
         return row | (self._of_schema if conflict.id is None else self._of_entity)(conflict)
 
     def _of_schema(self, conflict: Conflict) -> dict[str, Any]:
+        """Return the columns for a conflict of a rule, with its three definitions."""
         assert conflict.name is not None and conflict.rule is not None
         base, _, branch = (rules.get(conflict.name) for rules in self._rules)
         parent = self._rules[1].get(conflict.rule.name)
@@ -138,7 +144,9 @@ class Describer:
         return row | {"entity": "schema", "labels": [conflict.rule.label]}
 
     def _of_entity(self, conflict: Conflict) -> dict[str, Any]:
+        """Return the columns for a conflict of a node or relationship, with its three states."""
         of_nodes = conflict.of_nodes
+        # For a duplicate, the parent's column shows the other entity.
         has_twin = conflict.reason in (Reason.DUPLICATE, Reason.RECREATED)
         in_parent = conflict.other if has_twin else conflict.id
         ids = conflict.id, in_parent, conflict.id

@@ -3,6 +3,9 @@
 Both must have got their ids from one allocator. An id then means the same entity in both, and a
 relationship has the same type and ends. Labels and keys are matched by name, because each root may
 have numbered new ones in its own order.
+
+A *root* is one version of a graph, and a *rule* is an index or a constraint. ``diff`` finds the ids
+that differ, and ``Diff.changes`` loads them as rows.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -74,6 +77,7 @@ class Diff(Struct, frozen=True):
             for page in _light_pages(ids, of_nodes, self.old, self.new):
                 sides = entities(old, page, of_nodes), entities(new, page, of_nodes)
                 for change in map(DiffRow, *sides):
+                    # ``old`` is ``self.old`` itself if nothing is hidden from the user.
                     if old is self.old or _contents(change.before) != _contents(change.after):
                         yield change
 
@@ -89,6 +93,7 @@ class Diff(Struct, frozen=True):
 
 
 def _contents(entity: object) -> object:
+    """Return an entity's labels and encoded values, for an exact comparison."""
     if not isinstance(entity, (Node, Relationship)):
         return None
     stored = {key: encode_value(value) for key, value in entity.properties.items()}

@@ -8,6 +8,11 @@ and not after them.
 The past knows the labels and keys of real MERGEs. For other creations, all labels and values of the
 later node count, or only its ``id`` if it has one. With the same ``id``, the later node may also
 have further labels. Such a node must have a label.
+
+For example, a commit deletes ``(:User {id: 7})``, and a client later runs
+``MERGE (:User {id: 7})``. Reverting the deletion would leave two such nodes. ``before`` and
+``after`` are the graphs before and after the reverted commits, and ``present`` is the current one.
+An ``Identity`` has the labels and keys by which two nodes count as the same.
 """
 
 from collections import defaultdict
@@ -39,20 +44,22 @@ class RevertedNodes(NamedTuple):
     identities: Collection[Identity]  # of the later MERGEs
 
     def duplicates_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
-        """Map each node that has a conflicting duplicate among the nodes ``new`` of ``present`` to
-        that conflicting duplicate.
-        """
+        """Map reverted nodes to their conflicting duplicates among the nodes ``new``."""
         new = new[~self.before.nodes_alive(new)]
         if not len(new):
             return {}
+        # Derive an identity from each candidate's own labels and keys, and add those of real
+        # MERGEs.
         groups: dict[Identity, list[int]] = defaultdict(list)
         for node in self._candidates(present, new, check):
             if keys := tuple(sorted(node.properties)):
                 labels = tuple(sorted(node.labels))
                 groups[Identity(True, labels, (_ID,) if _ID in keys else keys)].append(node.id)
-        later = [(each, np.array(ids)) for each, ids in groups.items()]
-        later += [(each, new) for each in sorted(self.identities) if each.of_nodes]
-        return dict(pair for each, ids in later for pair in self._pairs(each, present, ids, check))
+        later = [(identity, np.array(ids)) for identity, ids in groups.items()]
+        later += [(identity, new) for identity in sorted(self.identities) if identity.of_nodes]
+        return dict(
+            pair for identity, ids in later for pair in self._pairs(identity, present, ids, check)
+        )
 
     def _suspects(self, keys: Iterable[str]) -> IntArray:
         """The nodes that come back, or whose labels or values of ``keys`` change."""
@@ -63,25 +70,32 @@ class RevertedNodes(NamedTuple):
     def _pairs(
         self, identity: Identity, present: Root, new: IntArray, check: Check
     ) -> Iterable[tuple[int, int]]:
+        """Return (reverted node, later node) for the nodes that have the same ``identity``."""
         _, names, keys = identity
         labels = set(names)
         ids = self._suspects(keys)
         numbers, label_sets = self.before.label_sets(ids)
         has_id = keys == (_ID,)
+        # A reverted node needs all the identity's labels. With an ``id``, some of them are enough.
         fits = [
-            labels <= {*own} or (has_id and bool(own) and labels >= {*own}) for own in label_sets
+            labels <= {*node_labels} or (has_id and bool(node_labels) and labels >= {*node_labels})
+            for node_labels in label_sets
         ]
         ids = ids[np.array(fits, np.bool_)[numbers]]
         if not len(ids):
             return ()
         new = _labelled(present, new, names)
-        later = {row: id for id, row in _rows(present, new, keys, check) if None not in row}
-        found = {id: row for id, row in _rows(self.before, ids, keys, check) if row in later}
-        ids = _labelled(self.after, np.fromiter(found, np.int64), names)
+        later_by_values = {
+            row: id for id, row in _rows(present, new, keys, check) if None not in row
+        }
+        matches = {
+            id: row for id, row in _rows(self.before, ids, keys, check) if row in later_by_values
+        }
+        ids = _labelled(self.after, np.fromiter(matches, np.int64), names)
         for id, row in _rows(self.after, ids, keys, check):
-            if row == found[id]:  # the later client has seen both
-                del found[id]
-        return ((id, later[row]) for id, row in found.items())
+            if row == matches[id]:  # the later client has seen both
+                del matches[id]
+        return ((id, later_by_values[row]) for id, row in matches.items())
 
     def _candidates(self, present: Root, new: IntArray, check: Check) -> Iterator[Node]:
         """Yield the new nodes each of whose identifying values some reverted node has."""
@@ -100,12 +114,14 @@ class RevertedNodes(NamedTuple):
             fits = np.ones(len(page), dtype=np.bool_)
             for key, held in present.keys_held(page, of_nodes=True):
                 rows = np.arange(len(page))[held]
+                # Compare only the ``id`` of a node that has one, and all keys of any other node.
                 rows = rows[fits[rows] & (has_id[rows] == (key == _ID))]
                 fits[rows] = [one in known(key) for one in _values(present, page[rows], key, check)]
             yield from present.nodes(page[fits])
 
 
 def _labelled(root: Root, ids: IntArray, labels: Iterable[str]) -> IntArray:
+    """Return those ``ids`` that exist in ``root`` and have all ``labels``."""
     ids = ids[root.nodes_alive(ids)]
     for label in labels:
         ids = ids[root.has_label(ids, label)]

@@ -5,6 +5,11 @@ created it saw none, and would not want two. One end is enough if the reverted c
 the relationship at that end, and later commits have moved it again. Likewise the ends are enough if
 both have changed its type, and the direction does not count for a type that a later MERGE has
 created without one.
+
+For example, the reverted commits delete ``(a)-[:OWNS]->(b)``, and a client later creates it again.
+The revert must not add a second one. To *move* a relationship is to delete it and create one that
+keeps two of its three parts: type, start and end. Those parts are its *shape*. ``before`` and
+``after`` are the graphs before and after the reverted commits, and ``present`` is the current one.
 """
 
 from collections.abc import Iterator
@@ -39,13 +44,13 @@ class Restoration(NamedTuple):
 
     @property
     def _undirected(self) -> set[str]:
+        """The types that a later MERGE has created without a direction. "" stands for any type."""
         identities = () if self.nodes is None else self.nodes.identities
         return {each.names[0] for each in identities if not each.of_nodes}
 
     def duplicates_in(self, present: Root, check: Check) -> dict[int, int]:
-        """Map each restored relationship that has a conflicting duplicate in ``present`` to that
-        conflicting duplicate.
-        """
+        """Map restored relationships to their conflicting duplicates in ``present``."""
+        # Collect the later relationships at the ends where a duplicate could be attached.
         sources, targets = self.before.relationship_ends(self.restored)
         if self._undirected:
             sources = np.concatenate([sources, targets])
@@ -64,21 +69,25 @@ class Restoration(NamedTuple):
         return bool(found or self._duplicates_among(present, relationships, lambda: None))
 
     def _duplicates_among(self, present: Root, new: IntArray, check: Check) -> dict[int, int]:
-        """Like ``duplicates_in``, but only the relationships ``new`` of ``present`` can be
-        conflicting duplicates.
-        """
+        """Like ``duplicates_in``, but consider only the relationships ``new`` of ``present``."""
         new = new[~self.before.relationships_alive(new)]
         if self.id_limit is not None:
             new = new[new < self.id_limit]
         if not len(new):
             return {}
         nodes = distinct(np.concatenate(present.relationship_ends(new)))
-        moved = {key for _, own in _shapes(self.after, self.replaced, nodes, check) for key in own}
+        # A later relationship is known by its full shape, which comes first, and by each partial
+        # shape that a replaced relationship had, too.
+        moved = {
+            shape
+            for _, shapes in _shapes(self.after, self.replaced, nodes, check)
+            for shape in shapes
+        }
         later = {
-            key: id
-            for id, own in _shapes(present, new, nodes, check)
-            for key in own
-            if key is own[0] or key in moved
+            shape: id
+            for id, shapes in _shapes(present, new, nodes, check)
+            for shape in shapes
+            if shape is shapes[0] or shape in moved
         }
         if types := self._undirected:
             later = {
@@ -86,8 +95,11 @@ class Restoration(NamedTuple):
                 for (name, source, target), id in later.items()
                 if None not in (name, source, target) and (name in types or "" in types)
             } | later
+        # The shapes are tried in reverse, so that a match of the full shape overwrites the others.
         restored = _shapes(self.before, self.restored, nodes, check)
-        return {id: later[key] for id, own in restored for key in own[::-1] if key in later}
+        return {
+            id: later[shape] for id, shapes in restored for shape in shapes[::-1] if shape in later
+        }
 
 
 def _shapes(

@@ -4,6 +4,11 @@ Privileges are checked against the labels and values of the graph that is read, 
 those of its base. Only the labels and properties that the user's rules test are compared, and only
 in the chunks that the two roots do not share. A deleted entity has no labels or values left, so
 those must be compared when it is deleted. The same holds for one that is revealed again.
+
+For example, a user may not read nodes with the label ``Secret``. If the parent gives a node that
+label after the branch began, the branch still shows the node. The *base* is the parent as it was
+when the branch began. The *tested* names are the labels and keys that privileges depend on.
+``has_hidden_since`` compares two states, and ``ParentStep`` examines a single commit of the parent.
 """
 
 from collections.abc import Iterator, Set
@@ -26,11 +31,11 @@ def has_hidden_since(base: Root, parent: Root, restrictions: Restrictions) -> bo
     then = Visibility(base, rules)
     now = Visibility(parent, rules)
     for of_nodes in (True, False):
-        found = rules.nodes if of_nodes else rules.relationships
+        entity_rules = rules.nodes if of_nodes else rules.relationships
         for changed in _changed(base, parent, rules.tested_labels, rules.condition_keys, of_nodes):
             ids = changed[alive(base, changed, of_nodes) & alive(parent, changed, of_nodes)]
             ids = ids[then.entities(ids, of_nodes)]
-            if not now.allowed(found, ids, of_nodes).all():
+            if not now.allowed(entity_rules, ids, of_nodes).all():
                 return True
             if rules.hides_keys[of_nodes] and _hides_value(then, now, ids, of_nodes):
                 return True
@@ -48,8 +53,8 @@ def has_lost_any(base: Root, parent: Root) -> bool:
     changed = diff(base, parent)
     return any(
         _have_lost(base, parent, ids[alive(base, ids, of_nodes)], of_nodes).any()
-        for of_nodes, own in ((True, changed.nodes), (False, changed.relationships))
-        for ids in pages(own.ids())
+        for of_nodes, entity_diff in ((True, changed.nodes), (False, changed.relationships))
+        for ids in pages(entity_diff.ids())
     )
 
 

@@ -31,6 +31,12 @@ If the past wins, rows that leave a merged node take their later values away (``
 
 Conversely, a relationship that any branch has created conflicts with a duplicate that
 the parent has restored since.
+
+``merge`` plans the work in the order schema, creations, changes, deletions, and returns write sets
+or conflicts. It changes no graph. A *root* is one version of a graph, and a *rule* is an index or a
+constraint. ``ours`` is the parent's version of something, and ``theirs`` the branch's.
+``assignments.py`` defines *assigned*. An entity is *ruled out* if a later import has declared that
+it supplies all entities of that label or type.
 """
 
 from collections.abc import Callable, Iterable
@@ -166,6 +172,8 @@ def merge(
     left_out_nodes, left_out_relationships = work.create(nodes, relationships)
     work.change(relationships, False, left_out_relationships)
     work.change(nodes, True, left_out_nodes)
+    # The revert may undo an import's merge of source rows into a node. If the past wins, those rows
+    # also take away the values that they have set since (``library/provenance.py``).
     if planned.is_revert and winner and winner.side is Side.BRANCH and ROWS in nodes.properties:
         ids = reduce(lambda ids, root: ids[root.nodes_alive(ids)], sides, nodes.properties[ROWS])
         for node in ids[~same_property(base, parent, ids, ROWS, True, check)].tolist():
@@ -181,6 +189,7 @@ def merge(
 
 
 def _union(*parts: IntArray) -> IntArray:
+    """Return the ascending, distinct ids of all ``parts``; an empty array if there are none."""
     return distinct(np.concatenate([np.empty(0, dtype=np.int64), *parts]))
 
 
@@ -207,6 +216,7 @@ class _Merger:
     def _conflicts(
         self, reason: Reason, ids: IntArray, of_nodes: bool, key: str | None = None
     ) -> None:
+        """Record a conflict for each of ``ids``, unless a side was chosen to win."""
         if self._planned.winner is None:
             found = (Conflict(reason, of_nodes, int(each), key) for each in ids)
             self._planned.add_conflicts(found, len(ids))
@@ -219,6 +229,7 @@ class _Merger:
         return _union(*(ids[self._deleted_in_parent(ids, of_nodes)] for ids in parts))
 
     def _incident(self, root: Root, nodes: IntArray) -> IntArray:
+        """Return the relationships that ``nodes`` have in ``root``."""
         found = []
         for page in pages(nodes):
             self._check()
@@ -229,6 +240,7 @@ class _Merger:
         """Merge the branch's changes to indexes and constraints."""
         planned = self._planned
         base, parent, branch = map(rules_of, planned.sides)
+        # The rules that the parent has created or changed since the base.
         added = [rule for name, rule in parent.items() if rule != base.get(name)]
         kept = dict(parent)
         defined = []
@@ -236,8 +248,10 @@ class _Merger:
             old = base.get(name)
             ours = parent.get(name)
             theirs = branch.get(name)
+            # Both sides have made the same change.
             if theirs == ours != old:
                 self.shared.rules.add(name)
+            # The branch has not changed the rule, or the parent has its version already.
             if theirs in (old, ours):
                 continue
             clashing = [rule for rule in added if rule.name == name or _excludes(rule, theirs)]
@@ -253,6 +267,7 @@ class _Merger:
                     if kept.pop(rule.name, None):
                         drop_rule(planned.dropped, rule)
                 defined += [theirs] if theirs else []
+        # Do not define a rule that the parent keeps under another name.
         present = {replace(rule, name="") for rule in kept.values()}
         for rule in defined:
             if replace(rule, name="") not in present:
@@ -276,6 +291,7 @@ class _Merger:
         """Add the branch's new entities. Returns the nodes and the relationships left out."""
         parent = self._parent
         branch = self._branch
+        # First the nodes, without those that a revert must not restore.
         new_nodes = nodes.created[~parent.nodes_alive(nodes.created)]
         unwanted = self._unwanted(new_nodes, True)
         wanted = structs.replace(nodes, created=_without(new_nodes, unwanted))
@@ -284,8 +300,11 @@ class _Merger:
         new_nodes = wanted.created
         for ids in pages(new_nodes):
             copies.create_nodes(self._data, branch, ids)
-        new = relationships.created[~parent.relationships_alive(relationships.created)]
-        ends = branch.relationship_ends(new)
+        # Then find what the branch has changed or connected, but the parent has deleted.
+        new_relationships = relationships.created[
+            ~parent.relationships_alive(relationships.created)
+        ]
+        ends = branch.relationship_ends(new_relationships)
         gone_relationships = self._gone(False, *relationships.properties.values())
         gone_nodes = self._gone(True, *ends, *nodes.labels.values(), *nodes.properties.values())
         self._conflicts(Reason.DELETED_IN_PARENT, gone_relationships, False)
@@ -294,15 +313,22 @@ class _Merger:
         if self._branch_wins:
             self._bring_back(gone_nodes, gone_relationships)
         else:
-            left_out = new[np.isin(ends, _union(gone_nodes, unwanted)).any(axis=0)]
+            left_out = new_relationships[np.isin(ends, _union(gone_nodes, unwanted)).any(axis=0)]
+        # Leave out the relationships whose place a conflicting duplicate has taken.
         if self._is_revert:
-            taken = self._with_duplicates(_without(new, left_out), relationships, reverted)
-            left_out = _union(left_out, taken)
-            left_out = _union(left_out, self._unwanted(_without(new, left_out), False))
-            self._data.restores_relationships |= len(left_out) < len(new)
+            displaced = self._with_duplicates(
+                _without(new_relationships, left_out), relationships, reverted
+            )
+            left_out = _union(left_out, displaced)
+            left_out = _union(
+                left_out, self._unwanted(_without(new_relationships, left_out), False)
+            )
+            self._data.restores_relationships |= len(left_out) < len(new_relationships)
         else:
-            left_out = _union(left_out, self._with_restored_duplicates(_without(new, left_out)))
-        for ids in pages(_without(new, left_out), _RELATIONSHIPS_PER_STEP):
+            left_out = _union(
+                left_out, self._with_restored_duplicates(_without(new_relationships, left_out))
+            )
+        for ids in pages(_without(new_relationships, left_out), _RELATIONSHIPS_PER_STEP):
             self._check()
             copies.create_relationships(self._data, branch, ids, ids, branch.relationship_ends(ids))
         return _union(unwanted, duplicated), left_out
@@ -334,9 +360,9 @@ class _Merger:
         return found
 
     def _nodes_with_duplicates(self, reverted: RevertedNodes) -> IntArray:
-        """Record the conflicting duplicates that no constraint reports.
+        """Record the conflicting duplicates of reverted nodes that no constraint reports.
 
-        Return the stored nodes that have one.
+        Returns those of these reverted nodes that still exist in the parent.
         """
         if self._branch_wins or not self._is_revert:
             return _union()
@@ -354,6 +380,7 @@ class _Merger:
         return ids[is_stored]
 
     def _record_duplicates(self, duplicates: dict[int, int], of_nodes: bool) -> IntArray:
+        """Record a conflict for each duplicated entity unless a side wins, and return the ids."""
         if self._planned.winner is None:
             found = (
                 Conflict(Reason.RECREATED, of_nodes, id, other=duplicates[id]) for id in duplicates
@@ -400,6 +427,7 @@ class _Merger:
             copies.copy_properties(data, branch, ids, ids, True)
         wanted = self._gone(False, relationships, self._incident(branch, nodes))
         ends = branch.relationship_ends(wanted)
+        # A relationship comes back only if both its ends exist or are restored here.
         missing = _without(self._gone(True, *ends), nodes)
         for ids in pages(wanted[~np.isin(ends, missing).any(axis=0)], _RELATIONSHIPS_PER_STEP):
             copies.create_relationships(data, branch, ids, ids, branch.relationship_ends(ids))
@@ -420,18 +448,19 @@ class _Merger:
         parent = self._parent
         branch = self._branch
         data = self._data
+        # A label has only two states, so both sides cannot have changed it in different ways.
         for label, ids in changed.labels.items():
-            has = branch.has_label(ids, label)
+            has_in_branch = branch.has_label(ids, label)
             column = Column(True, "label", label)
-            differs = has != parent.has_label(ids, label)
+            differs = has_in_branch != parent.has_label(ids, label)
             self.shared.assign(column, ids[~differs & parent.nodes_alive(ids)])
             differs &= parent.nodes_alive(ids) & ~np.isin(ids, left_out)
             if not self._branch_wins:
                 differs &= ~self._assigned.in_column(parent, ids, column)
                 differs &= ~np.isin(ids, self._unrecorded(ids[differs], True))
-            for page in pages(ids[differs & has]):
+            for page in pages(ids[differs & has_in_branch]):
                 data.add_label(page, label)
-            for page in pages(ids[differs & ~has]):
+            for page in pages(ids[differs & ~has_in_branch]):
                 data.remove_label(page, label)
         put = data.set_node_property if of_nodes else data.set_relationship_property
         for key, all_ids in changed.properties.items():
@@ -440,29 +469,34 @@ class _Merger:
             is_shared = same_property(parent, branch, ids, key, of_nodes, self._check)
             self.shared.assign(column, ids[is_shared])
             ids = ids[~is_shared]
-            both = ~same_property(parent, base, ids, key, of_nodes, self._check)
+            # The two sides now differ. That is a conflict if the parent has changed the value, too.
+            is_conflict = ~same_property(parent, base, ids, key, of_nodes, self._check)
             if self._is_revert:
                 assigned = self._assigned.in_column(parent, ids, column)
-                both |= assigned & alive(parent, ids, of_nodes)
-            self._conflicts(Reason.PROPERTY, ids[both], of_nodes, key)
+                is_conflict |= assigned & alive(parent, ids, of_nodes)
+            self._conflicts(Reason.PROPERTY, ids[is_conflict], of_nodes, key)
             if not self._branch_wins:
-                ids = _without(ids[~both], self._unrecorded(ids[~both], of_nodes, key))
+                ids = _without(
+                    ids[~is_conflict], self._unrecorded(ids[~is_conflict], of_nodes, key)
+                )
             for page in pages(ids):
                 put(page, key, values(branch, page, key, of_nodes))
 
     def delete(self, nodes: IntArray, relationships: IntArray) -> None:
+        """Add the branch's deletions. Unless it wins, keep what the parent has changed since."""
         parent = self._parent
         for of_nodes, ids in ((True, nodes), (False, relationships)):
             self.shared.assign(Column(of_nodes, "deleted"), ids[~alive(parent, ids, of_nodes)])
         nodes = nodes[parent.nodes_alive(nodes)]
         relationships = relationships[parent.relationships_alive(relationships)]
         if not self._branch_wins:
-            held = self._held(relationships, False)
-            needed = _union(self._held(nodes, True), *parent.relationship_ends(held))
+            # A kept relationship keeps its ends, and a kept node keeps its relationships.
+            kept_relationships = self._held(relationships, False)
+            needed = _union(self._held(nodes, True), *parent.relationship_ends(kept_relationships))
             stays = np.isin(nodes, needed)
-            held = _union(held, self._incident(parent, nodes[stays]))
+            kept_relationships = _union(kept_relationships, self._incident(parent, nodes[stays]))
             nodes = nodes[~stays]
-            relationships = _without(relationships, held)
+            relationships = _without(relationships, kept_relationships)
         deleted = _union(relationships, self._incident(parent, nodes))
         for ids in pages(deleted, _RELATIONSHIPS_PER_STEP):
             self._data.delete_relationships(ids)
@@ -507,16 +541,16 @@ def lacks_changes(sides: Sides, fork: Root, check: Check) -> bool:
     """
     base, parent, _ = sides
     changed = diff(base, sides.branch, check)
-    for of_nodes, own in ((True, changed.nodes), (False, changed.relationships)):
-        ids = _union(own.created, own.deleted)
+    for of_nodes, entity_diff in ((True, changed.nodes), (False, changed.relationships)):
+        ids = _union(entity_diff.created, entity_diff.deleted)
         exist = alive(fork, ids, of_nodes)
         if ((exist != alive(base, ids, of_nodes)) & (exist != alive(parent, ids, of_nodes))).any():
             return True
-        for key, ids in own.properties.items():
+        for key, ids in entity_diff.properties.items():
             ids = ids[~same_property(fork, base, ids, key, of_nodes, check)]
             if not same_property(fork, parent, ids, key, of_nodes, check).all():
                 return True
-        for label, ids in own.labels.items():
+        for label, ids in entity_diff.labels.items():
             has = fork.has_label(ids, label)
             if ((has != base.has_label(ids, label)) & (has != parent.has_label(ids, label))).any():
                 return True
@@ -531,6 +565,7 @@ def _excludes(rule: Rule, new: Rule | None) -> bool:
         return False
     if replace(rule, name=new.name) == new:
         return False
+    # Let the schema itself decide: try to define both in an empty graph.
     root = Root.empty()
     try:
         for each in (rule, new):
@@ -542,6 +577,7 @@ def _excludes(rule: Rule, new: Rule | None) -> bool:
 
 
 def _are_related(rule: Rule, new: Rule) -> bool:
+    """Whether two rules concern the same label or properties, so that they could clash."""
     if (rule.label, rule.properties) == (new.label, new.properties):
         return True
     if not (isinstance(rule, ConstraintInfo) and isinstance(new, ConstraintInfo)):

@@ -16,6 +16,10 @@ it is a new node            the two nodes become one, with all their labels, pro
 A restored node and its winning conflicting duplicate (``duplicate_nodes.py``) become one in the
 same way. No other violation is resolved, since that would take deleting data or dropping the
 constraint.
+
+A *rule* is a constraint. ``ours`` is the parent's entity, and ``theirs`` the branch's. To *fold* a
+node into another is to make the two one node. ``planned.twins`` pairs the later and the restored
+nodes that a revert must fold.
 """
 
 from collections.abc import Iterator
@@ -54,6 +58,7 @@ def check_constraints(planned: BranchMerge) -> None:
     parent = planned.sides.parent
     if not (planned.constraints or parent.schema.is_closed or planned.twins):
         return
+    # Drop all constraints and indexes from the fork, so that the data applies in any case.
     merged = parent.fork()
     dropped = WriteSet()
     for rule in sorted(parent.schema.constraints.values(), key=lambda one: not one.is_dependent):
@@ -74,6 +79,7 @@ def check_constraints(planned: BranchMerge) -> None:
         rounds = rounds + 1
     found += _graph_type_violations(planned, merged)
     planned.add_conflicts(found, len(found))
+    # Replace the data by one write set that leads from the parent to the resolved graph.
     if rounds:
         data = merge(parent, parent, merged, planned.check).data
         data.restores_relationships = planned.data.restores_relationships
@@ -159,11 +165,12 @@ def _shared_keys(
             pairs = zip(page.tolist(), index.keys(root.values_of(rule, page)), strict=True)
             yield from (pair for pair in pairs if complete(pair[1]))
 
-    held = (
+    # Group the changed entities, and those that hold their keys in ``side``, by their merged key.
+    holders_in_side = (
         side.index_lookup_rows(index.info, merged.values_of(rule, p))[1] for p in pages(changed)
     )
     holders: dict[Any, list[int]] = {}
-    for holder, key in keys_in(merged, distinct(np.concatenate([changed, *held]))):
+    for holder, key in keys_in(merged, distinct(np.concatenate([changed, *holders_in_side]))):
         holders.setdefault(key, []).append(holder)
     groups = {key: group for key, group in holders.items() if len(group) > 1}
     ids = np.array([each for group in groups.values() for each in group], dtype=np.int64)
@@ -171,6 +178,7 @@ def _shared_keys(
     for key, group in groups.items():
         if not planned.visible.admits(group, rule.properties, of_nodes):
             continue
+        # A duplicate is exactly two entities, of which each side has given the key to one.
         ours, theirs = ([e for e in group if keys.get(e) == key] for keys in (in_parent, in_branch))
         is_duplicate = len(ours) == len(theirs) == 1 and sorted(ours + theirs) == group
         reason = Reason.DUPLICATE if is_duplicate else Reason.CONSTRAINT
@@ -201,6 +209,7 @@ class _Resolution:
         self._deleted: list[int] = []  # the relationships to delete
 
     def of(self, conflicts: list[Conflict], is_first: bool) -> WriteSet:
+        """Return the write set for one round. The first round folds the twins, if there are any."""
         if is_first and self._planned.twins:
             for duplicate, restored in self._planned.twins.items():
                 self._fold(restored, duplicate, overwrites=False)
@@ -219,15 +228,18 @@ class _Resolution:
         return self._write_set()
 
     def _resolve(self, rule: ConstraintInfo, ours: int, theirs: int) -> None:
+        """Make the losing entity of one duplicate give way, as the module's table describes."""
         (_, parent, branch), of_nodes = self._planned.sides, rule.entity == NODE
         parent_wins = self._winner.side is Side.PARENT
         side, winner, loser = (parent, ours, theirs) if parent_wins else (branch, theirs, ours)
+        # The loser exists on the winning side, too, and takes the key that it has there.
         if side.is_member(rule, loser):
             held = (side.node_properties if of_nodes else side.relationship_properties)(loser)
             for key in rule.properties:
                 self._values.setdefault((of_nodes, key), {})[loser] = held.get(key)
         elif not of_nodes:
             self._deleted.append(loser)
+        # On the winning side the loser lacks the constraint's label, so it loses that label.
         elif side.has_node(loser):
             self._labels.setdefault((False, rule.label), []).append(loser)
         elif parent.has_node(winner):
@@ -236,6 +248,11 @@ class _Resolution:
             self._fold(winner, loser, overwrites=True)
 
     def _fold(self, source: int, target: int, *, overwrites: bool) -> None:
+        """Plan to move the labels and properties of ``source`` to ``target``, and to delete it.
+
+        With ``overwrites``, the values of ``source`` win. Nothing is planned if any of it is
+        hidden.
+        """
         going = self._merged.node(source)
         staying = self._merged.node(target)
         if not self._planned.visible.admits([source, target], going.properties, True):
@@ -257,6 +274,7 @@ class _Resolution:
         return set(_shapes(self._merged, ids, self._merged.relationship_ends(ids)))
 
     def _write_set(self) -> WriteSet:
+        """Turn the planned changes into a write set."""
         data = WriteSet(allows_nested=True)
         merged = self._merged
         for (of_nodes, key), given in self._values.items():
@@ -267,16 +285,18 @@ class _Resolution:
         if self._deleted:
             data.delete_relationships(np.array(sorted(self._deleted)))
         if self._folded:
-            sources, targets = map(np.array, zip(*sorted(self._folded.items()), strict=True))
-            taken = self._duplicates(targets)
+            # Copy each relationship of a folded node to the surviving node, unless a later one has
+            # that shape already. Then delete the old relationships and the folded nodes.
+            folded, survivors = map(np.array, zip(*sorted(self._folded.items()), strict=True))
+            taken = self._duplicates(survivors)
             allocator = self._winner.ids
-            for ids in pages(distinct(merged.expand(sources, "both")[1])):
+            for ids in pages(distinct(merged.expand(folded, "both")[1])):
                 starts, ends = (each.copy() for each in merged.relationship_ends(ids))
                 for nodes_at in (starts, ends):
-                    moved = among(nodes_at, sources)
-                    nodes_at[moved] = targets[np.searchsorted(sources, nodes_at[moved])]
+                    moved = among(nodes_at, folded)
+                    nodes_at[moved] = survivors[np.searchsorted(folded, nodes_at[moved])]
                 rows = np.array([one not in taken for one in _shapes(merged, ids, (starts, ends))])
                 copy_relationships(data, merged, ids[rows], (starts[rows], ends[rows]), allocator)
                 data.delete_relationships(ids)
-            data.delete_nodes(sources)
+            data.delete_nodes(folded)
         return data

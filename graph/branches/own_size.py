@@ -2,6 +2,9 @@
 
 Heaps only grow, and all forks write to the same ones. So they also hold the values of branches, of
 historical states and of refused writes.
+
+A *heap* is the store of a column's strings and objects, and a *fork* is a copy-on-write copy of a
+graph.
 """
 
 from rayft.graph.storage.store import Root

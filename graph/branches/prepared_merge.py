@@ -46,10 +46,12 @@ class PreparedMerge(Struct):
         """
         if parent.schema is not self.start.schema or parent.sources is not self.start.sources:
             return False
+        # Compute what the parent has changed since ``start``, as write sets.
         try:
             missed = merge(self.start, self.start, parent).write_sets
         except LimitError:
             return False
+        # The merge is outdated if those changes conflict with its own (``conflict_keys.py``).
         theirs = [opposite(_ascending(conflict_keys(write_set))) for write_set in missed]
         if any(among(each, _ascending(own)).any() for each in theirs for own in self.keys):
             return False

@@ -37,6 +37,7 @@ class Reviewer(NamedTuple):
     check: Check
 
     def rows(self, changed: Diff) -> Iterator[DiffRow]:
+        """Yield the rows of a diff that the user may see, except those of import checkpoints."""
         for number, row in enumerate(changed.changes(self.restrictions)):
             if number % _ROWS_PER_CHECK == 0:
                 self.check()
@@ -56,6 +57,7 @@ class Reviewer(NamedTuple):
             or import_checkpoint_count(changed.new)
         ):
             return sum(1 for _ in self.rows(changed))
+        # No row is filtered out, so the rows can be counted without loading them.
         before, after = map(rules_of, (changed.old, changed.new))
         rules = sum(before.get(name) != after.get(name) for name in before | after)
         return rules + len(changed.nodes.ids()) + len(changed.relationships.ids())
@@ -70,6 +72,7 @@ class Reviewer(NamedTuple):
         rest = diff(parent, changed.new, self.check)
         before, after, present = map(rules_of, (changed.old, changed.new, parent))
         names = before | after if self.sees_schema else {}
+        # The rules that the diff changes, and that the parent has in their new form already.
         rules = sum(before.get(name) != after.get(name) == present.get(name) for name in names)
         nodes = without(changed.nodes.ids(), rest.nodes.ids())
         relationships = without(changed.relationships.ids(), rest.relationships.ids())

@@ -2,6 +2,11 @@
 
 ``own_bytes`` estimates the memory that a branch needs beyond its base. ``index_from`` lets a branch
 or a past state reuse the search indexes of a related graph, instead of building them again.
+
+A *root* is one version of a graph. A fork shares its *chunks* (the cells of 4,096 ids) and its
+adjacency *groups* with the original until it writes them, so the fork's own memory is that of the
+objects which are not identical. An ``extent`` of None means that data lies in memory, and not in a
+mapped file.
 """
 
 from typing import Any
@@ -68,6 +73,7 @@ def own_bytes(base: Root, root: Root) -> int:
 
 
 def _held_segments(root: Root) -> set[Segment]:
+    """Return the segments of a root's search indexes that are still in memory."""
     parts = [part for entries in root.searches.values() for part in entries.recent_segments()]
     return {part.segment for part in parts if part.segment.head.held}
 

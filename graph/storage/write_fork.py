@@ -75,13 +75,8 @@ class WriteFork:
         if root is None:
             return None
         # The fork's names must be in the order of the log: the head's first, and then the new ones.
-        for fork_names, head_names, written_names in zip(
-            _names(root), _names(head), self._names, strict=True
-        ):
-            if (
-                fork_names is not head_names
-                and fork_names.names != head_names.with_names(written_names.names).names
-            ):
+        for found, before, own in zip(_names(root), _names(head), self._names, strict=True):
+            if found is not before and found.names != before.with_names(own.names).names:
                 return None
         try:  # queue the large write's trigger firings after the others, to match the log order
             root.triggers = head.triggers.changed(self._trigger_changes)

@@ -679,7 +679,7 @@ def _ids(ids: npt.ArrayLike) -> IntArray:
 
 def checked_columns(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str, Vector]:
     """Validate property columns, and convert their values to the stored form."""
-    checked = properties
+    found = properties
     for key, vector in properties.items():
         _check_name(key)
         kind = vector.kind
@@ -691,28 +691,28 @@ def checked_columns(properties: dict[str, Vector], rows: int, nested: bool) -> d
         if isinstance(vector, (FloatLists, ArrowTexts)) or is_plain_lists(vector):
             continue
         if is_for_kernels(vector) and (buffered := where_present([vector], _in_buffers)):
-            checked = {**checked, key: buffered}
+            found = {**found, key: buffered}
             continue
         if kind is Kind.OBJECT or kind is Kind.STRING:
-            values = vector.data.tolist()
+            given = vector.data.tolist()
             if kind is Kind.STRING:
-                texts = list(filter(None, values))
+                texts = list(filter(None, given))
                 # UTF-8 needs at most 4 bytes per character, so these strings fit the limit.
                 if max(map(len, texts), default=0) <= VALUE_BYTES_MAX // 4:
                     for text in filterfalse(str.isascii, texts):
                         # This raises for a lone surrogate.
                         utf8_bytes(text)
                     continue
-            elif rows >= NESTED_ROWS_MIN and (lists := float_lists(values)):
-                checked = {**checked, key: lists}
+            elif rows >= NESTED_ROWS_MIN and (lists := float_lists(given)):
+                found = {**found, key: lists}
                 continue
-            stored_values = _kept(values, nested)
-            if any(map(is_not, stored_values, values)):
-                checked = {**checked, key: Vector.objects(stored_values)}
+            kept = _kept(given, nested)
+            if any(map(is_not, kept, given)):
+                found = {**found, key: Vector.objects(kept)}
         elif kind is Kind.NODE or kind is Kind.RELATIONSHIP:
             # This raises the error for a value that cannot be stored.
             property_value(kind)
-    return checked
+    return found
 
 
 def _is_flat(column: Vector) -> bool:

@@ -16,6 +16,13 @@ the statement into pieces.
 A *periodic call*, such as ``apoc.periodic.iterate``, is a piece of its own. For each of its input
 rows an inner ``BatchedStatement`` runs, whose steps are passed to the caller
 (``library/apoc/periodic.py``).
+
+For example, ``UNWIND $rows AS r CALL (r) { CREATE (:N) } IN TRANSACTIONS RETURN count(*)`` has
+three *pieces*. The first (UNWIND) is the *source* of the rows. The second is the *body*, which runs
+once for each *batch* of those rows. The last (RETURN) runs once, on the output of all batches. A
+*step* is one transaction that the caller runs. A *held* step keeps its output rows as vectors, for
+the next piece. A ``Shape`` is a statement with its cached plans, and a ``Chunk`` is some rows in
+columns.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -172,6 +179,7 @@ class BatchedStatement:
             Root.empty(), self._parameters, now, random, self._budget.check, self._budget
         )
         self._context.real_time = limits.real_time
+        # The column, if any, whose value 0 in a batch's output ends the run.
         self._until_zero: str | None = None
         virtual_ids = self._context.virtual_ids()
         self._prepared = replace(prepared, mode=Mode.RUN, literals={}, virtual_ids=virtual_ids)
@@ -186,6 +194,7 @@ class BatchedStatement:
         self._body: PieceExecutable | None = None
         self._argument = ONE_ROW  # the input rows of the current batch or the next piece
         self._stopped = False  # a batch has failed under ON ERROR BREAK
+        # The rows per batch. It is 0 until the first batch of a piece evaluates it.
         self._size = 0
         self._concurrency = 1
 
@@ -214,6 +223,7 @@ class BatchedStatement:
         if self._missing:
             raise missing_parameter(*self._missing)
         root = partial(self._seen, root)
+        # Ask the current piece for a step. A piece that has none left gives way to the next one.
         while True:
             shape = self._pieces[self._at]
             call = call_columns(shape.piece.clauses)
@@ -244,6 +254,7 @@ class BatchedStatement:
         return self._held_step(self._pieces[self._at])
 
     def _seen(self, root: Callable[[], Root]) -> Root:
+        """Return the committed graph as this statement's user may see it."""
         return restricted(root(), self._restrictions, writes=False)
 
     def _planned(self, shape: Shape, root: Root) -> Executable:
@@ -273,13 +284,18 @@ class BatchedStatement:
         return None
 
     def _held_step(self, shape: PieceShape) -> BatchStep:
+        """Return a step that runs a piece on ``_argument``, and keeps its output as vectors."""
         step = replace(self._prepared, shape=shape, fields=(), argument=self._argument, held=True)
         return BatchStep(step, False)
 
     def _next_of_call(
         self, arguments: str, outcome: str, root: Callable[[], Root]
     ) -> BatchStep | None:
-        """Return the next step of an ``apoc.periodic`` call, which runs once per input row."""
+        """Return the next step of an ``apoc.periodic`` call, which runs once per input row.
+
+        ``arguments`` names the input column with the call's arguments, and ``outcome`` the output
+        column for its result. Returns None once all input rows are done.
+        """
         assert self._source is not None and self._body is not None
         while True:
             if self._inner is None:
@@ -294,10 +310,11 @@ class BatchedStatement:
             assert step is not None, "an unfolded call ends with RETURN"
             if not step.final:
                 return step
-            found = inner._rows_of(step.prepared.shape, root()).take(1)
-            assert found is not None, "an aggregation without keys gives a row"
+            # The inner statement's final RETURN only sums up its batches, so it is evaluated here.
+            summary = inner._rows_of(step.prepared.shape, root()).take(1)
+            assert summary is not None, "an aggregation without keys gives a row"
             value = [
-                boxed(found.columns["found"])[0],
+                boxed(summary.columns["found"])[0],
                 statistics_of_batches(asdict(inner._counters)),
             ]
             columns = {**self._argument.columns, outcome: Vector.objects([value])}
@@ -305,6 +322,7 @@ class BatchedStatement:
             self._inner = None
 
     def _unfolded(self, call: list[Any]) -> BatchedStatement:
+        """Start the batched statement that one periodic call with the arguments ``call`` means."""
         assert self._prepared.shape.unfold is not None
         shape, unfolded = self._prepared.shape.unfold(call, self._context)
         parameters = {**self._parameters, **unfolded.parameters}
@@ -316,6 +334,7 @@ class BatchedStatement:
         return inner
 
     def _next_batch(self, shape: PieceShape, batches: InTransactions) -> BatchStep | None:
+        """Return the step for the next batch of a body, or None when its input is used up."""
         assert self._source is not None
         if not self._size:
             self._size = self._positive(batches.rows, _ROWS_DEFAULT)
@@ -324,6 +343,7 @@ class BatchedStatement:
             self._argument = chunk
             if not self._stopped:
                 return self._held_step(shape)
+            # After ON ERROR BREAK, the remaining batches do not run, but their rows are passed on.
             self._keep_nulls(batches, _status(False, False, None, None))
         self._hand_on()
         return None
@@ -334,6 +354,7 @@ class BatchedStatement:
         self._held = []
 
     def _rest(self, shape: PieceShape, root: Callable[[], Root]) -> BatchStep | None:
+        """Return the step of the last piece; None if it has no clauses or has run already."""
         if not shape.piece.clauses or self._result is not None:
             return None
         kind = "write" if writes(self._planned(shape, root()).plan) else "read"
@@ -342,6 +363,7 @@ class BatchedStatement:
         )
 
     def _positive(self, expression: Expression | None, default: int) -> int:
+        """Evaluate a batch size or a concurrency, which must be a positive integer."""
         if expression is None:
             return default
         value = compile_expression(expression, Scope({})).value(self._context)
@@ -378,6 +400,7 @@ class BatchedStatement:
             self._at += 1
             return
         for chunk in chunks:
+            # A batch that returns 0 is the last one, so empty the source.
             if self._until_zero is not None and not chunk.columns[self._until_zero].to_list()[0]:
                 self._source = _RowBatcher(iter(()), ())
             self._keep(chunk, batches, _status(True, True, name, None))
@@ -440,6 +463,7 @@ class BatchedStatement:
         self._keep(Chunk(wanted, self._argument.length), batches, status)
 
     def _keep(self, chunk: Chunk, batches: InTransactions, status: dict[str, Any]) -> None:
+        """Pass on a batch's output rows, with a status column if REPORT STATUS asks for one."""
         if not self._pieces[self._at + 1].piece.clauses and self._at + 2 == len(self._pieces):
             return  # no later clause uses the rows
         if batches.status is not None:
@@ -448,6 +472,7 @@ class BatchedStatement:
         self._hold(chunk)
 
     def _hold(self, chunk: Chunk) -> None:
+        """Keep rows for the next piece. Rows without columns are only counted."""
         if chunk.columns:
             self._budget.charge(chunk_bytes(chunk))
         elif self._held:

@@ -22,6 +22,11 @@ listed here read everything.
 
 The procedures of ``gds`` are the exception. They work on an earlier snapshot, so no concurrent
 write disturbs them. The same holds for a statement whose only writes are ``gds`` calls.
+
+For example, ``MATCH (n:User {id: 7}) SET n.age = n.age + 1`` has the anchor (``User``, ``id``, {7})
+and the keys ``id`` and ``age``. A concurrent write of another user's ``age`` does not disturb it,
+but one of this user's does. ``read_set_of`` builds the read set, and ``ReadSet.is_disturbed_by``
+tests a write against it. ``start`` is the graph on which the statement began.
 """
 
 from collections.abc import Iterator, Mapping
@@ -140,6 +145,7 @@ class _Anchor:
     values: set[Any]
 
     def has_one_of(self, ids: IntArray, start: Root) -> bool:
+        """Whether any of the nodes ``ids`` belongs to this anchor in ``start``."""
         ids = ids[start.has_label(ids, self.label)]
         return bool(len(ids)) and self._meets(start.node_property(ids, self.key))
 
@@ -157,6 +163,7 @@ class _Anchor:
         return False
 
     def _meets(self, values: Vector) -> bool:
+        """Whether any of ``values`` is one of the anchor's. Too many to compare count as a hit."""
         is_large = len(values) > _ANCHOR_VALUES_MAX
         return is_large or not self.values.isdisjoint(comparable(values.to_list()))
 
@@ -211,6 +218,7 @@ class ReadSet:
         return any(self._is_disturbed_by(step, start) for step in write_set.operations)
 
     def _is_disturbed_by(self, step: w.Operation, start: Root) -> bool:
+        """Whether one operation may change what the statement sees. An unknown one does."""
         if any(anchor.may_gain_by(step, start) for anchor in self.anchors):
             return True
         if self.links_any and isinstance(step, w.DeleteNodes | w.AddLabel | w.RemoveLabel):
@@ -233,11 +241,13 @@ class ReadSet:
         return True
 
     def _sees_nodes(self, ids: IntArray, start: Root) -> bool:
+        """Whether the statement may see any of the nodes ``ids`` that exist in ``start``."""
         ids = ids[start.nodes_alive(ids)]
         if not len(ids) or self.given or _ANY in self.labels:
             return bool(len(ids))
         if _has_one_of(self.nodes, ids) or any(a.has_one_of(ids, start) for a in self.anchors):
             return True
+        # The ends of the relationships in the rows are seen. Too many to list count as a hit.
         if self.relationships and (
             start.degree(ids, "both", None).sum() > _LISTED_CELLS_MAX
             or _has_one_of(self.relationships, start.expand(ids, "both")[1])
@@ -245,10 +255,12 @@ class ReadSet:
             return True
         if any(start.has_label(ids, label).any() for label in filter(None, self.labels)):
             return True
+        # The ends of all relationships of the seen types are seen, too.
         types = None if _ANY in self.types else tuple(filter(None, self.types))
         return types != () and bool(start.degree(ids, "both", types).any())
 
     def _sees_relationships(self, ids: IntArray, start: Root) -> bool:
+        """Whether the statement may see any of the relationships ``ids`` of ``start``."""
         ids = ids[start.relationships_alive(ids)]
         if not len(ids) or self.given or _has_one_of(self.relationships, ids):
             return bool(len(ids))
@@ -267,6 +279,7 @@ class ReadSet:
 
 
 def _has(names: Names, name: str) -> bool:
+    """Whether ``names`` has ``name`` or the wildcard."""
     return name in names or _ANY in names
 
 
@@ -285,7 +298,9 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
     statement = prepared.shape.statement
     if not isinstance(statement, s.Query) or shape.analysed.only_gds_writes:
         return ReadSet()
+    # A batch gets input rows, which may hold any entity until they are listed below.
     found = ReadSet(given=isinstance(shape, PieceShape), mentioned={_ANY})
+    # A returned entity shows all its properties.
     if found.given or not all(_returns_no_entity(part) for part in statement.parts):
         found.keys.add(_ANY)
     if found.given and parameters is not None and set(map(type, parameters.values())) <= _SCALARS:
@@ -297,6 +312,7 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
         for part in statement.parts:
             noted.update(map(id, _note_anchored(part, {**parameters, **prepared.literals}, found)))
         found.anchors = _united(found.anchors)
+    # Every other syntax node adds what it reads.
     for node in all_nodes(trees):
         if isinstance(node, s.Create):
             noted.update(map(id, node.patterns))
@@ -387,8 +403,10 @@ def _returns_no_entity(query: s.SingleQuery) -> bool:
 
 
 def _note_path(path: s.PathPattern, found: ReadSet) -> None:
+    """Record a pattern that is not anchored: its types, or else one label of its nodes."""
     for step in path.singles:
         found.types.update(step.types or (_ANY,))
+    # If the path must have a relationship, its types cover all its nodes.
     if not path.shortest and any(step.hops is None or step.hops[0] != 0 for step in path.singles):
         return
     # The path may match a single node without relationships, which must fit all its node patterns.
@@ -401,6 +419,7 @@ def _note_path(path: s.PathPattern, found: ReadSet) -> None:
 
 
 def _note(node: Any, found: ReadSet) -> None:
+    """Record what one syntax node reads. A node that is not known here reads everything."""
     if isinstance(node, s.NodePattern | s.RelationshipPattern):
         found.mentioned.update(node.labels if isinstance(node, s.NodePattern) else node.types)
         if isinstance(node.properties, s.MapLiteral):

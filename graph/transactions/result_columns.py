@@ -1,6 +1,10 @@
 """Chooses the form of a result's column for a client that reads columns.
 
 A column stays a vector where it can be sent without a Python object for each row.
+
+A *vector* is a column in arrays. ``result_column`` tries the cheapest form first: the vector
+itself, a matrix of float lists, whole entities as one column for each property, and at last a list
+of Python values.
 """
 
 from collections.abc import Callable
@@ -22,7 +26,7 @@ from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 _PLAIN = (Kind.BOOL, Kind.INT, Kind.FLOAT, Kind.STRING)
-# A column costs as much as this many rows more than it has.
+# The fixed cost of a column, expressed as a number of rows.
 _ROWS_PER_COLUMN = 1_024  # randomized: 0..16
 # This many cells of a column cost as much as one property in an object.
 _CELLS_PER_PROPERTY = 16  # randomized: 1_000..1
@@ -72,22 +76,26 @@ def _entities(column: Vector, root: GraphReads, check: Callable[[], None]) -> Ve
     of_nodes = column.kind is Kind.NODE
     if not (root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)).all():
         return None
-    held = dict(islice(root.keys_held(ids, of_nodes=of_nodes), len(ids) + 1))
-    cost = len(held) * (len(ids) + _ROWS_PER_COLUMN)
-    if len(held) > len(ids) or cost > _CELLS_PER_PROPERTY * sum(map(len, held.values())):
+    # Columns pay only if they are mostly full: each key costs a cell for every entity.
+    rows_by_key = dict(islice(root.keys_held(ids, of_nodes=of_nodes), len(ids) + 1))
+    cost = len(rows_by_key) * (len(ids) + _ROWS_PER_COLUMN)
+    if len(rows_by_key) > len(ids) or cost > _CELLS_PER_PROPERTY * sum(
+        map(len, rows_by_key.values())
+    ):
         return None
     columns = [Vector(Kind.INT, ids), *(_labels if of_nodes else _types_and_ends)(ids, root)]
     read = root.node_property if of_nodes else root.relationship_property
-    for key in held:
+    for key in rows_by_key:
         check()
         values = read(ids, key)
         if not _may_stay_vector(values):
             values = packed_lists(values) or Vector.objects(values.to_list())
         columns.append(values)
-    return EntityVector(columns, list(held), root.database)
+    return EntityVector(columns, list(rows_by_key), root.database)
 
 
 def _labels(ids: IntArray, root: GraphReads) -> list[Vector]:
+    """Return one column with the list of labels of each node."""
     numbers, sets = root.label_sets(ids)
     sizes = np.fromiter(map(len, sets), np.int64, len(sets))
     names = Vector.objects(list(chain.from_iterable(sets)), Kind.STRING)
@@ -95,6 +103,7 @@ def _labels(ids: IntArray, root: GraphReads) -> list[Vector]:
 
 
 def _types_and_ends(ids: IntArray, root: GraphReads) -> list[Vector]:
+    """Return three columns: the type name, the source and the target of each relationship."""
     numbers, places = np.unique(root.relationship_types(ids), return_inverse=True)
     names = Vector.objects(list(map(root.type_name, numbers.tolist())), Kind.STRING)
     return [names.take(places), *(Vector(Kind.INT, end) for end in root.relationship_ends(ids))]

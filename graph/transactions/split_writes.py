@@ -48,6 +48,7 @@ def may_split(prepared: Prepared) -> bool:
 
 
 def _after_commit(error: GraphError) -> GraphError:
+    """Reword an error that came after the projection's last part was committed."""
     cause = error.message if error.parts is None else error.parts.cause
     return GraphError(f"{cause} The projection was committed before that.", code=error.code)
 
@@ -63,7 +64,10 @@ class _PartOperator(Operator):
 
 
 class SplitWrite:
-    """The transactions that write the parts of a result. It is used like a ``BatchedStatement``."""
+    """The transactions that write the parts of a result. It is used like a ``BatchedStatement``.
+
+    ``batches`` counts the committed parts, and so is also the index of the next one.
+    """
 
     is_concurrent = False
 

@@ -11,6 +11,11 @@ transactions copy no chunk.
 
 For a user with restrictions, a view takes the place of the root from the start
 (``restricted/view.py``). Nothing that runs in the transaction gets hold of the root itself.
+
+A *root* is one version of the graph. An *overlay* keeps a few changes in dictionaries on top of an
+unchanged root. ``run`` is the entry point. It first tries generated code (``run_small``), and
+otherwise plans the statement and runs its vectorized *operators* (``_dispatch``).
+``prepared.shape`` is the statement without its literals, which holds the cached plans.
 """
 
 import weakref
@@ -121,7 +126,8 @@ class Transaction:
         shared: bool = False,
         clock: Callable[[], Moment] | None = None,
     ) -> None:
-        """
+        """Begin a transaction.
+
         Args:
             engine: the engine whose statements run here; it holds no state of a transaction.
             root: the state to read and, unless ``read_only``, to change.
@@ -181,6 +187,7 @@ class Transaction:
         return self.base
 
     def _apply_pending(self) -> None:
+        """Apply the pending changes to the root, forking it if need be, and drop the overlay."""
         self._overlay = None
         if self._pending is not None:
             self._own_root()
@@ -242,17 +249,17 @@ class Transaction:
                 "A statement of this transaction has failed; roll it back.",
                 code=TRANSACTION_FAILED,
             )
-        merged: Mapping[str, Any] = parameters or {}
+        all_parameters: Mapping[str, Any] = parameters or {}
         if prepared.literals:
-            merged = {**merged, **prepared.literals}
+            all_parameters = {**all_parameters, **prepared.literals}
         self.failed = True  # reset below if the statement succeeds
         expected = prepared.shape.analysed.parameters
-        if not expected <= merged.keys() and prepared.mode is not Mode.EXPLAIN:
+        if not expected <= all_parameters.keys() and prepared.mode is not Mode.EXPLAIN:
             # Fail even if no row needs the value yet, since the first such row would fail anyway.
-            raise missing_parameter(*(expected - merged.keys()))
+            raise missing_parameter(*(expected - all_parameters.keys()))
         was_empty = is_empty(self.base)
         try:
-            result = self._dispatch(prepared, merged, partition)
+            result = self._dispatch(prepared, all_parameters, partition)
         except OverflowError as error:
             raise CypherArgumentError("An integer is out of the range of 64 bits.") from error
         self.failed = False
@@ -318,6 +325,7 @@ class Transaction:
         Budget(self.limits).check()
 
     def _execution(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Execution:
+        """Create the context and the budget in which the operators run one statement."""
         profile = Profile(self.limits.clock) if prepared.mode is Mode.PROFILE else None
         now = self.began if self._clock is None else self._clock()
         limits = self.limits
@@ -337,7 +345,12 @@ class Transaction:
     def _run_generated(
         self, prepared: Prepared, parameters: Mapping[str, Any], may_wait: bool
     ) -> Result | None:
-        """Run a statement as generated code, or return None if the operators must run it."""
+        """Run a statement as generated code, or return None if the operators must run it.
+
+        The statement is first checked for what generated code cannot do, and then planned. A write
+        runs on the overlay, and its changes are kept only if all of it succeeds. ``_declined``
+        remembers a failed attempt, so that ``run`` does not repeat it.
+        """
         shape = prepared.shape
         writes = prepared.kind == "write"
         if self.failed or prepared.mode is not Mode.RUN or shape.pieces or self.base.dangling:
@@ -414,6 +427,7 @@ class Transaction:
         if memory is not None and memory.refusing and growth_bytes(self.base, write_set):
             self._overlay = None
             return None  # the statement is rerun by the operators, which report the error
+        # A restricted user's changes stay pending only if applying them later is sure to succeed.
         may_stay_pending = self._explicit or self._shared
         if may_stay_pending and isinstance(self.base, CheckedWrites):
             may_stay_pending = self.base.surely_accepts(write_set, partial=self._explicit)
@@ -454,6 +468,7 @@ class Transaction:
         execution.context.is_read_only = True
         parallel = executable.parallel
         limits = self.limits
+        # Parallel workers are used only if the transaction's graph has no changes of its own.
         is_constant = self.read_only or (self._shared and self.write_set.empty)
         if partition[1] > 1:
             chunks = one_partition(executable.plan, executable.operator, execution, *partition)
@@ -483,6 +498,7 @@ class Transaction:
     def _write(
         self, prepared: Prepared, executable: Executable, parameters: Mapping[str, Any]
     ) -> Result:
+        """Run a writing statement to its end with the operators, and buffer its rows."""
         self._own_root()
         assert self._allocator is not None, "a transaction that writes needs an allocator"
         execution = self._execution(prepared, parameters)
@@ -501,6 +517,7 @@ class Transaction:
                         continue
                     execution.budget.charge(chunk_bytes(chunk))
                     columns: Any = [chunk.columns[name] for name in executable.fields]
+                    # A held step of a batched statement keeps its vectors. A client needs values.
                     if not prepared.held:
                         source = execution.context.deleted_relationships or self.root
                         check = execution.budget.check
@@ -508,6 +525,7 @@ class Transaction:
                     batches.append((chunk.length, columns))
         finally:
             execution.budget.close_files()
+        # An explicit transaction checks existence and type constraints only at its commit.
         writer.check_unique()
         if not self._explicit:
             writer.root.check(writer.write_set)
@@ -546,6 +564,7 @@ class Transaction:
         return run.result()
 
     def _schema(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Result:
+        """Run a command that changes indexes, constraints, the graph type or time to live."""
         plan = None if prepared.mode is Mode.RUN else lambda: _schema_plan(prepared)
         if prepared.mode is Mode.EXPLAIN:
             return Result((), iter(()), prepared.query_type, None, plan)
@@ -558,12 +577,12 @@ class Transaction:
         self._own_root()
         command = prepared.schema_command
         execution = self._execution(prepared, parameters)
-        given = schema_commands.evaluated_options(command, execution.context)
+        options = schema_commands.evaluated_options(command, execution.context)
         root = stored_root(self.root)
         nested = self.limits.nested_properties
         if command.target == "ttl":
             step = ttl_commands.ttl_write_set(
-                command.action, given, root.schema, execution.context.now
+                command.action, options, root.schema, execution.context.now
             )
         elif command.target == GRAPH_TYPE:
             step = graph_types.graph_type_write_set(
@@ -574,7 +593,7 @@ class Transaction:
                 command,
                 root,
                 parameters,
-                given,
+                options,
                 allows_nested=nested,
                 read_dependencies=self.limits.read_dependencies,
             )
@@ -589,7 +608,7 @@ class Transaction:
         ):
             created = command.action == "create"
             result.notifications = (no_effect(prepared.text, created=created),)
-        elif _lacks_dimensions(command, given):
+        elif _lacks_dimensions(command, options):
             result.notifications = (NO_DIMENSIONS,)
         return result
 
@@ -707,6 +726,7 @@ def _result(
     counters: Counters | None,
     vectors: Callable[[int], VectorBatch] | None = None,
 ) -> Result:
+    """Wrap a statement's rows as a ``Result``, with its profile if one was asked for."""
     result = Result(prepared.fields, batches, prepared.query_type, counters)
     if prepared.mode is Mode.PROFILE:
         result.profiled = True

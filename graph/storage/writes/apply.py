@@ -273,16 +273,16 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     may_have_existed = int(ids.min()) < root.next_relationship_id
     root.next_relationship_id = max(root.next_relationship_id, int(ids.max()) + 1)
     counters.relationships_created += count
-    type_ids: IntArray | int = root.type_names.ids[op.type]
+    number: IntArray | int = root.type_names.ids[op.type]
     if type(op) is JoinedRelationships:
-        type_ids = np.array([root.type_names.ids[step.type] for step in op.steps]).take(op.places)
+        number = np.array([root.type_names.ids[step.type] for step in op.steps]).take(op.places)
     make_slots(root, False, ids)
     table = root.own_table()
     key_ids = root.key_names.ids
     parts = split_by_chunk(ids)
-    table.write(parts, type_ids, op.sources, op.targets)
+    table.write(parts, number, op.sources, op.targets)
     root.own_topology().add(
-        table, type_ids, ids, op.sources, op.targets, may_have_existed=may_have_existed
+        table, number, ids, op.sources, op.targets, may_have_existed=may_have_existed
     )
     for key, vector in op.properties.items():
         columns = root.own_relationship_columns()
