@@ -115,6 +115,7 @@ def quick_digest(
 
 
 def _digest(root: Reads, scan: _Scan) -> bytes:
+    """Hash all contents of a root, in the order that defines the digest."""
     state = hashlib.blake2b(_VERSION, digest_size=DIGEST_BYTES)
     _numbers(state, root.next_node_id, root.next_relationship_id)
     for names in (root.label_names, root.type_names, root.key_names):

@@ -461,6 +461,7 @@ class Overlay:
     def create_node(
         self, labels: tuple[str, ...], properties: Mapping[str, Any], merged: bool = False
     ) -> int:
+        """Create a node and return its id. ``merged`` says that MERGE created it."""
         node = self._allocator.nodes(1)
         self.write_set.create_node(node, labels, properties, merged)
         self._nodes.created[node] = None

@@ -232,6 +232,7 @@ NO_TRIGGERS = Triggers({})
 
 
 def _changed(trigger: Trigger, change: Pause | Enqueue | Dequeue | Fail | Alter) -> Trigger:
+    """Return an existing trigger after one change. Raises ``ConflictError`` for a bad dequeue."""
     backlog = trigger.backlog
     if isinstance(change, Enqueue):
         return replace(trigger, backlog=backlog.with_last(change.firing))

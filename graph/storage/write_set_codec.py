@@ -282,6 +282,7 @@ def _write_one_value(out: bytearray, value: Any) -> None:
 
 
 def _write_operation(out: bytearray, op: Operation, write_column: _ColumnWriter) -> None:
+    """Append the tag and the fields of a columnar operation or of a schema change."""
     out.append(_tag(op))
     if isinstance(op, CreateNodes):
         _write_ids(out, op.ids)
@@ -618,6 +619,7 @@ def _read_other(reader: ByteReader, write_set: WriteSet) -> int:
 
 
 def _read_operation(reader: ByteReader, tag: int) -> Operation:
+    """Read the fields of the operation whose ``tag`` has just been read."""
     kind = _TYPES.get(tag)
     if kind is None:
         raise CorruptionError(f"unknown operation {tag} in a write set; is it of a newer version?")
@@ -652,12 +654,13 @@ def _read_relationships(reader: ByteReader) -> CreateRelationships:
 
 
 def _read_schema_operation(reader: ByteReader, kind: type, tag: int) -> Operation:
-    flag = reader.u8() != 0
+    """Read the creation or the drop of an index or a constraint."""
+    is_conditional = reader.u8() != 0
     name = reader.name()
     if kind is DropIndex:
-        return DropIndex(name, flag)
+        return DropIndex(name, is_conditional)
     if kind is DropConstraint:
-        return DropConstraint(name, flag)
+        return DropConstraint(name, is_conditional)
     index_kind = reader.name()
     entity = reader.name()
     label = reader.name()
@@ -666,11 +669,12 @@ def _read_schema_operation(reader: ByteReader, kind: type, tag: int) -> Operatio
         searched = tag == _SEARCHED_INDEX
         more, options = (reader.names(), reader.options()) if searched else ((), ())
         spec = IndexSpec(label, properties, index_kind, name, entity, more, options)
-        return CreateIndex(spec, flag)
+        return CreateIndex(spec, is_conditional)
     is_dependent = tag == _DEPENDENT_CONSTRAINT
     types = reader.name() if is_dependent or tag == _LATER_CONSTRAINT else ""
     return CreateConstraint(
-        ConstraintSpec(label, properties, index_kind, name, entity, types, is_dependent), flag
+        ConstraintSpec(label, properties, index_kind, name, entity, types, is_dependent),
+        is_conditional,
     )
 
 
@@ -815,6 +819,7 @@ class ByteReader:
         return FloatLists(floats.reshape(-1, width), present)
 
     def _strings(self, rows: int, nulls: BoolArray | None) -> Vector:
+        """Read the lengths and the UTF-8 of ``rows`` strings. ``nulls`` marks the null rows."""
         sizes = self.array("<u4", rows).astype(np.int64)
         blob = self.raw(int(sizes.sum()))
         if rows >= KERNEL_ROWS_MIN:

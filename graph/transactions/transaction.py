@@ -525,8 +525,8 @@ class Transaction:
                     batches.append((chunk.length, columns))
         finally:
             execution.budget.close_files()
-        # An explicit transaction checks existence and type constraints only at its commit.
         writer.check_unique()
+        # An explicit transaction checks existence and type constraints only at its commit.
         if not self._explicit:
             writer.root.check(writer.write_set)
         self._add(writer.write_set)
@@ -580,6 +580,7 @@ class Transaction:
         options = schema_commands.evaluated_options(command, execution.context)
         root = stored_root(self.root)
         nested = self.limits.nested_properties
+        # Each kind of command is first turned into a write set, which is then applied.
         if command.target == "ttl":
             step = ttl_commands.ttl_write_set(
                 command.action, options, root.schema, execution.context.now

@@ -318,6 +318,8 @@ class Adjacency:
         keys: list[int] = []
         relationships: list[int] = []
         neighbours: list[int] = []
+        # Append the node's entries from each run, and then its latest ones. They need a sort only
+        # if some part starts below the end of the part before it.
         is_ordered = True
         for run in group.runs:
             offsets, of_keys, of_relationships, of_neighbours, only_type = run.views or run.read()
@@ -326,6 +328,7 @@ class Adjacency:
             if high - low > LISTED_MAX:
                 return self._viewed(table, None, node)
             if low < high:
+                # A run of one type may store no keys, so they are computed.
                 if only_type == ANY_TYPE:
                     more = of_keys[low:high].tolist()
                 else:

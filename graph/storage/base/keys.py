@@ -57,6 +57,7 @@ def key_of(value: Any) -> Key | None:
 
 
 def _structured_key(value: Any) -> Key | None:
+    """Return the key of a value other than a string, number or Boolean, as in ``key_of``."""
     if value is None:
         return None
     if isinstance(value, (list, tuple)) and not isinstance(value, (driver.Point, driver.Duration)):
@@ -171,6 +172,7 @@ class _NestedCopy:
         self.members = self.size_bytes = 0
 
     def of(self, value: Any, level: int) -> Any:
+        """Return a checked copy of ``value``, which lies ``level`` containers deep."""
         if isinstance(value, dict):
             self._enter(len(value), level)
             if not all(type(key) is str for key in value):

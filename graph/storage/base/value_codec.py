@@ -215,6 +215,7 @@ def _float_list_record(width: int) -> np.dtype[np.void]:
 
 
 def _write_structure(out: bytearray, value: Any) -> None:
+    """Append a map, a temporal value, a point, a vector or a UUID. Raises for other types."""
     if isinstance(value, dict):
         out += _TAG_U32.pack(_MAP, len(value))
         for key in sorted(value):
@@ -326,6 +327,7 @@ def _read_map(data: bytes | memoryview, position: int, depth: int) -> tuple[dict
 
 
 def _read_structure(data: bytes | memoryview, position: int, tag: int) -> tuple[Any, int]:
+    """Decode a temporal value, point, vector or UUID whose ``tag`` has been read."""
     if tag == _DATE:
         ordinal, position = _unpack("<i", data, position)
         return _date_of(ordinal), position

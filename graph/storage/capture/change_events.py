@@ -77,6 +77,7 @@ class LoggedTransaction:
             yield from self._node_events(old, new, ids, whole)
 
     def _node_events(self, old: Root, new: Root, ids: IntArray, whole: bool) -> Iterator[Event]:
+        """Yield an event for each of the nodes ``ids`` that differs between the two graphs."""
         was = old.nodes_alive(ids).tolist()
         is_there = new.nodes_alive(ids).tolist()
         pairs = zip(old.nodes(ids), new.nodes(ids), was, is_there, strict=True)
@@ -100,6 +101,7 @@ class LoggedTransaction:
     def _relationship_events(
         self, old: Root, new: Root, ids: IntArray, whole: bool
     ) -> Iterator[Event]:
+        """Yield an event for each of the relationships ``ids`` that differs in the graphs."""
         for number in ids.tolist():
             alone = np.array([number])
             old_relationship = (

@@ -9,7 +9,7 @@ and a write needs no read.
   not stored, so a rare label costs nothing where it does not occur.
 * The *packing* translates between ids and slots (``packing.py``). Usually the slot equals the id.
   But after mass deletions, compaction moves the survivors of several chunks into one: if only the
-  ids 7, 5,000 and 9,000 are left, they get the slots 0, 1 and 2.
+  ids 7, 5,000, 9,000 and 13,000 are left, they get the slots 0 to 3.
 
 The bitmap of all nodes has a packing. The bitmap of a label has an empty one, because its table
 (``labels.py``) has translated the ids already and passes in slots.

@@ -157,6 +157,7 @@ class SortedEntries:
         return self._successor(live_runs, recent, len(keys))
 
     def without_one(self, key: bytes, owner: int) -> SortedEntries:
+        """Return a version without one entry: dropped from ``recent``, or marked as dead."""
         entry = entry_of(key, owner)
         live_runs = self.live_runs
         recent = self.recent
@@ -176,6 +177,7 @@ class SortedEntries:
         raise MissingEntryError
 
     def without_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
+        """Return a version without the entries of ``keys`` and their ``owners``."""
         if len(keys) <= _FEW_ENTRIES:
             left = self
             for key, owner in zip(keys, owners.tolist(), strict=True):

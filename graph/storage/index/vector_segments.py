@@ -194,6 +194,7 @@ class SegmentBuilder:
         return np.column_stack([codes_of(directions).T, floats, checksums]), owners, *lists
 
     def _end_segment(self) -> None:
+        """Turn the batches collected so far into one segment."""
         ids, *arrays = (np.concatenate(each) for each in zip(*self._batches, strict=True))
         self._batches = []
         self._rows = 0

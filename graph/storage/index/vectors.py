@@ -112,7 +112,8 @@ class VectorIndex(SearchIndex):
         options = dict(info.options)
         self.dimensions = options.get("vector.dimensions")
         self.cosine = options.get("vector.similarity_function", COSINE) == COSINE
-        # There is no HNSW graph here. Values above 16 and 100 make searches more thorough instead.
+        # No HNSW graph is built. Instead, an ``m`` above 16 or an ``ef_construction`` above 100
+        # makes searches more thorough.
         effort = max(int(options.get("vector.hnsw.m", 0)) / 16, 1)
         effort *= max(int(options.get("vector.hnsw.ef_construction", 0)) / 100, 1)
         self._margin = _DEFAULT_MARGIN + _MARGIN_PER_DOUBLING * math.log2(effort)

@@ -170,6 +170,7 @@ class _TopHitsSearch:
         return ids, (1 / (1 + distances.astype(np.float32))).astype(np.float32)
 
     def _search_index(self, among: IntArray | None) -> None:
+        """Search the segments round by round, for all members or only for those ``among``."""
         all_segments = self._root.search_segments(self._index, self._before_long_step)
         live_segments = [
             live_segment

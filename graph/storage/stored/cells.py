@@ -176,6 +176,7 @@ def _open_heap(cells: TaggedCells, top: DirectoryReader) -> bytes | None:
 
 
 def _open_sparse(root: RootState, table: CellTable[Any], top: DirectoryReader) -> None:
+    """Open what ``_write_sparse`` has written into ``table``."""
     sparse = table.own_sparse()
     is_labels = table is root.labels_members
     names = root.label_names if is_labels else root.key_names

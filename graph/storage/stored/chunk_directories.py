@@ -312,6 +312,7 @@ def read_directories(top: DirectoryReader) -> Iterator[tuple[int, ChunkRecord]]:
 
 
 def _open_directory(directory: DirectoryReader) -> _OpenedDirectory:
+    """Parse and check what ``_write_directory`` has written."""
     first = directory.number()
     places = directory.data()
     lengths = directory.numbers(len(places))

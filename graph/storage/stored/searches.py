@@ -109,6 +109,7 @@ def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
 
 
 def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
+    """Write the pages of a segment that ``sink`` lacks, and return its directory's name."""
     writer = DirectoryWriter()
     for page in segment.pages():
         held = page.held

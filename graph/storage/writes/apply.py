@@ -215,7 +215,8 @@ def _last_values(
         was_null = np.roll(is_null, 1)
         was_null[np.roll(is_last, 1)] = is_absent
         counters.properties_set -= int(np.count_nonzero(is_null & was_null))
-        # The last rows are counted by the caller, so take back their share of that correction.
+        # That has judged the last rows, too. The caller will leave out a last null whose stored
+        # property is absent, so make up for it here.
         counters.properties_set += int(np.count_nonzero(is_null[is_last] & is_absent))
     return ids[is_last], vector.take(rows)
 

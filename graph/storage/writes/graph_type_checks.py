@@ -82,6 +82,7 @@ class Violation(NamedTuple):
     key: str = ""  # the undeclared key
 
     def message(self, schema: Schema) -> str:
+        """Describe the violation to a user who may see all data, with a remedy if possible."""
         rule = self.rule
         subject = f"{self.entity.capitalize()}({self.id})"
         if rule.kind in (SOURCE, TARGET):
@@ -383,6 +384,7 @@ class _GraphTypeCheck:
                             yield violation_by_names[entity_names]._replace(id=id)
 
     def _wrong_keys(self) -> Iterator[Violation]:
+        """Yield the suspects that end up with a value for a key that is not declared for them."""
         for (entity, key), suspects in self._keys.items():
             nulls = None
             for ids in _slices(suspects):

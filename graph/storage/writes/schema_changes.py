@@ -271,6 +271,7 @@ def _exists(schema: Schema, wanted: IndexSpec | ConstraintSpec, index: Index | N
 def _create_constraint(
     root: IndexReads, schema: Schema, op: CreateConstraint, is_checked: bool
 ) -> Schema:
+    """Return the schema with a new constraint; the same one if IF NOT EXISTS skips it."""
     spec = op.spec
     _check_spec("a constraint", spec, _CONSTRAINT_PROPERTIES)
     name = spec.resolved_name()
