@@ -52,5 +52,6 @@ def _size_for_replacement(first: ServerPlan, group: GroupRecord, catalog: Catalo
 
 
 def _port(first: int, group: int) -> int:
+    """Derive a group's channel port from the first group's. It is lower if no higher one fits."""
     distance = group * PORT_DISTANCE
     return first + distance if first + distance <= PORT_MAX else first - distance

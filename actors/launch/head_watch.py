@@ -57,7 +57,7 @@ class HeadWatch:
         since = self._silent_since
         if since is None:
             since = self._silent_since = asked_at
-        return max(self._clock() - since, 1e-9)
+        return max(self._clock() - since, 1e-9)  # never 0, which means that it answers
 
     def _keep_looking(self) -> None:
         while not self._stopped.wait(LOOK_SECONDS):

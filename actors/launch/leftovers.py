@@ -49,6 +49,7 @@ def wait_until_gone(killed: Iterable[psutil.Process]) -> None:
 
 
 def _has_files(process: psutil.Process) -> bool:
+    """Whether a killed process may still hold its files and ports."""
     # A process is shown as a zombie once its first thread has ended, but the last closes its files.
     with suppress(psutil.Error):
         is_zombie = process.status() == psutil.STATUS_ZOMBIE

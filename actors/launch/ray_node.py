@@ -9,6 +9,8 @@ Everything that starts, joins or stops Ray is here, with the settings that a dat
 
 Ray replaces 127.0.0.1 by the machine's outward address when it starts. That is switched off for an
 embedded instance; nodes of a cluster on loopback addresses use 127.0.0.2, which Ray leaves alone.
+
+Ray's *head* is the node that runs its GCS, the store of the cluster's metadata (its *tables*).
 """
 
 import json
@@ -255,9 +257,9 @@ def node_of_host(host: str) -> str:
     for node in alive:
         if node["NodeManagerAddress"] in wanted:
             return str(node["NodeID"])
-    there = ", ".join(sorted({n["NodeManagerAddress"] for n in alive})) or "none"
+    listed = ", ".join(sorted({n["NodeManagerAddress"] for n in alive})) or "none"
     raise RayftError(
-        f"No Ray node runs on {host}, which the coordination file names (nodes are on: {there}). "
+        f"No Ray node runs on {host}, which the coordination file names (nodes are on: {listed}). "
         "Start Ray on that host, or correct the address."
     )
 
@@ -303,6 +305,7 @@ class RayNode:
         environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "1"
         environment.setdefault("RAY_BACKEND_LOG_LEVEL", "error")
         environment |= _INDEPENDENT if has_bridge else {}
+        # A unique custom resource, by which ``_join`` recognizes this node among the cluster's.
         mark = f"rayft_{uuid.uuid4().hex}"
         place = _temporary_place()
         check_room(place)
@@ -340,13 +343,16 @@ class RayNode:
         return node
 
     def _join(self, head: Member, mark: str, output: Path) -> None:
+        """Wait until the node has started, connect to it as a driver, and find out its id."""
         deadline = time.monotonic() + NODE_START_SECONDS_MAX
         while b"Ray runtime started" not in output.read_bytes():
             if self.process.poll() is not None or time.monotonic() > deadline:
-                words = output.read_text("utf-8", "replace").strip().splitlines()[-8:]
-                slow = self.process.poll() is None or any(TIMED_OUT in word for word in words)
-                kind = _TooSlow if slow else RayftError
-                raise kind("Ray did not start on this host:\n  " + "\n  ".join(words))
+                last_lines = output.read_text("utf-8", "replace").strip().splitlines()[-8:]
+                is_slow = self.process.poll() is None or any(
+                    TIMED_OUT in line for line in last_lines
+                )
+                error_class = _TooSlow if is_slow else RayftError
+                raise error_class("Ray did not start on this host:\n  " + "\n  ".join(last_lines))
             time.sleep(0.1)
         connect_ray(_gcs_address(head), _temp_dir=str(self.temporary))
         import ray
@@ -488,10 +494,13 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
         "--max-worker-port=0",
     ]
     if member.server_id == head.server_id:
-        own = ["--include-dashboard=false", "--no-monitor"]  # this cluster needs no autoscaler
+        head_flags = [
+            "--include-dashboard=false",
+            "--no-monitor",
+        ]  # this cluster needs no autoscaler
         # An unpatched Ray starts a Ray Client server, and exits if that server's port is taken.
-        own.append(f"--ray-client-server-port={free_port()}")
-        return [*command, "--head", f"--port={head.rpc_port}", *own]
+        head_flags.append(f"--ray-client-server-port={free_port()}")
+        return [*command, "--head", f"--port={head.rpc_port}", *head_flags]
     port = member.rpc_port if is_loopback(member.host) else 0
     return [*command, f"--address={_gcs_address(head)}", f"--node-manager-port={port}"]
 
@@ -523,14 +532,16 @@ def address_of(host: str) -> str:
 
 def _addresses(host: str) -> list[str]:
     try:
-        found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        entries = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except OSError as error:
         raise RayftError(f"the host name {host} cannot be resolved: {error}") from error
     # A name may have IPv4 and IPv6 addresses. Put IPv4 first, so that all hosts choose the same.
-    return [str(entry[4][0]) for entry in sorted(found, key=lambda x: x[0] != socket.AF_INET)]
+    # In an entry, item 0 is the address family, and item 4 begins with the IP address.
+    return [str(entry[4][0]) for entry in sorted(entries, key=lambda x: x[0] != socket.AF_INET)]
 
 
 def _set(values: Mapping[str, str]) -> None:
+    """Set these environment variables, except for those that the operator has set."""
     for name, value in values.items():
         os.environ.setdefault(name, value)
 

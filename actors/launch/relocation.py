@@ -27,12 +27,14 @@ class Relocation:
 
     def __init__(self, directory: Path, own: Member) -> None:
         self._own = own
+        # This file exists beside a moved directory. It holds the new address ("at") and "met".
         self._file = directory.with_suffix(".moved")
         is_used = DataDirectory.holds_identity(directory)  # else the hints are another directory's
         moved = read_hints(self._file) if is_used else {}
         self.has_moved = bool(moved)
         # The host:rpc_port of the servers that were met at this address. A further copy has none.
         self.met = _places_in(moved.get("met")) if moved.get("at") == member_address(own) else {}
+        # The hint file tells at which address the cluster last knew this server.
         hinted = {one.server_id: member_address(one) for one in known_members(directory) if is_used}
         self.record_address(hinted.get(own.server_id, ""))
 

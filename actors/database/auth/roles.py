@@ -91,10 +91,10 @@ class UserRole:
     @cached_property
     def by_database(self) -> Mapping[int, list[RolePrivilege]]:
         """The privileges, keyed by database number or by one of its special values."""
-        found: dict[int, list[RolePrivilege]] = {}
+        by_number: dict[int, list[RolePrivilege]] = {}
         for privilege in self.privileges:
-            found.setdefault(privilege.database, []).append(privilege)
-        return found
+            by_number.setdefault(privilege.database, []).append(privilege)
+        return by_number
 
     @cached_property
     def conditions(self) -> frozenset[PropertyCondition]:

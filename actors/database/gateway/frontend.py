@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from rayft.actors.database.gateway.http.query_api import QueryApi
 
 
-_PASSWORDS_MAX = 100
+_PASSWORDS_MAX = 100  # the number of port passwords whose authenticators are cached
 
 
 class Frontend:

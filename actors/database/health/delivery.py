@@ -58,13 +58,13 @@ class DeliveryMeter:
 
     def __init__(self, thresholds: Thresholds) -> None:
         self._thresholds = thresholds
-        self._clock_ms = 0.0
+        self._clock_ms = 0.0  # the meter's own clock
         # By the caller's time: when the peer was last heard, and when either end was last stalled.
         self.heard_ms = self.stalled_ms = -inf
         # The unanswered small probes: their ``sent_ms``, and the meter's time.
         self._small: deque[tuple[float, float]] = deque()
-        self._bulk: deque[_Sent] = deque()
-        self._number = 0
+        self._bulk: deque[_Sent] = deque()  # the bulk messages that await a receipt
+        self._number = 0  # of the latest request for a receipt
         self._small_bytes = 0  # of bulk messages since the last one that asked for a receipt
         self._asked_ms = self._receipt_ms = 0.0  # the last request for a receipt, and the last one
         # When a large message last arrived, and how late it was.
@@ -72,7 +72,7 @@ class DeliveryMeter:
         # The size of the largest lost message, and since when one is missing.
         self._lost_bytes = 0
         self._lost_ms = inf
-        self._thinness = 1.0
+        self._thinness = 1.0  # how many times longer than a normal link this one may take
 
     def heard(self, now_ms: float) -> None:
         """Record at a health check that some member has heard the peer since the last check."""
@@ -83,7 +83,7 @@ class DeliveryMeter:
 
     @property
     def overdue_ms(self) -> float:
-        """How late the latest message is; 0 if all arrive in time."""
+        """How late the most overdue message is; 0 if all arrive in time."""
         due_ms = min(self._lost_ms, self._bulk_due_ms(), self._small[0][1] if self._small else inf)
         return max(self._clock_ms - due_ms, self._late_ms, 0.0)
 
@@ -130,6 +130,7 @@ class DeliveryMeter:
         due_ms = self._bulk_due_ms()
         began_ms = max(bulk[0].sent_ms, self._receipt_ms)
         has_skipped = bulk[0].number != number
+        # The messages before the confirmed one were lost.
         while (sent := bulk.popleft()).number != number:
             self._lost_bytes = max(self._lost_bytes, min(sent.size, PADDING_BYTES_MAX))
             self._lost_ms = min(self._lost_ms, due_ms, now_ms)
@@ -139,6 +140,7 @@ class DeliveryMeter:
         self._receipt_ms = now_ms
         if sent.size >= PADDING_BYTES:
             self._large_ms, self._late_ms = now_ms, max(now_ms - due_ms, 0.0)
+        # Learn the link's speed from a large message, with a margin of two.
         if sent.size >= PIECE_BYTES and not has_skipped:
             slowness = (now_ms - began_ms) / self._carrying_ms(sent.stream_bytes)
             self._thinness = min(max(2 * slowness, 1.0), THINNESS_MAX)
@@ -150,6 +152,7 @@ class DeliveryMeter:
         self._number += 1
         self._bulk.append(_Sent(self._number, self._clock_ms, size, self._small_bytes))
         self._small_bytes, self._asked_ms = 0, self._clock_ms
+        # A negative value tells this probe's reply from that to a small probe, which has a time.
         return Probe(-self._number, padding)
 
     def _bulk_due_ms(self) -> float:

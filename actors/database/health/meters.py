@@ -77,6 +77,7 @@ class _Durations:
         usual = self._usual.values(now_ms)
         stalled_ms = sum(self._stalls.values(now_ms))
         spread_ms = 0.0
+        # The time from the end of the first stall to the start of the last one.
         if stalls := self._stalls.samples:
             (first_end_ms, _), (last_end_ms, last_ms) = stalls[0], stalls[-1]
             spread_ms = last_end_ms - last_ms - first_end_ms
@@ -193,6 +194,7 @@ class DiskMeter:
             self._durations = _Durations(self._thresholds)
 
     def _wait_ms(self, now_ms: float) -> float:
+        """How long the work under way has taken, without what is not the disk's fault."""
         self._count_writes(now_ms)
         if self._began_ms is None:
             return 0.0
@@ -200,6 +202,7 @@ class DiskMeter:
         return max(now_ms - self._began_ms - lost_ms - self._excused_ms, 0.0)
 
     def _count_writes(self, now_ms: float) -> None:
+        """Add the time that a modest disk needs for the newly written bytes to the excuses."""
         written = self._written_bytes()
         most_ms = EXCUSED_HANGS_MAX * self._thresholds.hung_ms
         added_ms = (written - self._counted_bytes) / DISK_BYTES_PER_MS
@@ -239,6 +242,7 @@ class LinkMeter:
             self._sent_ms = None
         trip_ms = self.latest_ms = max(now_ms - sent_ms, 0.0)
         shortest_ms = min(self._trips.values(now_ms), default=trip_ms)
+        # The delay beyond the shortest trip, without the time in which either server did not run.
         excess_ms = trip_ms - shortest_ms - max(lost_ms - self._lost_ms, 0.0)
         self._lost_ms, self._best_ms = lost_ms, min(self._best_ms, trip_ms)
         self._trips.add(now_ms, min(trip_ms, shortest_ms) if is_loaded else trip_ms)

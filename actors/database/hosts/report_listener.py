@@ -113,11 +113,13 @@ class ReportListener:
         self._accepted.discard(accepted)
 
     def _answer(self, caller: int, method: str, arguments: Sequence[Any]) -> tuple[str, Any]:
+        """Answer a bridged call, and record the caller. Return the outcome's kind and value."""
         if method == "introductions":
             self._callers.setdefault(caller, UNNAMED)
             return "returned", []
         if method == "vacant_address":
             if arguments:
+                # The argument is the caller's endpoint, or empty if the caller has no data.
                 self._callers[caller] = str(arguments[0])
             else:  # the caller only wants to know
                 self._callers.setdefault(caller, "")

@@ -44,6 +44,7 @@ def missing_volume(root: Path) -> str:
     if Path(volume) in _mount_points():
         return ""
     members = [one for one in ids_of_directories(root) if is_member(root / f"server_{one}", one)]
+    # A directory that is at least as new as the recorded start was moved off the volume.
     if members and _latest_start(root, members) >= recorded:
         return ""
     return (

@@ -37,6 +37,7 @@ class Rounds:
         seconds = now - self._began
         before = self._last_seconds
         self._last_seconds, is_late = seconds, self._number >= _LATE_ROUND
+        # The rounds are still getting shorter, so another one shortens the pause of writes.
         if _SHORT_SECONDS < seconds < before and not is_late:
             return False
         # A round that copied at most one piece cannot get any shorter, however long it took.

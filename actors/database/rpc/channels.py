@@ -101,6 +101,7 @@ class _GatewayChannel:
         self._broken = False
 
     def reply(self, replies: Sequence[Reply]) -> bool:
+        """Send replies, and keep them until acknowledged. Returns False if the channel broke."""
         if self._sent.bytes > UNREAD_BYTES_MAX:
             replies = lost_replies(replies)
         data = encode_replies(replies)
@@ -115,6 +116,7 @@ class _GatewayChannel:
         return True
 
     def heard(self, acknowledged: int) -> None:
+        """Drop the kept replies up to the number that the gateway has acknowledged."""
         with self._lock:
             self._sent.acknowledge(acknowledged)
 
@@ -168,6 +170,7 @@ class Channels:
         # The secret of each server to which a channel should be kept open.
         self._wanted: dict[int, bytes] = {}
         self._gateways: dict[int, _GatewayChannel] = {}
+        # With their arrival times.
         self._unauthenticated: deque[tuple[float, socket.socket]] = deque()
         self._lock = threading.Lock()
         self._failed_handshake_logged = -TELL_SECONDS
@@ -218,6 +221,7 @@ class Channels:
     def _keep_connected(
         self, peer: int, traffic: Traffic, endpoints: Sequence[str], secret: bytes
     ) -> None:
+        """Keep one channel to a server open, until that incarnation is no longer wanted."""
         failures = 0
         key = (peer, traffic)
         while self._wanted.get(peer) == secret:
@@ -364,6 +368,7 @@ class Channels:
             log.warning("a connection was refused", error=str(error))
 
     def _identify(self, connection: Connection) -> Greeting:
+        """Perform the listener's side of the handshake, and return the caller's greeting."""
         greeting = Greeting.decode(connection.receive_exactly(GREETING_BYTES))
         secret = self.secret
         if greeting.caller is CallerKind.BRIDGE:
@@ -380,6 +385,7 @@ class Channels:
             self._mailbox.deliver(frame.message)
 
     def _receive_from_gateway(self, connection: Connection, greeting: Greeting) -> None:
+        """Make a connection the gateway's channel, in place of an earlier one."""
         key = greeting.sender
         channel = _GatewayChannel(key, connection, self._mailbox)
         earlier = self._gateways.get(key)

@@ -45,6 +45,7 @@ def decode_requests(data: bytes) -> list[Request]:
         try:
             found: list[Request] = _decode_requests(body)
         except ValidationError:
+            # Decode one by one, so that a request of an unknown kind does not fail the whole batch.
             found = [_decode_one(raw) for raw in msgpack.decode(body, type=list[Raw])]
     except MsgspecError as error:
         raise ValueError(f"a request message is damaged: {error}") from error

@@ -57,14 +57,18 @@ class RayCertificate(NamedTuple):
         return RayCertificate(min(certificate.validity, certificate.authority), certificate.trusted)
 
     def is_superseded(self, current: HostCertificate) -> bool:
+        """Whether the host's present certificate files expire later than what Ray has read."""
         return RayCertificate.of(current).validity.expires > self.validity.expires
 
     def needs_restart(self, files: CertificateFiles[HostCertificate], now: float) -> bool:
         """Whether this certificate is about to expire, and a restart would load a better one."""
         expires, begins = self.validity
-        ahead = max(self.validity.notice_seconds, min((expires - begins) / 2, RENEWAL_SECONDS_MIN))
+        # Restart when the notice period begins, or earlier if that leaves too little time.
+        lead_seconds = max(
+            self.validity.notice_seconds, min((expires - begins) / 2, RENEWAL_SECONDS_MIN)
+        )
         is_usable = not files.problem and RayCertificate.of(files.newest).validity.expires > now
-        return expires - now < ahead and is_usable and self.is_superseded(files.newest)
+        return expires - now < lead_seconds and is_usable and self.is_superseded(files.newest)
 
 
 def use_host_secrets(directory: Path) -> None:
@@ -189,14 +193,15 @@ def accepted_tokens() -> list[str]:
 
 
 def old_token() -> str:
+    """The former token that the operator still has accepted during a change, or ""."""
     return os.environ.get("RAYFT_OLD_AUTH_TOKEN", "").strip() or _read(_path(OLD_TOKEN_FILE))
 
 
 def next_token() -> str:
     """The token of this host's next start, if its file has been replaced since the last one."""
     running = _running_token()
-    found = next(filter(None, map(_read, _token_files())), "")
-    return found if running and found != running else ""
+    token_in_file = next(filter(None, map(_read, _token_files())), "")
+    return token_in_file if running and token_in_file != running else ""
 
 
 def token_lockout() -> str:

@@ -83,6 +83,7 @@ class Introduction:
     @property
     def incarnation_name(self) -> IncarnationName:
         """The name by which the decisions of other servers refer to a server."""
+        # The incarnation's random id is in the last recorded start, if that is this incarnation's.
         ids = (one for number, one, _ in self.starts[-1:] if number == self.incarnation)
         return self.server_id, self.directory, self.incarnation, next(ids, "")
 

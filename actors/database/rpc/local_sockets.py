@@ -39,10 +39,10 @@ def _user() -> int:
 def is_private(directory: Path) -> bool:
     """Whether a directory belongs to this user, and nobody else can enter it."""
     try:
-        found = directory.lstat()
+        status = directory.lstat()
     except OSError:
         return False
-    return stat.S_ISDIR(found.st_mode) and found.st_uid == _user() and not found.st_mode & 0o77
+    return stat.S_ISDIR(status.st_mode) and status.st_uid == _user() and not status.st_mode & 0o77
 
 
 def is_ours(accepted: socket.socket) -> bool:
@@ -50,8 +50,8 @@ def is_ours(accepted: socket.socket) -> bool:
     if not hasattr(socket, "SO_PEERCRED"):
         return True
     layout = struct.Struct("3i")
-    found = accepted.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, layout.size)
-    _, user, _ = layout.unpack(found)
+    credentials = accepted.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, layout.size)
+    _, user, _ = layout.unpack(credentials)
     return user in (0, os.getuid())
 
 
@@ -81,14 +81,14 @@ def found_sockets(database: str = "") -> dict[str, list[Path]]:
     private = private_directory()
     if not is_private(private):
         return {}
-    found: dict[str, list[Path]] = {}
+    by_database: dict[str, list[Path]] = {}
     for path in private.glob(f"{database or '*'}/*-*"):
         if path.name.replace("-", "").isdigit():
-            found.setdefault(path.parent.name, []).append(path)
+            by_database.setdefault(path.parent.name, []).append(path)
     # Each program orders a gateway's processes differently, which spreads the load.
     return {
         name: sorted(paths, key=lambda path: (port_of(path), hash((path, os.getpid()))))
-        for name, paths in found.items()
+        for name, paths in by_database.items()
     }
 
 

@@ -30,7 +30,7 @@ class Unacknowledged[T]:
     def __init__(self) -> None:
         self.last = 0  # the number of the most recent message
         self.bytes = 0
-        self._messages: deque[tuple[int, T, int]] = deque()
+        self._messages: deque[tuple[int, T, int]] = deque()  # number, message, size
 
     def add(self, message: T, size: int) -> int:
         """Keep a message until it is acknowledged, and return its number."""
@@ -113,7 +113,7 @@ class Receiver:
     def __init__(self) -> None:
         self.stream = 0
         self.taken = 0  # all messages up to this number have been delivered or skipped
-        self._early: dict[int, bytes] = {}
+        self._early: dict[int, bytes] = {}  # the messages that wait for a predecessor, by number
         self._missing_since: float | None = None
 
     def take(self, stream: int, number: int, message: bytes, now: float) -> list[bytes]:

@@ -29,6 +29,7 @@ class PeerDecisions(NamedTuple):
 
     def accepting(self, incarnation: IncarnationName) -> PeerDecisions:
         """Return a copy in which this incarnation is the accepted one of its server id."""
+        # A name's first field is the server id, so this replaces the server's earlier incarnation.
         accepted = sorted(
             [incarnation, *(one for one in self.accepted if one[0] != incarnation[0])]
         )

@@ -34,6 +34,7 @@ from rayft.actors.database.rpc.morsel_messages import MorselMessage
 from rayft.actors.database.rpc.repair_messages import RepairMessage
 from rayft.actors.database.storage.incarnations_file import LastSeen
 
+# The first bytes of the messages, in the order of the table above.
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY = 0xDA
 _REPAIR = 0xDB

@@ -64,6 +64,7 @@ class Poller:
 
     def _receive(self, connection: Connection, take: Take, ended: Callable[[], None]) -> None:
         data = connection.receive_at_once()
+        # None means that nothing has arrived yet, and empty data that the connection has ended.
         if data is not None and not (data and take(data)):
             self._selector.unregister(connection)
             ended()

@@ -6,6 +6,10 @@ snapshots, the Raft core, the state machine and the query executor.
 It does not use Ray, starts no thread and reads no clock by itself. Time, randomness, threads and
 network links are passed in as ``ServerEnvironment`` and ``ServerLinks``. ``ServerProcess`` passes
 in the real ones. The simulator passes in its own, and so runs the same code.
+
+A *turn* is one iteration of the server loop, and a *lane* is a task queue (``mailbox.py``). The
+*fleet* is the server's reader processes. A *morsel* is a piece of a parallel read. ``case`` is set
+while the server is in quarantine, and so has no graph (``opening.py``).
 """
 
 from collections import deque
@@ -156,6 +160,7 @@ class Assembly:
         return sender
 
     def _build_machine(self, opened: OpenedState) -> None:
+        """Build the query executor and the state machine."""
         settings = self.settings
         environment = self._environment
         mailbox = self.mailbox
@@ -198,6 +203,7 @@ class Assembly:
         self._begin_without_graph()
 
     def _build_threads(self, opened: OpenedState) -> None:
+        """Build the log's and the state machine's threads, and the background work on them."""
         settings = self.settings
         environment = self._environment
         mailbox = self.mailbox
@@ -279,6 +285,7 @@ class Assembly:
         return HealthMonitor(self.core, monitor_settings, ports)
 
     def _build_exchange(self, host: ServerHost, kept_views: KeptViews) -> tuple[Exchange, Relay]:
+        """Build the parts that share the morsels of parallel reads with other processes."""
         has_graph = self.case is None and not self.is_witness
         return server_exchange(
             self._environment,
@@ -316,6 +323,7 @@ class Assembly:
         return WitnessMachine if self.is_witness else StateMachine
 
     def _build_loop(self, unarchived: RaftLog | None) -> None:
+        """Build what the server loop drives: the administrator, Raft and the announcer."""
         identity = self.directory.identity
         settings = self.settings
         self.administrator = Administrator(
@@ -414,6 +422,7 @@ class Assembly:
         mailbox = self.mailbox
         now = self._environment.clock()
         steps = self._next_steps
+        # Steps that the last turn has left go first, followed by one step of each lane.
         if len(steps) < len(self._steps):
             steps += self._steps
         while steps:

@@ -73,4 +73,5 @@ class IndexBuilds:
         slowest = min(building, key=lambda index: index.built)
         state = ", waiting for memory" * slowest.lacks_memory
         text = f"is building a {slowest.info.kind.lower()} index ({slowest.built:.0f}%{state})"
+        # The second item appears only while the builds belong to the server's start.
         return [(BUILDING_INDEX, text), *[(REBUILDING_INDEX, text)] * self.is_starting]

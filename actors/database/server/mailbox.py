@@ -30,6 +30,7 @@ from rayft.actors.raft.messages import Applied, Tick, Unreachable
 STEP_SECONDS_MAX = 0.001
 STEP_TASKS_MAX = 256
 PUT_OFF_SECONDS = 0.5
+# A due time that has always passed.
 _NOW = -inf
 
 # Called at the end of each step of a lane. Returns the seconds after which the lane needs another
@@ -122,6 +123,7 @@ class Mailbox:
         self.tick_at = _NOW  # the Raft core's next deadline; only the loop uses this field
         self._wake = wake
         self._peer_bytes = 0  # the total size of the peers' messages in ``events``
+        # The newest applied index, and the last one that the Raft core was given.
         self._applied = self._applied_taken = 0
         # Only tasks of the ``requests`` lane use these fields.
         self._receivers: dict[int, Receiver] = {}

@@ -21,8 +21,10 @@ def outcome_reply(executor: Executor, replica: Replica, context: RequestContext)
     """Reply to a gateway whether its write was committed. Call in the state machine's thread."""
     request = context.request_as(Outcome)
     index = replica.outcomes.find(context.gateway, request.write)
+    # None means that the write was not committed, and False that it is too old to tell.
     if index is None or index is False:
         return context.reply(Status.ABSENT if index is None else Status.FORGOTTEN)
+    # The write was committed. Report success, unless the statement had more to do or to return.
     if request.statement is None:
         return context.reply(Status.DONE, index)
     try:

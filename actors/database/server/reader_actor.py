@@ -183,11 +183,13 @@ class _ReaderLoop:
         self._mailbox.tick_at = self._mailbox.clock() + ACKNOWLEDGE_SECONDS
 
     def _turn(self, run_step: RunStep) -> bool:
+        """Run a step of the queue if one is due. The ``ServerLoop`` calls this."""
         lane = self._lane
         is_due = lane.due <= self._mailbox.clock() and lane.take()
         return not is_due or run_step(lane, self._finish)
 
     def _finish(self) -> float:
+        """Pass new requests to the reader and serve them. Returns what ``Reader.finish`` does."""
         for gateway, messages in self._mailbox.take_messages().items():
             for message in messages:
                 self._reader.submit(gateway, decode_requests(message))

@@ -57,17 +57,19 @@ class Scrubber:
     def _step(self) -> None:
         """Verify a limited number of blocks, continuing where the last step has stopped."""
         checkpoint = self._blocks.base
+        # Begin a new pass with a copy of the block names, since a pass can outlast the checkpoint.
         if self._names is None:
             self._names = map(bytes, checkpoint.table.rows()["name"].copy())
             if checkpoint.manifest.settled is not None:
                 checkpoint.read_at(checkpoint.manifest.settled)
-        read = 0
+        read_bytes = 0
         for count, name in enumerate(self._names, 1):
             # The block may have been dropped by a checkpoint since this pass began.
             if (row := checkpoint.table.get(name)) is not None:
-                read += row.size
+                read_bytes += row.size
                 with suppress(CorruptionError):  # the failed read has started the block's repair
                     checkpoint.read_at(row.place)
-            if read >= STEP_BYTES or count >= STEP_BLOCKS:
+            if read_bytes >= STEP_BYTES or count >= STEP_BLOCKS:
                 return
+        # The pass is complete.
         self._names, self._due_at = None, self._clock() + PASS_SECONDS

@@ -65,7 +65,7 @@ class ServerLoop:
         self._began = threading.Condition(self._lock)
         self._step: Lane | None = None  # the lane that the loop's thread is running
         self._began_at = -inf  # when the last step began
-        self._is_watched = True
+        self._is_watched = True  # false while ``_watch`` sleeps without a timeout
 
     def start(self) -> None:
         self._jobs.put(self._loop)
@@ -93,6 +93,7 @@ class ServerLoop:
         return any(thread.is_alive() for thread in self._threads)
 
     def _serve(self, jobs: queue.SimpleQueue[Task | None]) -> None:
+        """The body of a thread: run jobs from a queue until it yields None."""
         for job in iter(jobs.get, None):
             self._guard(job)
 
@@ -142,9 +143,9 @@ class ServerLoop:
         """Hand the loop to a spare thread whenever a step takes long. Sleep while no step runs."""
         with self._lock:
             while not self._ended.is_set():
-                left = self._began_at + PATIENCE_SECONDS - time.monotonic()
-                if left <= 0 and self._step is not None:
+                seconds_left = self._began_at + PATIENCE_SECONDS - time.monotonic()
+                if seconds_left <= 0 and self._step is not None:
                     self._step = None
                     self._jobs.put(self._loop)
-                self._is_watched = left > 0
-                self._began.wait(left if left > 0 else None)
+                self._is_watched = seconds_left > 0
+                self._began.wait(seconds_left if seconds_left > 0 else None)

@@ -6,6 +6,10 @@ neither Ray nor threads.
 A thread keeps a ``watch`` call open to each peer. When a peer's process dies, the Raft core is told
 at once (``PeerDown``), which is much faster than an election timeout. The process ends itself when
 a thread fails, when the disk fails, or when its supervisor is gone.
+
+Terms: an *introduction* is the record in which a process says who it is. The *gatekeeper*
+(``hosts/gatekeeper.py``) keeps out processes of other clusters. A *suspect* is a peer whose data
+directory seems rolled back (``hosts/rollbacks.py``). A *sweep* is one round of periodic work.
 """
 
 import os
@@ -126,7 +130,8 @@ EXIT_STATUS_RESTART = 75  # sysexits.h: temporary, try again
 HANDOVER_POLL_SECONDS = 0.005
 HANDOVER_TRIES = 4
 SWEEP_SECONDS = 0.5
-# The sweeps without a leader that outlast an election, and the report of a peer that has stopped.
+# How many sweeps a leaderless server waits before it gives way to a recovered cluster. That is
+# longer than an election, and than the time for which a stopped foreign server is still reported.
 GIVEN_UP_SWEEPS = 2 * SILENT_SWEEPS_MAX
 # The timeout of the snapshot at shutdown. The supervisor waits somewhat longer (``supervisor.py``).
 LAST_SNAPSHOT_SECONDS_MAX = 20.0
@@ -287,6 +292,7 @@ class ServerProcess:
         self._secrets_watch = SecretsWatch(self._settings.bolt_files)
         self._secrets = self._secrets_watch.report(time.time())
         self._query_threads.start()
+        # The first four fields of the record name this incarnation.
         judge = self._assembly.rollbacks.own_last_seen()[:4]
         self._transport.decisions = PeerDecisions(judge, self._settings.command)
         self._transport.start()
@@ -390,8 +396,8 @@ class ServerProcess:
         """Register new servers and gateways, replacing their older incarnations."""
         group = self._settings.group
         for one in newcomers:
-            is_beside = one.server_id == self._settings.server_id
-            if one.kind == "gateway" or one.group == group or is_beside:
+            is_of_this_host = one.server_id == self._settings.server_id
+            if one.kind == "gateway" or one.group == group or is_of_this_host:
                 self._gatekeeper_thread.submit(self._gatekeeper.introduce, one).result()
 
     def _in_gatekeeper_thread(self, task: Callable[[], None]) -> None:
@@ -409,6 +415,7 @@ class ServerProcess:
         """The cluster to which this server's directory belongs."""
         identity = self._directory.identity
         ids = identity.cluster_id, *identity.recovered_from
+        # The family consists of the ids of the first group's log, from all places that have one.
         of_first = () if self._settings.group else ids
         name = ClusterName.of_family(
             of_first, self._first_ids, self._catalog_file.catalog.cluster_ids
@@ -423,6 +430,7 @@ class ServerProcess:
         return own._replace(cluster_id=self._assembly.sender.name.cluster_id)
 
     def _admit(self, newcomer: Introduction) -> None:
+        """Take up a server or gateway that the gatekeeper has found to be of this cluster."""
         if newcomer.kind == "server":
             self._meet_server(newcomer)
         elif newcomer.format >= OLDEST_PEER and self._transport.meet(newcomer):
@@ -431,6 +439,7 @@ class ServerProcess:
             self._announce_again()
 
     def _expel(self, foreigner: Introduction) -> None:
+        """Forget a process that has turned out to belong to another cluster."""
         self._transport.forget(foreigner)
         if (foreigner.kind, foreigner.group) == ("server", self._settings.group):
             self._tell_decision(foreigner, is_accepted=False)
@@ -452,10 +461,10 @@ class ServerProcess:
         self._in_gatekeeper_thread(self._gatekeeper.sweep)
         # A server that meets an older cluster must leave an identity that its release can read.
         if self._assembly.sender.format_in_force >= OLDEST_PEER and self._cluster().cluster_id:
-            heard = self._gatekeeper.recovered_from(self._settings.group)
-            earlier = max(heard, self._ids_set_aside, key=len)
+            known_to_peers = self._gatekeeper.recovered_from(self._settings.group)
+            earlier_ids = max(known_to_peers, self._ids_set_aside, key=len)
             with suppress(DiskFailure, OSError):  # a full disk may have room next time
-                self._directory.remember_recoveries(earlier)
+                self._directory.remember_recoveries(earlier_ids)
         if (name := self._cluster()) != self._announced_cluster:
             self._announced_cluster = name
             self._announce_again()
@@ -473,12 +482,14 @@ class ServerProcess:
         """
         core = self._assembly.core
         cluster_id = self._directory.identity.cluster_id
-        places = {ServerLocation.of(one.address).address for one in core.membership.members}
+        member_addresses = {
+            ServerLocation.of(one.address).address for one in core.membership.members
+        }
         foreigners = [] if core.leader else self._gatekeeper.foreign_servers(self._settings.group)
         recovered_addresses = [
             one.address
             for one in foreigners
-            if cluster_id in one.recovered_from and one.address in places - {""}
+            if cluster_id in one.recovered_from and one.address in member_addresses - {""}
         ]
         self._given_up_sweeps = self._given_up_sweeps + 1 if recovered_addresses else 0
         if self._given_up_sweeps > GIVEN_UP_SWEEPS:
@@ -494,6 +505,7 @@ class ServerProcess:
         self._send_tick()
 
     def _meet_server(self, newcomer: Introduction) -> None:
+        """Note a server of this host's other groups, or judge one of this group."""
         server_id = newcomer.server_id
         if newcomer.group != self._settings.group:
             if server_id == self._settings.server_id:
@@ -504,7 +516,12 @@ class ServerProcess:
             self._tell_decision(newcomer, is_accepted=self._judge(newcomer))
 
     def _judge(self, newcomer: Introduction) -> bool:
-        """Accept or refuse a server of this group, and return whether gateways may use it."""
+        """Accept or refuse a server of this group, and return whether gateways may use it.
+
+        The checks are, in order: whether it was removed, whether the two releases can work
+        together, whether its directory was rolled back, and whether it has the directory that
+        belongs to its id.
+        """
         server_id = newcomer.server_id
         sender = self._assembly.sender
         if self._assembly.server.was_removed(server_id) and self._is_retired(server_id):
@@ -576,6 +593,7 @@ class ServerProcess:
         return not is_member and any(host in group.servers for group in catalog.additional_groups)
 
     def _refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
+        """Tell a server why it must not take part, and note that for SHOW SERVERS."""
         self._transport.refuse(newcomer, kind, reason)
         self._mailbox.post(PeerRefused(newcomer.server_id, f"a server is refused: {reason}"))
 
@@ -724,6 +742,8 @@ class ServerProcess:
             self._transport.forget_replaced(self._is_replaced)
             self._secrets = self._secrets_watch.report(time.time())
             if self._index_builds.is_starting:
+                # Called for its side effect: it notices when the index builds of the start are
+                # over.
                 self._progress_items()
             if not self._settings.group:
                 self._follow_catalog()
@@ -781,6 +801,7 @@ class ServerProcess:
             self._end(REMOVED, self._removal)
 
     def _follow_catalog(self) -> None:
+        """Store the newest catalog of groups, and act on the removals that it decides."""
         with suppress(DiskFailure, OSError):  # a full disk may have room next time
             self._catalog_file.keep(self._assembly.replica.databases.directory.catalog)
         self._catalog_file.remove_dropped()

@@ -38,6 +38,7 @@ def measure_wakeup_latency(meter: HostMeter, stopping: threading.Event) -> None:
         meter.sleeps_until(due * 1000)
         time.sleep(seconds)
         now = server_clock()
+        # The context switches during this sleep, beyond those that any sleep costs.
         switches = _switches() - switches - IDLE_SWITCHES_MAX
         has_computed = time.process_time() - used >= WORKING_PART * (now - due + seconds)
         has_waited_for_lock = switches * SWITCH_INTERVAL_SECONDS_MAX >= now - due

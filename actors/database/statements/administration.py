@@ -57,6 +57,7 @@ def checked(action: ServerAction) -> ServerAction:
     """
     if isinstance(action, ShowServers):
         return action
+    # Only REPLACE SERVER has an old id. For the other commands, 1 is a valid placeholder.
     for server_id in (action.old_id if isinstance(action, ReplaceServer) else 1, action.server_id):
         if server_id > SERVER_ID_MAX:
             raise CypherSyntaxError(f"{server_id} is not a server id from 1 to {SERVER_ID_MAX}.")

@@ -62,6 +62,8 @@ class StatementRule(Struct, frozen=True):
     waits: bool = False  # the command waits on purpose, so its duration is no latency
 
 
+# Templates for the rows below. ``_ALONE`` is an audited change by the leader that cannot be part of
+# an explicit transaction.
 _ALONE: Final = StatementRule(
     ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.REFUSED, read_mode=False, audited=True
 )

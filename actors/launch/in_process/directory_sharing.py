@@ -10,6 +10,8 @@ directory, whose path may be too long for a socket, and which people copy.
 A guest speaks Bolt on the socket. It may first send its ``ConnectionOptions``, and then the byte
 ``READ_ONLY``. With the byte ``PORT``, it lends a listening socket instead
 (``client/guest_port.py``).
+
+A *guest* is a process that uses a directory which another process serves.
 """
 
 import errno
@@ -108,8 +110,8 @@ def announcement(root: Path) -> Announcement | None:
     """Read the announcement of the process that last served a directory, which may be dead now."""
     try:
         with (root / _FILE).open("rb") as file:
-            found = msgspec.json.decode(file.read(), type=Announcement)
-            return found if found.inode == os.fstat(file.fileno()).st_ino else None
+            contents = msgspec.json.decode(file.read(), type=Announcement)
+            return contents if contents.inode == os.fstat(file.fileno()).st_ino else None
     except OSError, msgspec.DecodeError:  # the file may be missing or half written
         return None
 
@@ -135,6 +137,7 @@ def is_suspended(process: int) -> bool:
     if sys.platform == "linux":
         try:
             with open(f"/proc/{process}/task/{process}/stat", "rb", buffering=0) as status:
+                # The state follows the program's name in parentheses; "T" means stopped.
                 return status.read(128).rpartition(b") ")[2].startswith(b"T")
         except OSError:
             return False
@@ -197,6 +200,7 @@ class DirectorySharing:
             raise ServedElsewhere() if isinstance(error, BlockingIOError) else error from None
         self._path = ""
         last = announcement(root)
+        # A server that ends cleanly empties the file, so a remaining announcement shows a kill.
         self.follows_a_kill = last is not None
         if last is not None:
             _remove_socket(last.socket)
@@ -222,7 +226,7 @@ class DirectorySharing:
 
     def announce(self, settings: dict[str, Any]) -> None:
         """Write our process id, settings and socket path (if any) to ``rayft.shared``."""
-        said = Announcement(
+        contents = Announcement(
             os.fstat(self._file).st_ino,
             os.getpid(),
             self._path,
@@ -231,7 +235,7 @@ class DirectorySharing:
             self._idle_seconds,
         )
         os.ftruncate(self._file, 0)
-        os.pwrite(self._file, msgspec.json.encode(said), 0)
+        os.pwrite(self._file, msgspec.json.encode(contents), 0)
 
     def release(self) -> None:
         """Remove the socket, and unlock even if a forked child has the lock's descriptor."""

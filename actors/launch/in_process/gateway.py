@@ -3,6 +3,9 @@
 A handle talks Bolt over a socket pair, which has no name that another process could connect to. So
 no request runs in the program's threads, where Ctrl-C could stop it half-way. Handles in other
 processes are called guests, and connect to the Unix socket of ``directory_sharing.py``.
+
+A *handle* is the object that ``rayft.open`` returns. A guest that wants to serve a TCP port *lends*
+its listening socket to this gateway, which then accepts the clients on it.
 """
 
 import asyncio
@@ -114,7 +117,7 @@ class InProcessGateway:
         self._shared: socket.socket | None = None  # listens for handles of other processes
         self._guest_sockets: WeakSet[socket.socket] = WeakSet()
         self._guests: WeakSet[BoltProtocol] = WeakSet()
-        self._arriving: set[asyncio.Task[None]] = set()
+        self._arriving: set[asyncio.Task[None]] = set()  # the tasks of ``_greet_guest``
         self._guest_ports: dict[str, bool] = {}  # address -> whether it is read-only
         self._used_at = time.monotonic()
         self._lacked_room = False  # a connection was refused since the last sweep
@@ -203,9 +206,9 @@ class InProcessGateway:
     def share(self, listening: socket.socket) -> None:
         """Accept handles of other processes on a Unix socket, which replaces the previous one."""
         listening.setblocking(False)
-        last = self._shared
+        previous = self._shared
         self._shared = listening
-        self._call_soon(self._close_shared, last)
+        self._call_soon(self._close_shared, previous)
         self._call_soon(self._loop.add_reader, listening, self._take_guest, listening)
 
     def leave_to_parent(self) -> None:
@@ -246,6 +249,7 @@ class InProcessGateway:
         return Context().run(asyncio.run_coroutine_threadsafe, work, self._loop)
 
     def _call_soon(self, callback: Callable[..., None], *arguments: Any) -> None:
+        """Have the event loop run a callback, from any thread. After ``stop`` it is dropped."""
         if threading.get_ident() == self._thread.ident and not self._stopped:
             self._loop.call_soon(callback, *arguments)
             return
@@ -258,6 +262,7 @@ class InProcessGateway:
     async def _accept(
         self, accepted: socket.socket, options: ConnectionOptions, read_only: bool
     ) -> None:
+        """Start a Bolt session that needs no login, on a handle's or a guest's socket."""
         accepted.setblocking(False)
         slot = self._admission.arrive("local", self._loop.time(), accepted.close)
         _apply(slot, options, read_only)
@@ -269,6 +274,7 @@ class InProcessGateway:
             self._guests.add(session)
 
     def _take_guest(self, listening: socket.socket) -> None:
+        """Accept one connection on the shared socket, if it comes from this user or root."""
         try:
             accepted, _ = listening.accept()
         except OSError:
@@ -317,6 +323,7 @@ class InProcessGateway:
         return data
 
     async def _takes_byte(self, guest: socket.socket, byte: bytes) -> bool:
+        """Consume the guest's next byte if it is ``byte``, and return whether it was."""
         await self._readable(guest)
         return guest.recv(1, socket.MSG_PEEK) == byte and bool(guest.recv(1))
 
@@ -404,6 +411,7 @@ class InProcessGateway:
                 log.info("listening", host=HOST, port=self.port)
 
     def _advertise(self, address: str) -> None:
+        """Make ``address`` this gateway's address in routing tables and SHOW SERVERS."""
         self._router.access = address, self.secret, ""
         self._router.meet(
             Introduction("gateway", SERVER_ID, 1, None, address, self._key, format=formats.NEWEST)

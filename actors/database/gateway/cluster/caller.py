@@ -160,7 +160,7 @@ class Caller:
         if server in self.view.unresponsive:
             seconds = _UNRESPONSIVE_SECONDS
         reply = await self.router.run(self._delivery.ask(self.client, request, server, 0, seconds))
-        # The server does not know the client's login yet.
+        # Any other status means that the server does not know the client's login yet.
         if _checked(reply).status is not Status.DONE:
             raise ServerLost
         return value_of(reply)

@@ -48,6 +48,7 @@ async def serving_groups(caller: Caller) -> dict[int, GroupStatus]:
         request = ReadCatalog(read_only=True)
         seconds = limits.LISTING_SECONDS_MAX
         status = await _ask(group, group.view.serving_leader, request, seconds)
+        # An additional group without a catalog has no copy of the shared state yet.
         return status if status and (status.catalog.version or not group.group) else None
 
     numbers = caller.groups()

@@ -59,8 +59,8 @@ class _ChannelProtocol(asyncio.Protocol):
         self._replied = replied
         self._sender = sender
         self._transport: Any = None
-        self._answer = b""
-        self._reader: FrameReader | None = None
+        self._answer = b""  # the server's part of the handshake so far
+        self._reader: FrameReader | None = None  # set once the handshake is over
         self._number = 0  # the number of the last message received from the server
         self._unacknowledged_bytes = 0
         self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -173,6 +173,7 @@ class ServerChannel:
             self._protocol.close()
 
     def _call(self, stream: int, number: int, message: bytes) -> None:
+        """Send a numbered message by a Ray call, while no socket channel is open."""
         self._server.handle.submit.remote(self._key, message, stream, number)
 
     async def _keep_connected(self) -> None:
@@ -212,6 +213,7 @@ class ServerChannel:
         return None
 
     async def _connect_to(self, family: int, address: Any) -> _ChannelProtocol:
+        """Connect with TLS if this host uses it, and fall back to plaintext where allowed."""
         if is_encrypted(family):
             try:
                 return await self._open(family, address, dialing_context())

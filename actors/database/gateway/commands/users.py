@@ -154,9 +154,9 @@ async def _check_old(caller: Caller, old: str, new: str) -> None:
         raise refused("No user is logged on, so there is no password to change")
     if login.token_user is not None:
         raise refused("A user who has logged on with a token has no password here")
-    found = await caller.read(requests.Identify(name=login.name))
-    kept = found["password"] if found["login"] == login.number else None
-    if kept is None or not await matches_aside(old[:PASSWORD_BYTES_MAX], kept):
+    identity = await caller.read(requests.Identify(name=login.name))
+    stored_hash = identity["password"] if identity["login"] == login.number else None
+    if stored_hash is None or not await matches_aside(old[:PASSWORD_BYTES_MAX], stored_hash):
         raise refused("The old password is wrong")
     if old == new:
         raise refused("The new password must differ from the old one")
@@ -164,11 +164,11 @@ async def _check_old(caller: Caller, old: str, new: str) -> None:
 
 async def _send(caller: Caller, change: Change) -> Reply:
     """Have the leader change users. Its reply has a body if nothing has changed."""
-    own = isinstance(change, changes.OwnPassword)
-    kind = requests.ChangeOwnPassword if own else requests.ChangeUsers
+    is_own_password = isinstance(change, changes.OwnPassword)
+    kind = requests.ChangeOwnPassword if is_own_password else requests.ChangeUsers
     reply = await caller.write(kind(change=_PACKER.pack(change_record(change))))
     login = caller.client.login
-    if login.token_user is None and (own or _sets_password_of(change, login.name)):
+    if login.token_user is None and (is_own_password or _sets_password_of(change, login.name)):
         # Keep this connection logged on after its user's password has changed. The new login number
         # is the index of the log entry that set the password.
         caller.client.login = replace(login, number=reply.index)

@@ -74,7 +74,7 @@ class Listener:
             )
         self.balancer: LoadBalancer | None = None
         self.sockets: list[socket.socket] = []
-        self._ended: Counter[str] = Counter()
+        self._ended: Counter[str] = Counter()  # connections closed since the last sweep, by reason
         self._setups: deque[Callable[[], None]] = deque()
 
     async def open(self, host: str, port: int, *, shared: bool = False, first: bool = True) -> int:
@@ -85,11 +85,14 @@ class Listener:
         """
         loop = asyncio.get_running_loop()
         name = None if host == "::" else host  # None stands for all addresses of both families
-        found = await loop.getaddrinfo(name, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        entries = await loop.getaddrinfo(
+            name, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
+        )
         try:
-            for family, address in dict.fromkeys((entry[0], entry[4]) for entry in found):
+            for family, address in dict.fromkeys((entry[0], entry[4]) for entry in entries):
                 place = cast(tuple[str, int], address)
                 if shared and first:
+                    # Bind once without sharing, which fails if another program has the port.
                     socket.create_server(place, family=family).close()
                 listening = socket.create_server(
                     place, family=family, backlog=BACKLOG, reuse_port=shared
@@ -162,6 +165,7 @@ class Listener:
         self._setups.append(set_up)
 
     def _set_up_some(self) -> None:
+        """Set up the oldest waiting connection, and as many of the newest as the limit allows."""
         setups = self._setups
         chosen = [setups.popleft()] + [
             setups.pop() for _ in range(min(len(setups), SETUPS_MAX - 1))
@@ -216,6 +220,7 @@ class _Arrival:
         self._loop.add_reader(accepted, self._readable)
 
     def _readable(self) -> None:
+        """Peek at the first byte, and refuse the connection or queue it to be set up."""
         try:
             first = self._socket.recv(1, socket.MSG_PEEK)
         except BlockingIOError, InterruptedError:

@@ -24,6 +24,7 @@ from rayft.bolt.versions import PREFERENCE, PROTOCOLS
 
 _NEWEST: Final = PREFERENCE[0]
 DIALECT: Final = PROTOCOLS[_NEWEST].dialect
+# Bolt's handshake has room for four versions. Only the first is offered.
 _HANDSHAKE = MAGIC + bytes((0, 0, _NEWEST[1], _NEWEST[0])) + bytes(12)
 _VERSION_BYTES = 4
 
@@ -52,7 +53,7 @@ class BoltClient(asyncio.Transport):
         self._deframer = Deframer(RESULTS.message_bytes_max)
         self._answers: deque[bytes] = deque()
         self._unread_bytes = 0
-        self._news = asyncio.Event()
+        self._news = asyncio.Event()  # set when answers arrive, or the session ends
         self._closing = False
         self.summary: dict[str, Any] = {}  # the summary of the last result
         session.connection_made(self)
@@ -124,6 +125,7 @@ class BoltClient(asyncio.Transport):
         return _checked(await self._next())
 
     async def _next(self) -> Any:
+        """Wait for the session's next message, and decode it."""
         while not self._answers:
             if self._closing:
                 raise BoltFailure(

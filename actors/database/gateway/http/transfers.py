@@ -46,6 +46,7 @@ async def download(exchange: HttpExchange, lock: asyncio.Lock) -> None:
     remedy = "Save larger results with the command: rayft export --query."
     async with _holding(lock, "exporting"), _process("download") as (reader, writer):
         await _feed(writer, exchange.pieces(limits.DOWNLOAD_BYTES_MAX, remedy))
+        # The first line is JSON, with an error or with the file's size. The file follows it.
         line = b""
         with suppress(ConnectionError):
             line = await reader.readline()
@@ -63,7 +64,7 @@ async def download(exchange: HttpExchange, lock: asyncio.Lock) -> None:
 
 @asynccontextmanager
 async def _holding(lock: asyncio.Lock, activity: str) -> AsyncIterator[None]:
-    """Hold ``turn`` for a limited time. Raises ``HttpRefusal`` if it is not free soon."""
+    """Hold ``lock`` for a limited time. Raises ``HttpRefusal`` if it is not free soon."""
     try:
         await asyncio.wait_for(lock.acquire(), _LOCK_WAIT_SECONDS_MAX)
     except TimeoutError:
@@ -96,6 +97,7 @@ async def _process(name: str) -> AsyncIterator[tuple[asyncio.StreamReader, async
 
     The process is killed and the folder deleted when the block ends.
     """
+    # One socket serves as both the standard input and the standard output of the process.
     ours, theirs = socket.socketpair()
     with ours, theirs, tempfile.TemporaryDirectory(prefix=f"rayft-{name}-") as folder:
         variables = {**os.environ, "TMPDIR": folder, "OPENBLAS_NUM_THREADS": "1"}

@@ -165,16 +165,17 @@ _POINT = re.compile(r"SRID=(\d{1,5});\s*POINT\s*(?:Z\s*)?\(([^()]{1,200})\)")
 
 
 def _read_point(text: str) -> Point:
-    found = _POINT.fullmatch(text)
-    if found is None:
+    matched = _POINT.fullmatch(text)
+    if matched is None:
         raise ValueError
-    numbers = tuple(float(number) for number in found[2].split())
+    numbers = tuple(float(number) for number in matched[2].split())
+    # The class and the number of coordinates for each SRID.
     kind, size = {
         "7203": (CartesianPoint, 2),
         "9157": (CartesianPoint, 3),
         "4326": (WGS84Point, 2),
         "4979": (WGS84Point, 3),
-    }[found[1]]
+    }[matched[1]]
     if len(numbers) != size:
         raise ValueError
     return kind(numbers)
@@ -198,6 +199,7 @@ def result_value_of(document: Any) -> Any:
             return {key: result_value_of(item) for key, item in items.items()}
         case {"$type": "Path", "_value": list(items)}:
             steps = [result_value_of(item) for item in items]
+            # Nodes and relationships alternate.
             return Path(tuple(steps[::2]), tuple(steps[1::2]))
         case {"$type": "Node" | "Relationship" as name, "_value": dict(content)}:
             try:

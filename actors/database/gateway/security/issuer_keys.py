@@ -22,9 +22,9 @@ type Key = Mapping[str, Any]  # a JSON Web Key (RFC 7517)
 
 # The lifetime of cached keys. A withdrawn key may still be accepted for this time.
 FRESH_SECONDS: Final = 300.0
-KEPT_SECONDS_MAX: Final = 24 * 3600.0
+KEPT_SECONDS_MAX: Final = 24 * 3600.0  # how long stale keys are used while fetches fail
 RETRY_SECONDS: Final = 30.0  # the pause after a failed fetch, as long as the cached keys suffice
-DISTANCE_SECONDS: Final = 1.0
+DISTANCE_SECONDS: Final = 1.0  # the minimum pause between two fetches
 FETCH_SECONDS_MAX: Final = 5.0  # for discovery and keys together
 DOCUMENT_BYTES_MAX: Final = 2**20
 KEYS_MAX: Final = 100
@@ -37,6 +37,7 @@ class IssuerKeys:
         self._settings = settings
         self._clock = clock
         self._keys: list[Key] = []
+        # Start so far in the past that the empty cache counts as expired.
         self._fetched_at = -KEPT_SECONDS_MAX - abs(clock())
         self._tried_at = self._fetched_at
         self._fetching: asyncio.Task[str] | None = None
@@ -60,8 +61,10 @@ class IssuerKeys:
         return self._keys
 
     async def _shared_fetch(self) -> str:
+        """Join the running fetch, or start one. Return what ``_fetch`` returns."""
         if self._fetching is None or self._fetching.done():
             self._fetching = asyncio.create_task(self._fetch())
+        # A login that is cancelled must not cancel the fetch for the others.
         return await asyncio.shield(self._fetching)
 
     async def _fetch(self) -> str:

@@ -66,10 +66,12 @@ class ReadAhead:
         held = self.held
         start = self._offset
         assert held is not None, "the caller has fetched rows"
+        # The client wants fewer rows than are held, so cut them off the front.
         if 0 <= rows < self._rows:
             self._rows, self._offset = self._rows - rows, _skip_messages(held.body, start, rows)
             body = held.body[start : self._offset]
             return replace(held, status=Status.MORE, rows=rows, body=body, tail=b"")
+        # The client gets all held rows. PARTIAL says that they are fewer than it asked for.
         self.held, status = None, held.status
         if status is not Status.DONE:
             status = Status.MORE if rows == self._rows else Status.PARTIAL
@@ -86,7 +88,7 @@ class ReadAhead:
 def _skip_messages(data: bytes, offset: int, count: int) -> int:
     """The offset after ``count`` Bolt messages, each of which ends with an empty chunk."""
     while count:
-        size = data[offset] << 8 | data[offset + 1]
+        size = data[offset] << 8 | data[offset + 1]  # each chunk starts with its size in two bytes
         offset += 2 + size
         count -= not size
     return offset
