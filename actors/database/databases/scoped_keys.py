@@ -10,8 +10,8 @@ from typing import Final
 
 from rayft.actors.database.databases.directory import DatabaseRecord
 
-HASHED: Final = b"\xff"
-_OWNED: Final = b"\xfe"
+HASHED: Final = b"\xff"  # marks a hashed key
+_OWNED: Final = b"\xfe"  # marks a key that starts with its database's number
 
 
 def scoped_key(record: DatabaseRecord, key: bytes, *, with_owner: bool) -> bytes:

@@ -36,7 +36,7 @@ def transaction_name(gateway: int, identity: int) -> str:
 
 def is_of_gateway(name: str, gateway: int) -> bool:
     """Whether a transaction id may have been given out by the gateway with key ``gateway``."""
-    return name.startswith(transaction_name(gateway, 0)[:-1])
+    return name.startswith(transaction_name(gateway, 0)[:-1])  # without the final "0"
 
 
 def connection_name(gateway: int, number: int) -> str:

@@ -24,7 +24,7 @@ def wait_ms_of(seconds: float) -> int:
 
 async def wait_for_changes(context: CommandContext, since: str, seconds: float) -> list[list[Any]]:
     """Wait for a commit after the change identifier ``since``, and return one row."""
-    if not seconds >= 0:
+    if not seconds >= 0:  # also true for NaN
         raise GraphError(
             "The seconds of rayft.changes.wait must be 0 or more. Nothing was done.",
             code=codes.STATEMENT_ARGUMENT_ERROR,

@@ -22,6 +22,8 @@ async def cluster_events(context: CommandContext) -> list[list[Any]]:
     others = [one for one in others if one.process == 0]  # the first process of each server
     answers = await asyncio.gather(*(call_actor(one, "recent_events") for one in others))
     histories += [(one.server_id, seen) for one, seen in zip(others, answers, strict=True) if seen]
+    # Choose the history that reaches back furthest. Its first event is its oldest, and an event's
+    # first field is its age.
     observer, events = max(histories, key=lambda pair: pair[1][0][0] if pair[1] else 0.0)
     return [
         [(now - timedelta(seconds=age)).isoformat(timespec="milliseconds"), *facts, observer]

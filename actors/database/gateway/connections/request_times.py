@@ -3,6 +3,7 @@
 import time
 from bisect import bisect_left
 
+# The upper bounds of the histogram's buckets.
 SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
 
 
