@@ -363,10 +363,8 @@ class Supervisor:
     def _end_children(self) -> None:
         """Stop watching all children, and end them: the servers first, then the gateways."""
         with self._lock:
-            servers, gateways = (
-                [*self._servers.values(), *self._additional.values()],
-                list(self._gateways.values()),
-            )
+            servers = [*self._servers.values(), *self._additional.values()]
+            gateways = list(self._gateways.values())
             self._additional.clear()
             self._servers.clear()
             self._gateways.clear()

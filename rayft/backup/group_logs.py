@@ -112,7 +112,8 @@ class ClusterArchiver(LogArchiver):
         super().turn()
         with self._additional_lock:
             with suppress(BackupRefused):  # the archivers report an unreachable cluster
-                known, groups = self._additional, list(self._additional_groups())
+                known = self._additional
+                groups = list(self._additional_groups())
                 self._additional = {group: known.get(group) or self._add(group) for group in groups}
                 for group in known.keys() - groups:
                     known[group].abandon()

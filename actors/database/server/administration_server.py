@@ -250,7 +250,8 @@ class Administrator:
     def connected(self, server_id: int, message: Connected) -> None:
         """Record which peers a server can reach, and how many entries it has yet to apply."""
         known = self.met.setdefault(server_id, PeerRecord())
-        known.connected, known.unapplied = dict(message.servers), message.unapplied
+        known.connected = dict(message.servers)
+        known.unapplied = message.unapplied
 
     # ----------------------------------------------------------------- requests
 

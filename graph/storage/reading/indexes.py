@@ -207,7 +207,7 @@ class IndexReads(Reads):
             return self.exact_entries(index.info.name).ids_with(key, self._is_unique(index.info))
         while True:
             live_segments = self.search_segments(index)
-            assert isinstance(index, SearchIndex), "every other index has live_segments"
+            assert isinstance(index, SearchIndex), "every other index has segments"
             with suppress(DamagedSegmentError):
                 found: list[int] = index.holders(live_segments, key).tolist()
                 return found

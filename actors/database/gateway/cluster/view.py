@@ -206,7 +206,8 @@ class ClusterView:
     def on_health(self, health: GroupHealth) -> None:
         """Record a leader's decision on the members."""
         if health.term >= self._health.term:
-            self._health, own = health, health.problems.get(self.home)
+            self._health = health
+            own = health.problems.get(self.home)
             self._blocked_term = health.term if own and own.cause == Cause.BLOCKED_NETWORK else 0
 
     # --- queries

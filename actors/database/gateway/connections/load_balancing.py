@@ -127,7 +127,8 @@ class LoadBalancer:
         if own_count < KEPT_MIN or own_count <= len(passed):
             return False
         number = next(self._numbers)
-        passed[number], self._offers[number] = slot, asyncio.Event()
+        passed[number] = slot
+        self._offers[number] = asyncio.Event()
         try:
             link.send(number.to_bytes(_NUMBER_BYTES))
             async with asyncio.timeout(OFFER_SECONDS):

@@ -188,7 +188,8 @@ class Session:
                 self._end()
             if step is _END_OF_PHASE:
                 return None
-            effects.step, self._waiting = step, step is not None
+            effects.step = step
+            self._waiting = step is not None
         self._effects = SessionEffects()
         return effects
 

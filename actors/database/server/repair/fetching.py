@@ -69,7 +69,9 @@ class Fetching:
         self, peer: int, message: BlocksWanted | CheckpointWanted, kind: type[Answer]
     ) -> Job[Answer]:
         """Send a request repeatedly until the peer answers. Raises ``NoAnswer``."""
-        self._asked, began, sent_at = (peer, message.question), self._clock(), -inf
+        self._asked = (peer, message.question)
+        began = self._clock()
+        sent_at = -inf
         while not (
             isinstance(answer := self._answer, kind) and answer.question == message.question
         ):

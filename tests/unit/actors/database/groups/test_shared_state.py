@@ -114,7 +114,9 @@ def random_change(rng):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_late_and_repeated_copies_leave_a_state_that_the_first_group_had(seed):
-    rng, first, additional = Random(seed), Group(CREATE, CREATE), Group()
+    rng = Random(seed)
+    first = Group(CREATE, CREATE)
+    additional = Group()
     additional.follow_up(first)
     states, copies, versions = {first.directory.catalog.version: first.shared}, [], []
     for _ in range(400):
@@ -175,7 +177,8 @@ def test_which_groups_a_change_waits_for(change, awaited):
 
 @pytest.mark.parametrize(("source", "target", "believed"), [(1, 2, 1), (2, 1, 2), (2, 0, 0)])
 def test_a_copy_neither_gives_a_group_a_database_nor_takes_one_away(source, target, believed):
-    first, additional = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source)), Group()
+    first = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source))
+    additional = Group()
     additional.follow_up(first)
     moved = structs.replace(first.directory.named("sales"), group=target)
     first.run(DirectoryChange((moved,)))
@@ -185,7 +188,8 @@ def test_a_copy_neither_gives_a_group_a_database_nor_takes_one_away(source, targ
 
 @pytest.mark.parametrize(("source", "target"), [(1, 2), (2, 1)])
 def test_a_group_that_has_lost_a_move_says_so_until_the_database_is_dropped(source, target):
-    first, additional = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source)), Group()
+    first = Group(CREATE, CREATE, d.CreateDatabase("sales", group=source))
+    additional = Group()
     additional.follow_up(first)
     moved = structs.replace(first.directory.named("sales"), group=target, move_count=1)
     first.run(DirectoryChange((moved,)))

@@ -86,7 +86,8 @@ def test_distance(trips_ms, voters, distance_ms):
 
 
 def test_each_move_doubles_the_wait_until_the_leadership_has_rested():
-    backoff, move = TransferBackoff(), Move(2, Reason.SLOW)
+    backoff = TransferBackoff()
+    move = Move(2, Reason.SLOW)
 
     def seconds_until_move(start):
         due = (s for s in range(100) if backoff.is_due(move, (start + s) * 1000, is_busy=True))

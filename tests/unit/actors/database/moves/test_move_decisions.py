@@ -111,7 +111,8 @@ def test_keys_that_stay_behind_are_unknown_and_not_absent(monkeypatch, count):
     ],
 )
 def test_a_database_is_frozen_only_when_little_is_left(seconds, pieces, frozen_after):
-    rounds, decisions = Rounds(0), []
+    rounds = Rounds(0)
+    decisions = []
     for duration in seconds:
         for _ in range(pieces):
             rounds.add_piece()

@@ -23,7 +23,9 @@ def test_periodic_tasks_wake_together(monkeypatch, now, period, woken_at):
 @pytest.mark.parametrize("stall_ms", [10_000, 10_100, 10_200])
 def test_a_stall_is_seen_with_few_looks(monkeypatch, turns_ms, stall_ms):
     """The server has a turn every 100 ms, and says that the next is due within ``turns_ms``."""
-    server, looks_ms, proxy_heartbeat_ms = SimpleNamespace(server_id=1), [0], []
+    server = SimpleNamespace(server_id=1)
+    looks_ms = [0]
+    proxy_heartbeat_ms = []
     servers = {1: SimpleNamespace(introduction=server), 2: None}
 
     async def sleep(seconds):

@@ -31,7 +31,8 @@ class Naming(asyncio.Protocol):
     """Answers with the name of its process, and with what it has received."""
 
     def __init__(self, name: bytes, slot: ConnectionSlot, *_: object) -> None:
-        self._name, self._slot = name, slot
+        self._name = name
+        self._slot = slot
 
     def connection_made(self, transport: asyncio.Transport) -> None:
         self._transport = transport
