@@ -7,6 +7,7 @@ strict: true
 not_in_nav: |
   DESIGN.md
   CONTRIBUTING.md
+  GLOSSARY.md
   README.md
 validation:
   anchors: warn
