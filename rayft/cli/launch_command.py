@@ -545,10 +545,7 @@ def _supervise(
         if not (supervisor.all_refused() or stopped.is_set()):
             if not leader:
                 report("no server leads yet: a majority of the servers must be running")
-            address = write_host_port(plan.bolt_address, plan.servers[0].bolt_port)
-            web, scheme = ("http", "bolt") if plan.bolt.plain else ("https", "bolt+s")
-            report(f"page for browsers: {web}://{address}/")
-            report(f"ready: {scheme}://{address} (Ctrl-C stops)")
+            _report_ready(plan)
         supervisor.run((leader, term))
         if not stopped.is_set() and not ground():
             return End.RAY_NODE_DIED
@@ -570,6 +567,14 @@ def _supervise(
     if len(lost) < len(plan.servers):
         return End.STOPPED
     return End.REFUSED if _refusal_by_directories(plan) else End.LOST
+
+
+def _report_ready(plan: LaunchPlan) -> None:
+    """Print the addresses of the web UI and of Bolt."""
+    address = write_host_port(plan.bolt_address, plan.servers[0].bolt_port)
+    web, scheme = ("http", "bolt") if plan.bolt.plain else ("https", "bolt+s")
+    report(f"page for browsers: {web}://{address}/")
+    report(f"ready: {scheme}://{address} (Ctrl-C stops)")
 
 
 def _how_many(plan: LaunchPlan) -> str:

@@ -175,14 +175,7 @@ class Gateway:
             self._require_logins()
             self._background(self._await_administrator(self._home))
         take_oom_score_of_parent()
-        unauthenticated_max, clients_max = descriptors_for(self._bolt.connections_max)
-        if clients_max < self._bolt.connections_max:
-            log.warning("the limit of open files is too low", clients_max=clients_max)
-        admission = Admission(
-            unauthenticated_max=unauthenticated_max,
-            clients_max=clients_max,
-            clients_per_address_max=self._bolt.connections_per_address_max,
-        )
+        admission = self._new_admission()
         try:
             self._listener = Listener(self._bolt, admission, self._frontend.greet)
             if not is_sibling:
@@ -232,6 +225,17 @@ class Gateway:
             "provisional": logins.enabled and not is_settled and logins.administrator is None,
         }
         return self._description | self._origin()
+
+    def _new_admission(self) -> Admission:
+        """Return the limits on connections, which fit this process's limit of open files."""
+        unauthenticated_max, clients_max = descriptors_for(self._bolt.connections_max)
+        if clients_max < self._bolt.connections_max:
+            log.warning("the limit of open files is too low", clients_max=clients_max)
+        return Admission(
+            unauthenticated_max=unauthenticated_max,
+            clients_max=clients_max,
+            clients_per_address_max=self._bolt.connections_per_address_max,
+        )
 
     def describe(self) -> dict[str, Any] | None:
         """The fields of this gateway's ``Introduction``; ``None`` before it has started."""
