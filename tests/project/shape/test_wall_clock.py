@@ -20,7 +20,7 @@ USES = {
         "database/execution/runtime.py",
         "database/state_machine/commit/writer.py",
     ],
-    "the expiry of the past": ["database/state_machine/forks/past_commands.py"],
+    "the expiry of history": ["database/state_machine/forks/past_commands.py"],
     "the expiry of branches": [
         "database/state_machine/commands.py",
         "database/state_machine/forks/branching.py",
