@@ -90,20 +90,23 @@ class Applier:
         ``is_checked`` also leaves out the rows that break a constraint, which takes further round
         trips. Raises ``RefreshNeeded``.
         """
-        found = changed_rows(source, self._followed, changes)
-        refused = [self.screens[rows.table.mapped].refused_changes(rows) for rows in found]
+        tables = changed_rows(source, self._followed, changes)
+        refused = [self.screens[rows.table.mapped].refused_changes(rows) for rows in tables]
+        # Each round starts afresh, without the rows that earlier rounds have added to ``refused``.
         for _ in range(_CHECKS_MAX):
             self.dead_letters.roll_back()
             if changes.truncated:
                 for mapped, members in self._tables:
                     if changes.truncated.intersection(member.oid for member in members):
                         self.dead_letters.remove_rows(self.screens[mapped].names)
-            kept = [
-                self.screens[rows.table.mapped].screen_changes(rows, bad, self.dead_letters)
-                for rows, bad in zip(found, refused, strict=True)
+            screened = [
+                self.screens[rows.table.mapped].screen_changes(rows, refusals, self.dead_letters)
+                for rows, refusals in zip(tables, refused, strict=True)
             ]
-            difference, ids = self._difference(graph, kept, changes)
-            if not (is_checked and self._refuse_violations(graph, difference, ids, kept, refused)):
+            difference, ids = self._difference(graph, screened, changes)
+            if not (
+                is_checked and self._refuse_violations(graph, difference, ids, screened, refused)
+            ):
                 return difference
         raise RefreshNeeded("rows go on breaking constraints")
 
@@ -120,6 +123,8 @@ class Applier:
         def removing(handovers: Handovers) -> dict[str, RefreshChanges]:
             return {"": RefreshChanges(removed=np.fromiter(handovers.deleted, np.int64))}
 
+        # ``_difference`` lists deletions as handovers (writes that must come first). For the check,
+        # restate them as ordinary removals.
         checked = replace(
             difference,
             labels=difference.labels | removing(difference.node_handovers),
@@ -151,6 +156,7 @@ class Applier:
         links = {link: self.screens[mapped].names for link, mapped in self._links.items()}
         relinking = Relinking(graph, nodes, relationships, self.dead_letters, links)
         relinking.run(of_nodes, node_ids, TRANSACTION_ROWS_MAX)
+        # Put the ids of the node tables and relationship tables back into the order of ``found``.
         node_arrays = iter(node_ids)
         relationship_arrays = iter(relationship_ids)
         entities = [
@@ -200,6 +206,7 @@ class Applier:
 
 
 def _followed_tables(mapped: MappedTable, members: Sequence[Member]) -> Iterator[FollowedTable]:
+    """Make one ``FollowedTable`` for each group of members that have the same columns."""
     alike: dict[tuple[SourceColumn, ...], list[Member]] = defaultdict(list)
     for member in members:
         alike[member.columns].append(member)

@@ -1,13 +1,25 @@
 """Keeps a subscriber's dead letters: the source rows that it could not apply to the graph.
 
-A dead letter is a ``Refusal`` (a row that does not fit) or an ``Unlinked`` (a relationship that
-lacks a node). Messages and the public API call them "set aside". A refresh finds them all, and the
-stream keeps them up to date. They are kept in memory, and the graph stores only their number and a
-few names. So a subscriber that starts while there are any needs a refresh.
+The subscriber copies PostgreSQL tables into a graph. It starts with a *refresh*, which compares
+whole tables with the graph, and then applies the replication *stream* in batches of transactions. A
+refresh finds all dead letters, and the stream keeps them up to date. Messages and the public API
+call them "set aside". There are two kinds:
 
-The changes of a batch are provisional until the graph has committed the batch: ``prepare`` comes
-before that commit, and ``commit`` after it. If the commit's outcome is lost, ``reach`` finds it out
-later from the graph's position.
+A ``Refusal`` is a row that does not fit, such as a customer whose email another node has already,
+against a uniqueness constraint. An ``Unlinked`` is a relationship that lacks a node, such as that
+from order 7 to customer 42 while no node has the key 42. It is created when that customer arrives.
+
+Dead letters are kept in memory. The graph stores only their number and a few descriptions, so a
+subscriber that starts while there are any needs a refresh. The memory must stay in step with the
+graph's commits, so each batch goes through these calls:
+
+    1. ``add`` and ``take`` change the dead letters, and fill an undo log.
+    2. ``prepare`` notes the batch's position (its LSN in PostgreSQL's log).
+    3. The graph commits the batch together with that position.
+    4. ``commit`` discards the undo log. After a failure, ``roll_back`` applies it instead.
+
+If the connection breaks during step 3, the next session reads the position from the graph and
+passes it to ``reach``, which keeps or undoes the batch accordingly.
 """
 
 from collections import defaultdict
@@ -30,18 +42,27 @@ from rayft.transfer.mapping.model import Link
 from rayft.transfer.refresh.difference import NEW, Difference, Violation
 
 NAMES_MAX: Final = 10
-_WATCHED_CONFLICTS_MAX: Final = 1_000  # the others are resolved by their own change, or a refresh
+# The most duplicates for which the subscriber checks whether their unique value has become free.
+# Any further one is retried only when its own row changes, or by a refresh.
+_WATCHED_CONFLICTS_MAX: Final = 1_000
 
 
 class Place(NamedTuple):
-    """The key of a dead letter: a row's name, or a node's id with one of its foreign keys."""
+    """The key under which dead letters are kept. It has one of two forms.
 
-    table: RowNames
+    For a whole row, ``row`` is the row's name, such as ``("7",)`` for the row with the key 7, and
+    ``link`` is None. For a foreign key that finds no node, ``row`` is the id of the referring row's
+    node, and ``link`` says which foreign key it is, such as ``("PLACED_BY", ("Order",
+    "Customer"))``.
+    """
+
+    table: RowNames  # there is one such object for each table, so it identifies the table
     row: RowName | int
-    link: tuple[str, tuple[str, str]] | None = None  # its type and labels
+    link: tuple[str, tuple[str, str]] | None = None  # (type, (start label, end label))
 
 
 def reference_place(table: RowNames, link: Link, node: int) -> Place:
+    """Return the place for the foreign key ``link`` of the row whose node has the id ``node``."""
     return Place(table, node, (link.type, link.labels))
 
 
@@ -50,24 +71,28 @@ class Refusal:
     """A row that the graph cannot take. ``reason`` quotes no value but a key."""
 
     reason: str
-    column: str = ""  # the one that is to blame, if any
+    column: str = ""  # the column with the bad value, if it is known
     conflict: Violation | None = None  # if another entity has the row's unique value
-    needs_refresh: bool = False  # whether only all rows together show what a change of it means
-    is_written: bool = False  # whether only a part of the row is left out
+    # Whether a change of this row needs a refresh, because it can only be judged together with the
+    # other rows.
+    needs_refresh: bool = False
+    # Whether the row is applied all the same, and only a part of it is left out.
+    is_written: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Unlinked:
     """A relationship that lacks the node at one of its ends."""
 
-    link: Link
-    keys: tuple[str, str]  # of both ends
-    end: int
+    link: Link  # the relationship's type, and how it refers to its end nodes
+    keys: tuple[str, str]  # the keys of the start node and the end node, as texts
+    end: int  # which node is missing: 0 for the start, 1 for the end
     properties: Mapping[str, Any] | None = None  # None for a foreign key
     is_ambiguous: bool = False  # whether several nodes have the key
 
     @property
     def missing(self) -> tuple[NodeKey, str]:
+        """The missing node as ((label, key properties), key), such as (("City", ("id",)), "4")."""
         reference = self.link.ends[self.end]
         assert reference is not None
         return (reference.label, reference.key), self.keys[self.end]
@@ -86,39 +111,53 @@ class DeadLetters:
     """The dead letters of all followed tables, with an undo log for the current batch."""
 
     def __init__(self) -> None:
-        self._entries: dict[Place, tuple[Entry, ...]] = {}  # rows without a key may be equal
+        # The dead letters, oldest first. A place may have several, because a table without a key
+        # may have equal rows.
+        self._entries: dict[Place, tuple[Entry, ...]] = {}
+        # The next three fields are indexes of ``_entries``, which ``_set`` maintains. The number of
+        # dead letters of each table:
         self._counts: dict[RowNames, int] = defaultdict(int)
+        # The rows that were refused because another entity has their unique value:
         self._conflicts: dict[Place, Violation] = {}
+        # The places that wait for a node, by its (label, key properties) and then by its key:
         self._waiting: dict[NodeKey, dict[str, set[Place]]] = defaultdict(dict)
+        # The labels for which a reference has ever found several nodes with one key.
         self.ambiguous_labels: set[str] = set()
-        self._before: dict[Place, tuple[Entry, ...]] = {}  # of the places that a batch has changed
+        # The undo log: the entries that each changed place had before the current batch.
+        self._before: dict[Place, tuple[Entry, ...]] = {}
+        # The positions of the last committed batch and of the last prepared one; -1 if unknown.
         self._position = self._prepared_position = -1
+        # What the graph is known to store: (rows, rows and tables, descriptions), or None.
         self._stored: tuple[int, int, tuple[str, ...]] | None = None
         self.tables: Sequence[str] = ()  # why whole tables or columns are not followed
 
     # ----------------------------------------------------------------- entries
 
     def _set(self, place: Place, entries: tuple[Entry, ...]) -> None:
-        old = self._entries.pop(place, ())
-        self._counts[place.table] += len(entries) - len(old)
+        """Replace the entries of a place and update the indexes, bypassing the undo log."""
+        old_entries = self._entries.pop(place, ())
+        self._counts[place.table] += len(entries) - len(old_entries)
         self._conflicts.pop(place, None)
-        for one in old:
-            if isinstance(one, Unlinked):
-                key, text = one.missing
-                self._waiting[key].get(text, set()).discard(place)
-                if not self._waiting[key].get(text):
-                    self._waiting[key].pop(text, None)
-        for one in entries:
+        # Remove the old entries from ``_waiting``.
+        for entry in old_entries:
+            if isinstance(entry, Unlinked):
+                node_key, key_text = entry.missing
+                self._waiting[node_key].get(key_text, set()).discard(place)
+                if not self._waiting[node_key].get(key_text):
+                    self._waiting[node_key].pop(key_text, None)
+        # Store and index the new entries. A place without any stays out of ``_entries``.
+        for entry in entries:
             self._entries[place] = entries
-            if isinstance(one, Unlinked):
-                self._waiting[one.missing[0]].setdefault(one.missing[1], set()).add(place)
-                if one.is_ambiguous:
-                    (label, _), _ = one.missing
+            if isinstance(entry, Unlinked):
+                self._waiting[entry.missing[0]].setdefault(entry.missing[1], set()).add(place)
+                if entry.is_ambiguous:
+                    (label, _), _ = entry.missing
                     self.ambiguous_labels.add(label)
-            elif one.conflict:
-                self._conflicts[place] = one.conflict
+            elif entry.conflict:
+                self._conflicts[place] = entry.conflict
 
     def _change(self, place: Place, entries: tuple[Entry, ...]) -> None:
+        """Replace the entries of a place, so that ``roll_back`` can restore them."""
         self._before.setdefault(place, self.at(place))
         self._set(place, entries)
 
@@ -129,54 +168,71 @@ class DeadLetters:
         return bool(self._counts.get(table))
 
     def has_refusals(self) -> bool:
-        return any(isinstance(one, Refusal) for found in self._entries.values() for one in found)
+        return any(
+            isinstance(entry, Refusal) for entries in self._entries.values() for entry in entries
+        )
 
     def add(self, place: Place, *entries: Entry) -> None:
         self._change(place, (*self.at(place), *entries))
 
     def take(self, place: Place, *, only_one: bool = False) -> tuple[Entry, ...]:
+        """Remove and return the entries of a place, or with ``only_one`` just the first."""
         entries = self.at(place)
         if entries:
             self._change(place, entries[1:] if only_one else ())
         return entries[:1] if only_one else entries
 
     def remove_rows(self, table: RowNames) -> None:
+        """Remove all dead letters of a table, because it was truncated."""
         for place in [one for one in self._entries if one.table is table]:
             self.take(place)
 
     def add_unlinked(self, table: RowNames, batch: Batch) -> None:
-        """Add a table's relationships that lack a node. The batch has their keys and ends."""
+        """Add a dead letter for each relationship in ``batch``, all of which lack a node.
+
+        ``batch.keys`` has the keys of the start and end nodes, and ``batch.ends`` has their ids. An
+        id is negative if no node has the key, or if several have it (``SEVERAL``).
+        """
+        # Find the table's link with the batch's type, which is ``names[0][0]``, and its labels.
         links = (one for one in table.mapped.mapping.links() if one.type == batch.names[0][0])
         labels = [keys.identity.label if keys.identity else "" for keys in batch.keys]
         link = next(one for one in links if all(_fits(one, n, labels[n], batch) for n in (0, 1)))
         keys = zip(*(one.texts() for one in batch.keys), strict=True)
         ends = zip(*(ids.tolist() for ids in batch.ends), strict=True)
-        for key, nodes, properties in zip(keys, ends, batch.rows(), strict=True):
-            end = int(nodes[0] >= 0)
-            if batch.own_end is None:
-                place = Place(table, table.of_relationship(key, properties))
+        for end_keys, node_ids, properties in zip(keys, ends, batch.rows(), strict=True):
+            # The missing node is the end (1) if the start was found, and else the start (0).
+            missing_end = int(node_ids[0] >= 0)
+            if batch.own_end is None:  # the row itself is the relationship
+                place = Place(table, table.of_relationship(end_keys, properties))
                 values = properties
-            else:
-                place = reference_place(table, link, nodes[batch.own_end])
+            else:  # the row is a node, and the relationship comes from its foreign key
+                place = reference_place(table, link, node_ids[batch.own_end])
                 values = None
-            self.add(place, Unlinked(link, key, end, values, nodes[end] == SEVERAL))
+            self.add(
+                place,
+                Unlinked(link, end_keys, missing_end, values, node_ids[missing_end] == SEVERAL),
+            )
 
     def awaited(self) -> list[NodeKey]:
+        """Return each (label, key properties) by which some relationship waits for a node."""
         return [key for key, texts in self._waiting.items() if texts]
 
     def waiting_for(self, key: NodeKey, texts: Iterable[str]) -> set[Place]:
+        """Return the places that wait for a node whose ``key`` has one of the values ``texts``."""
         waiting = self._waiting[key]
         return {place for text in texts for place in waiting.get(text, ())}
 
     # ----------------------------------------------------------------- unique values
 
     def _free_conflicts(self, graph: JobHandle, written: Difference | None) -> Iterator[Place]:
+        """Yield the places of refused duplicates whose unique value no entity has any longer."""
         by_constraint: dict[Constraint, list[Place]] = defaultdict(list)
         for place, conflict in islice(self._conflicts.items(), _WATCHED_CONFLICTS_MAX):
             by_constraint[conflict.constraint].append(place)
         for constraint, places in by_constraint.items():
             if written is None or written.may_free(constraint):
                 values = [self._conflicts[place].values for place in places]
+                # The indexes into ``values`` of those that a node or relationship still has.
                 held = {number for number, _ in constraint.holders(graph, values)}
                 yield from (place for number, place in enumerate(places) if number not in held)
 
@@ -188,7 +244,11 @@ class DeadLetters:
         return any(self._free_conflicts(graph, written))
 
     def ignore_free_values(self, graph: JobHandle) -> None:
-        """Stop watching the values that are free already, such as those of hidden entities."""
+        """Stop watching the unique values that appear to be free right after a refresh.
+
+        Such a value may belong to an entity that the subscriber's user cannot see. If it were still
+        watched, ``has_free_values`` would ask for one refresh after the other.
+        """
         while free := list(self._free_conflicts(graph, None)):
             for place in free:
                 del self._conflicts[place]
@@ -196,32 +256,43 @@ class DeadLetters:
     # ----------------------------------------------------------------- with the graph's commits
 
     def prepare(self, position: int, in_graph: Callable[[IntArray], IntArray]) -> None:
-        """Record that the graph is about to commit the batch, and give new nodes their ids."""
-        new = [one for one in self._before if isinstance(one.row, int) and one.row >= NEW]
-        nodes = in_graph(np.array([place.row for place in new], np.int64)).tolist()
-        for place, node in zip(new, nodes, strict=True):
+        """Record that the graph is about to commit the batch that ends at ``position``.
+
+        A node that the batch creates has had a provisional id, from ``NEW`` on. Its dead letters
+        now move to its real id. ``in_graph`` translates provisional ids to real ones.
+        """
+        provisional = [one for one in self._before if isinstance(one.row, int) and one.row >= NEW]
+        real_ids = in_graph(np.array([place.row for place in provisional], np.int64)).tolist()
+        for place, node in zip(provisional, real_ids, strict=True):
             self.add(place._replace(row=node), *self.take(place))
         self._prepared_position = position
 
     def commit(self) -> None:
+        """Make the batch's changes final, after the graph has committed it."""
         self._before = {}
         self._position = self._prepared_position
         self._stored = (self.row_count, *self.summary())
 
     def roll_back(self) -> None:
+        """Undo all changes since the last ``commit``."""
         for place, entries in self._before.items():
             self._set(place, entries)
         self._before = {}
         self._prepared_position = self._position
 
     def reach(self, position: int, row_count: int) -> bool:
-        """Keep or undo the last batch, according to the graph's stored position.
+        """Bring the dead letters in line with the graph, at the start of a session.
 
-        Returns False if the graph counts dead letters that this process does not know.
+        ``position`` and ``row_count`` are the position and the number of dead letters that the
+        graph stores. Returns False if that number differs from the one in memory, so that a refresh
+        must find the dead letters again.
         """
+        # If the graph has committed the prepared batch, keep it. That empties the undo log, so
+        # ``roll_back`` then does nothing.
         if position == self._prepared_position:
             self.commit()
         self.roll_back()
+        # The dead letters in memory belong to another position than the graph's: forget them.
         if position != self._position:
             for place in list(self._entries):
                 self._set(place, ())
@@ -236,13 +307,19 @@ class DeadLetters:
         return sum(self._counts.values())
 
     def summary(self) -> tuple[int, tuple[str, ...]]:
-        """Return the number of dead letters, and the names of the oldest."""
-        texts = (_shown(place, one) for place, found in self._entries.items() for one in found)
+        """Return the number of dead letters, and descriptions of the first ``NAMES_MAX``.
+
+        Tables and columns that are not followed count too, and come first. Control characters in
+        the descriptions are escaped.
+        """
+        texts = (
+            _shown(place, item) for place, entries in self._entries.items() for item in entries
+        )
         names = [*self.tables[:NAMES_MAX], *islice(texts, NAMES_MAX)][:NAMES_MAX]
-        return len(self.tables) + self.row_count, tuple(one.translate(CONTROLS) for one in names)
+        return len(self.tables) + self.row_count, tuple(item.translate(CONTROLS) for item in names)
 
     def stored_changes(self) -> dict[str, Any]:
-        """Return the fields of the ``StoredPosition`` to write with the next commit."""
+        """Return the ``StoredPosition`` fields to write, or nothing if they are unchanged."""
         count, names = self.summary()
         if self._stored == (self.row_count, count, names):
             return {}
@@ -254,13 +331,19 @@ class DeadLetters:
 
 
 def _fits(link: Link, end: int, label: str, batch: Batch) -> bool:
+    """Whether one end of a link (0: start, 1: end) matches that end of the batch.
+
+    The end that is the row's own node has no reference. Any other end must have ``label``.
+    """
     return link.ends[end] is None if end == batch.own_end else link.labels[end] == label
 
 
 def _shown(place: Place, entry: Entry) -> str:
+    """Describe a dead letter, as in "orders (id = 7): it refers to no node :City with id = 4"."""
     table = place.table
     if not isinstance(place.row, int):
         return f"{table.shown(place.row)}: {entry.reason}"
+    # The place is a foreign key. The row's own key is at the end that is not missing.
     assert isinstance(entry, Unlinked)
     key = shown_key(table.columns, entry.keys[1 - entry.end]) if table.has_key else ""
     return f"{table.mapped.table.name} ({key or 'a row without a key'}): {entry.reason}"

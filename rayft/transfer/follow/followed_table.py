@@ -69,6 +69,9 @@ class FollowedTable:
         keys = (self._table.relation.primary_key, *self._table.relation.unique_keys)
         inherits = not all(one.is_partition for one in self._table.relation.members)
         self.may_repeat_keys = inherits or not any(k and {*k} <= {*self.mapping.key} for k in keys)
+        # Build the conversion query. Its parameter is a JSON array with one array ``r`` for each
+        # row. The inner SELECT casts the sent texts to their column types, the middle one computes
+        # the generated columns, and the outer one applies the refresh's expressions.
         selected = [column for column in member.columns if column.name in self._table.header]
         self._generated = [column for column in selected if column.expression]
         inputs = {name for column in self._generated for name in column.inputs}
@@ -78,8 +81,9 @@ class FollowedTable:
         self._sent = [column.name for column in sent]
         self._sent_names = frozenset(self._sent)
         values = [f"(r ->> {n})::{c.cast} AS {quoted(c.name)}" for n, c in enumerate(sent)]
-        # An expression may fail for a row that lacks its inputs, so flags follow the row's values.
-        # No table has a column of its own named ctid.
+        # A generated column's expression may fail for a row that lacks its inputs. So after its
+        # values, ``r`` has one flag for each generated column, which says whether to compute it.
+        # ``r`` is passed on under the name ctid, which no user's column can have.
         values.append("r AS ctid")
         computed = [
             f"CASE WHEN (ctid -> {n})::bool THEN {c.expression} END AS {quoted(c.name)}"
@@ -135,6 +139,7 @@ class FollowedTable:
         return self.mapped.with_table(self._table.with_rows(rows))
 
     def _omitted(self, changes: Sequence[SelectedChange]) -> dict[str, BoolArray]:
+        """Compute ``ChangedRows.omitted``. PostgreSQL omits large, unchanged values."""
         masks: dict[str, BoolArray] = defaultdict(lambda: np.zeros(len(changes), np.bool_))
         for number, change in enumerate(changes):
             if change.new is not None and change.unsent:
@@ -143,6 +148,10 @@ class FollowedTable:
         return masks
 
     def _omitted_properties(self, columns: set[str]) -> Iterator[str]:
+        """Return the properties of the unsent ``columns``, to which it adds generated ones.
+
+        Raises ``RefreshNeeded`` if a key, a reference or a generated column needs an unsent value.
+        """
         mapping = self.mapping
         references = (*mapping.ends, *mapping.references)
         needed = {*mapping.key, *(n for one in references for n in (*one.columns, *one.properties))}
@@ -184,6 +193,7 @@ def mapping_problems(
     tables: Sequence[tuple[MappedTable, Sequence[Member]]],
 ) -> Iterator[tuple[MappedTable, str]]:
     """Yield each table whose changes cannot be applied through its mapping, with a reason."""
+    # How often each (type, labels of the ends) is mapped.
     makers = Counter(link[:2] for mapped, _ in tables for link in mapped.mapping.links())
     for mapped, members in tables:
         mapping = mapped.mapping

@@ -34,13 +34,14 @@ class Lineage:
         by_oid = {one.oid: one for one in tables if self._has_same_oids and one.oid not in replaced}
         by_name = {one.qualified_name: one for one in tables}
         olds = {old.oid: old for old in earlier.tables}
+        # First match the tables by OID, and then the remaining ones by name.
         self._successors = {oid: by_oid[oid] for oid in olds if oid in by_oid}
         for oid, old in olds.items():
             if oid in by_oid or (replacement := by_name.get(old.qualified_name)) is None:
                 continue
-            if (
-                self._successors.get(replacement.oid) is replacement
-            ):  # it had another name, and its own nodes
+            # The table that has the name now may have been followed under another name. It counts
+            # as a copy of ``old`` only if it has more than half of the columns of ``old``.
+            if self._successors.get(replacement.oid) is replacement:
                 columns = {column.name for column in old.columns if column.name}
                 if 2 * len(columns.intersection(replacement.column_names)) <= len(columns):
                     continue

@@ -32,6 +32,7 @@ class Succession(NamedTuple):
 
     @property
     def keeps_kind(self) -> bool:
+        """Whether the table is mapped to nodes both times, or to relationships both times."""
         old = self.old
         new = self.new
         return bool(old and new and ((old.labels and new.labels) or (old.type and new.type)))
@@ -55,31 +56,40 @@ def plan_migration(
 
     ``required`` has the (label or type, property) pairs that constraints require, which are
     therefore neither renamed nor removed.
+
+    The steps come in this order: labels, relationship types, and then each table's properties. In
+    each part, removals precede renames, which may need the freed names. A ``Scope`` is a label, or
+    a relationship type with the labels of its ends.
     """
     olds = [one.old for one in successions if one.old]
     news = [one.new for one in successions if one.new]
-    pairs = [one for one in successions if one.keeps_kind]
-    labels = _renamed_labels(pairs, olds, news)
+    continued = [one for one in successions if one.keeps_kind]
+    labels = _renamed_labels(continued, olds, news)
 
     def relabelled(scope: Scope) -> Scope:
         ends = tuple(labels.get(label, label) for label in scope.ends)
         return Scope(scope.name if ends else labels.get(scope.name, scope.name), ends)
 
+    # Delete the nodes of labels that are no longer mapped, and rename labels.
     steps = [*_dropped_nodes(olds, news, labels)]
     steps += (Step("rename", Scope(old), new_name=new) for old, new in _in_order(labels, _SPARE))
+    # Do the same for relationship types, whose ends have their new labels by now.
     old_links = [relabelled(scope) for old in olds for _, scope in old.links()]
     new_links = {scope for new in news for _, scope in new.links()}
-    links = [(relabelled(old), new) for one in pairs for old, new in _paired_links(one)]
-    types = _one_to_one([(old, new) for old, new in links if old.ends == new.ends])
-    kept = new_links - {*types.values()}
-    steps += (Step("delete", s) for s in dict.fromkeys(old_links) if s not in (*types, *kept))
-    for ends in dict.fromkeys(scope.ends for scope in types):
-        renamed = {old.name: new.name for old, new in types.items() if old.ends == ends}
+    links = [(relabelled(old), new) for one in continued for old, new in _paired_links(one)]
+    renamed_types = _one_to_one([(old, new) for old, new in links if old.ends == new.ends])
+    kept = new_links - {*renamed_types.values()}
+    steps += (
+        Step("delete", s) for s in dict.fromkeys(old_links) if s not in (*renamed_types, *kept)
+    )
+    for ends in dict.fromkeys(scope.ends for scope in renamed_types):
+        renamed = {old.name: new.name for old, new in renamed_types.items() if old.ends == ends}
         steps += (Step("rename", Scope(a, ends), new_name=b) for a, b in _in_order(renamed, _SPARE))
 
+    # Remove and rename the properties of each table that continues.
     tables = []
     notes = list[str]()
-    sharing = Counter(new.scope for new in news)
+    tables_per_scope = Counter(new.scope for new in news)
     written = {pair for new in news for pair in _properties(new, with_fallbacks=False)}
     fallbacks = {pair for new in news for pair in _properties(new, with_fallbacks=True)}
     for one in successions:
@@ -87,11 +97,15 @@ def plan_migration(
         new = one.new
         if old and new and one.keeps_kind:
             properties = [(a.property, b.property) for a, b in _surviving(one)]
-            renamed = _one_to_one(properties) if sharing[new.scope] == 1 else {}
-            own, left = _property_steps(old, new, renamed, written, fallbacks, required)
-            steps += [*own, *_lost_labels(old, new, news)]
-            notes += (_still_required(new, column.property) for column in left)
-            new = replace(new, columns=(*new.columns, *left), former_key=_former_key(one, renamed))
+            renamed = _one_to_one(properties) if tables_per_scope[new.scope] == 1 else {}
+            property_steps, still_required = _property_steps(
+                old, new, renamed, written, fallbacks, required
+            )
+            steps += [*property_steps, *_lost_labels(old, new, news)]
+            notes += (_still_required(new, column.property) for column in still_required)
+            new = replace(
+                new, columns=(*new.columns, *still_required), former_key=_former_key(one, renamed)
+            )
         if new:
             tables.append(new)
     return Migration(tuple(steps), tables, labels, [*_outdated_constraints(successions)], notes)
@@ -104,7 +118,10 @@ def _one_to_one[H: Hashable](pairs: Sequence[tuple[H, H]]) -> dict[H, H]:
 
 
 def _in_order(renamed: dict[str, str], spare: str) -> Iterator[tuple[str, str]]:
-    """Order renames so that each new name is free. A cycle passes through ``spare``."""
+    """Order renames so that each new name is free. A cycle passes through ``spare``.
+
+    For example, swapping a and b yields (a, spare), (b, a), (spare, b).
+    """
     left = dict(renamed)
     while left:
         if (old := next((name for name in left if left[name] not in left), None)) is None:
@@ -116,6 +133,7 @@ def _in_order(renamed: dict[str, str], spare: str) -> Iterator[tuple[str, str]]:
 def _renamed_labels(
     pairs: Sequence[Succession], olds: Sequence[AppliedTable], news: Sequence[AppliedTable]
 ) -> dict[str, str]:
+    """Map the old first label of each table to its new one, where a plain rename is safe."""
     firsts = [(p.old.labels[0], p.new.labels[0]) for p in pairs if p.old and p.new and p.old.labels]
     # A label that is also a second one belongs to the nodes of other tables, too.
     shared = {label for table in (*olds, *news) for label in table.labels[1:]}
@@ -125,6 +143,7 @@ def _renamed_labels(
 def _dropped_nodes(
     olds: Sequence[AppliedTable], news: Sequence[AppliedTable], labels: dict[str, str]
 ) -> Iterator[Step]:
+    """Yield a deletion for each old label that is neither renamed (``labels``) nor still filled."""
     kept = {label for new in news for label in new.labels} - {*labels.values()}
     kept |= {one.label for new in news for one in new.references if one.create}
     for label in dict.fromkeys(old.labels[0] for old in olds if old.labels):
@@ -135,11 +154,13 @@ def _dropped_nodes(
 def _lost_labels(
     old: AppliedTable, new: AppliedTable, news: Sequence[AppliedTable]
 ) -> Iterator[Step]:
+    """Yield a removal for each additional label that the table's nodes no longer get."""
     wanted = {label for one in news if one.scope == new.scope for label in one.labels}
     yield from (Step("remove label", new.scope, one) for one in old.labels[1:] if one not in wanted)
 
 
 def _paired_links(one: Succession) -> Iterator[tuple[Scope, Scope]]:
+    """Yield (old scope, new scope) for the relationships that come from the same columns."""
     assert one.old and one.new
     for columns, scope in one.old.links():
         successors = tuple(map(one.columns.get, columns))
@@ -147,6 +168,10 @@ def _paired_links(one: Succession) -> Iterator[tuple[Scope, Scope]]:
 
 
 def _properties(table: AppliedTable, *, with_fallbacks: bool) -> Iterator[tuple[Scope, str]]:
+    """Yield (scope, property) for all that a table writes.
+
+    *Fallbacks* are the properties that store a foreign key while it finds no node.
+    """
     for column in table.columns:
         scope = Scope(column.owner) if column.owner else table.scope
         names = [column.property, *column.fallbacks] if with_fallbacks else [column.property]
@@ -172,7 +197,7 @@ def _property_steps(
 ) -> tuple[list[Step], list[AppliedColumn]]:
     """Return the steps for a table's properties, and the columns that must stay for now."""
     steps = []
-    left = []
+    still_required = []
     renamed = {a: b for a, b in renamed.items() if (new.scope.name, a) not in required}
     for column in old.columns:
         scope = Scope(column.owner) if column.owner else new.scope
@@ -180,12 +205,12 @@ def _property_steps(
         name = column.property
         if name and (column.owner or name not in renamed) and (scope, name) not in written:
             if (scope.name, name) in required:
-                left.append(AppliedColumn("", property=name, owner=column.owner))
+                still_required.append(AppliedColumn("", property=name, owner=column.owner))
             else:
                 unwanted.append(name)
         steps += [Step("remove property", scope, name) for name in unwanted]
     steps += [Step("rename property", new.scope, *pair) for pair in _in_order(renamed, _SPARE)]
-    return steps, left
+    return steps, still_required
 
 
 def _still_required(table: AppliedTable, name: str) -> str:
@@ -203,6 +228,7 @@ def _former_key(one: Succession, renamed: dict[str, str]) -> FormerKey | None:
     old = one.old
     new = one.new
     assert old and new
+    # The properties whose stored values stay comparable, from their old names to the new.
     steady = {
         a.property: b.property
         for a, b in _surviving(one)
@@ -216,15 +242,18 @@ def _former_key(one: Succession, renamed: dict[str, str]) -> FormerKey | None:
     if is_same_key and old.former_key is None:
         return None
     may_repeat = bool(new.type or not old.key_properties)
+    # An earlier change of key that no refresh has completed still decides what is stored.
     before, may_repeat = old.former_key or (before, may_repeat)
+    # Match by the old key if all of it survives, and otherwise by the other surviving properties.
     if steady.keys() >= {*before} and {*map(steady.get, before)} != {*after}:
         return FormerKey(tuple(steady[name] for name in before), may_repeat)
-    others = tuple(name for name in steady.values() if name not in new.key_properties)
+    non_key = tuple(name for name in steady.values() if name not in new.key_properties)
     # Relationships also have their ends.
-    return FormerKey(others, may_repeat) if others or new.type else None
+    return FormerKey(non_key, may_repeat) if non_key or new.type else None
 
 
 def _outdated_constraints(successions: Sequence[Succession]) -> Iterator[str]:
+    """Yield the names of the key constraints whose table, label or key has changed or is gone."""
     for old, new, columns, _ in successions:
         if old and old.labels and old.key:
             key = tuple(map(columns.get, old.key))

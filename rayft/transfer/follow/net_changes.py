@@ -41,12 +41,14 @@ class NetChanges:
         table, old, new = change
         identity = self._identities[table]
         live = self._live[table]
+        # Continue the net change of a row that this batch has changed before, or start one.
         equal_rows = None if old is None else live.get(tuple(map(old.get, identity)))
         if equal_rows:
             net = equal_rows.pop()
         else:
             net = NetChange(old, None)
             self._changes[table].append(net)
+        # An update may omit large unchanged values, so merge it into the values known so far.
         net.new = None if new is None else (net.new or {}) | new
         if net.new is not None:
             live.setdefault(tuple(map(net.new.get, identity)), []).append(net)

@@ -6,6 +6,10 @@ writes for later.
 Old rows are looked up in the graph as it is. Everything that new rows refer to is looked up in the
 graph as it will be after the batch. New nodes have provisional ids from ``NEW`` on, as in a
 refresh. Each step handles all tables before the next one begins, so that they share its round trip.
+
+A *change* is the net insert, update or delete of one row, and is numbered within its table.
+``changes.new_changes[batch.lines - 1]`` gives the change number of each row of a converted batch,
+since lines count from 1. In arrays of ids, a negative id (``NOWHERE``) means that there is no node.
 """
 
 from collections import defaultdict
@@ -64,25 +68,30 @@ def compared(
     database: JobHandle, matched: Sequence[MatchedRows], *, of_nodes: bool
 ) -> list[RefreshRows]:
     """Return the rows of each batch, with the values marked that differ from the stored ones."""
-    found = [
+    groups = [
         RefreshRows(tuple(batch.names[0]), ids, batch.ends, as_stored(batch))
         for batch, ids, _ in matched
     ]
-    reads = [(rows.ids[rows.ids < NEW], list(rows.properties)) for rows in found]
+    reads = [(rows.ids[rows.ids < NEW], list(rows.properties)) for rows in groups]
     answers = read_each(database, reads, of_nodes=of_nodes)
-    for (batch, ids, changes), rows, pages in zip(matched, found, answers, strict=True):
+    for (batch, ids, changes), rows, pages in zip(matched, groups, answers, strict=True):
+        # Only rows with a stored entity can differ. Their values are read page by page.
         stored = np.flatnonzero(ids < NEW)
         rows.differs = {name: np.zeros(len(ids), np.bool_) for name in rows.properties}
-        for some, page in pages:
+        for page_rows, page in pages:
             for name, values in zip(rows.properties, page, strict=True):
-                wanted = rows.properties[name].take(stored[some])
-                rows.differs[name][stored[some]] = cell_hashes(values) != cell_hashes(wanted)
+                wanted = rows.properties[name].take(stored[page_rows])
+                rows.differs[name][stored[page_rows]] = cell_hashes(values) != cell_hashes(wanted)
         if changes:
             _keep_omitted_values(rows, batch, changes)
-    return found
+    return groups
 
 
 def _keep_omitted_values(rows: RefreshRows, batch: Batch, changes: ChangedRows) -> None:
+    """Leave the properties alone whose large, unchanged values PostgreSQL has not sent again.
+
+    Raises ``RefreshNeeded`` if a new entity would need such a value.
+    """
     for name, mask in changes.omitted.items():
         is_omitted = mask[changes.new_changes[batch.lines - 1]]
         if (rows.ids[is_omitted] >= NEW).any():
@@ -106,8 +115,11 @@ class NodeChanges:
 
     def add(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
         """Add the changes of all node tables. Returns, for each table, the node of each change."""
-        found = self._old_nodes(tables)
-        for changes, ids in zip(tables, found, strict=True):
+        # Mark the nodes of all old rows as deleted. Those that a new row still stands for go into
+        # ``_kept``, and are unmarked at the end.
+        ids_by_table = self._old_nodes(tables)
+        for changes, ids in zip(tables, ids_by_table, strict=True):
+            # The updates are the changes with both an old and a new row.
             numbers = common(distinct(changes.old_changes), distinct(changes.new_changes))
             updated = ids[numbers]
             if not all(changes.changes[one].is_retry for one in numbers[updated < 0].tolist()):
@@ -115,9 +127,11 @@ class NodeChanges:
                 raise RefreshNeeded(f"the graph lacks the node of an updated row of {name}")
             self._kept.update(updated[updated >= 0].tolist())
             self.deleted.update(ids[ids >= 0].tolist())
+
+        # Give each new row a node: that of its old row, a stored one with its key, or a new one.
         new = [
             (batch, changes, ids, changes.new_changes[batch.lines - 1])
-            for changes, ids in zip(tables, found, strict=True)
+            for changes, ids in zip(tables, ids_by_table, strict=True)
             for batch in checked(changes.new.nodes())
         ]
         matched = [
@@ -127,18 +141,20 @@ class NodeChanges:
         for (_, _, ids, numbers), rows in zip(new, matched, strict=True):
             ids[numbers] = self._with_new_ids(rows.ids)
         self._add_rows(matched)
+
+        # Deleting a node that another source also needs is left to a refresh.
         self.deleted -= self._kept
-        gone = np.fromiter(self.deleted, np.int64)
-        is_own = owners(self._database, gone, of_nodes=True).own.all()
-        if not is_own or len(ids_where(self._database, gone, HAS_SOURCE_LINKS)):
+        deleted_ids = np.fromiter(self.deleted, np.int64)
+        is_own = owners(self._database, deleted_ids, of_nodes=True).own.all()
+        if not is_own or len(ids_where(self._database, deleted_ids, HAS_SOURCE_LINKS)):
             raise RefreshNeeded("a deleted row's node is merged, or another source needs it")
-        return found
+        return ids_by_table
 
     def _old_nodes(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
         """Return, for each table, the node of each change's old row, or ``NOWHERE``."""
-        found = [np.full(len(changes.changes), NOWHERE, np.int64) for changes in tables]
+        ids_by_table = [np.full(len(changes.changes), NOWHERE, np.int64) for changes in tables]
         keyed = []
-        for changes, ids in zip(tables, found, strict=True):
+        for changes, ids in zip(tables, ids_by_table, strict=True):
             mapping = changes.table.mapping
             stored = None
             for batch in checked(changes.old.nodes()):
@@ -146,14 +162,16 @@ class NodeChanges:
                 if mapping.key_properties:
                     keyed.append((batch.keys[0], ids, numbers))
                     continue
+                # A row without a key is matched with a node that has equal properties.
                 stored = stored or StoredEntities(self._database, mapping.labels[0], of_nodes=True)
                 ids[numbers] = stored.claim_equal((), as_stored(batch), len(batch))
                 if (ids[numbers] < 0).any():  # the graph may have changed one of its properties
                     raise RefreshNeeded(f"no node equals a changed row of {changes.old.table.name}")
+        # The rows with keys of all tables are looked up together.
         answers = self.find_stored([keys for keys, _, _ in keyed])
         for (_, ids, numbers), nodes in zip(keyed, answers, strict=True):
             ids[numbers] = nodes
-        return found
+        return ids_by_table
 
     def _match_inserted(self, matched: Sequence[MatchedRows]) -> None:
         """Match each inserted row with the stored node that has its key, as a refresh does."""
@@ -166,24 +184,27 @@ class NodeChanges:
                         raise RefreshNeeded(f"a key of {changes.new.table.name} may repeat")
                     self._kept.add(node)
                     ids[row] = node
+                    # The node was found by its first label, and may lack the table's others.
                     for label in batch.names[0][1:]:
                         self.gained_labels[label].append(node)
 
     def _with_new_ids(self, ids: IntArray) -> IntArray:
+        """Replace each negative id in ``ids`` with a new provisional id, in place."""
         count = int(np.count_nonzero(ids < 0))
         ids[ids < 0] = NEW + self._created_count + np.arange(count)
         self._created_count += count
         return ids
 
     def _add_rows(self, matched: Sequence[MatchedRows]) -> None:
+        """Compare the rows with their nodes, and record the writes in ``labels``."""
         ids = distinct(joined_ids([one.ids[one.ids < NEW] for one in matched]))
-        others = ids[~owners(self._database, ids, of_nodes=True).own]
+        shared_ids = ids[~owners(self._database, ids, of_nodes=True).own]
         groups = compared(self._database, matched, of_nodes=True)
         for one, rows in zip(matched, groups, strict=True):
             changes = self.labels[rows.names[0]]
             changes.rows.append(rows)
             changes.row_count += len(rows.ids)
-            if len(numbers := np.flatnonzero(among(rows.ids, others))):
+            if len(numbers := np.flatnonzero(among(rows.ids, shared_ids))):
                 self._share(one, rows, numbers)
         self._shared.finish(self.labels)
         self._new_keys.clear()
@@ -222,19 +243,26 @@ class NodeChanges:
 
     def find(self, columns: Sequence[Keys]) -> list[IntArray]:
         """Look nodes up by their keys, in the graph as it will be after the batch."""
-        found = []
-        others = []
+        ids_by_column = []
+        remaining = []
         for keys in columns:
             written = self.new_keys(node_key(keys))
-            found.append(np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64))
-            others.append(keys.take(np.flatnonzero(found[-1] == NOWHERE)))
-        for keys, ids, stored in zip(others, found, self.find_stored(others), strict=True):
+            # The rows of this batch come first. The remaining keys are looked up in the graph.
+            ids_by_column.append(
+                np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64)
+            )
+            remaining.append(keys.take(np.flatnonzero(ids_by_column[-1] == NOWHERE)))
+        for keys, ids, stored in zip(
+            remaining, ids_by_column, self.find_stored(remaining), strict=True
+        ):
             if len(stored):
+                # A stored node does not count if the batch deletes it or changes its key.
                 is_lost = np.isin(stored, [*self.deleted, *self.rekeyed(node_key(keys))])
                 ids[ids == NOWHERE] = np.where(is_lost, NOWHERE, stored)
-        return found
+        return ids_by_column
 
     def _rows_with(self, key: NodeKey) -> Iterator[RefreshRows]:
+        """Yield the batch's groups of rows that have the label and the properties of ``key``."""
         for changes in self.labels.values():
             for rows in changes.rows:
                 if key[0] in rows.names and rows.properties.keys() >= set(key[1]):

@@ -6,6 +6,10 @@ columns that they name. The planner therefore passes them through ``OutdatedName
 A name that still exists is left as it is. Another name stands for whatever its table or column is
 called now (``lineage.py``), so a column that is ignored stays ignored after a rename. A name that
 never existed is left to the import, which refuses it. This module has no side effects.
+
+For example, after ``ALTER TABLE users RENAME mail TO email``, a flag that names the column ``mail``
+is read as if it named ``users.email``. Throughout, ``old`` is a table as the last applied mapping
+recorded it, a ``Relation`` is a table of today, and an empty name means "dropped".
 """
 
 from collections.abc import Sequence
@@ -35,6 +39,7 @@ class OutdatedNames:
 
     def __init__(self, lineage: Lineage) -> None:
         self._lineage = lineage
+        # These two map the outdated names that the user still gives to today's names.
         self.table_aliases: dict[str, str] = {}
         self.column_aliases: dict[Relation, dict[str, str]] = {}
         self.dropped: set[str] = set()
@@ -42,6 +47,7 @@ class OutdatedNames:
         self.notes: list[str] = []
 
     def _find(self, name: str) -> Relation | None:
+        """Return the table or view that has this name today, preferring an exact match."""
         lineage = self._lineage
         named = (r for r in lineage.catalog if means_table(name, r.name, r.qualified_name))
         found = min(named, key=lambda one: name not in (one.name, one.qualified_name), default=None)
@@ -51,10 +57,12 @@ class OutdatedNames:
         return found
 
     def _is_called(self, old: AppliedTable, name: str) -> bool:
+        """Whether a name that the user gives means the earlier table ``old``."""
         alias = self._lineage.earlier.aliases.get(name, name)
         return means_table(alias, old.name, old.qualified_name)
 
     def _is_dropped(self, name: str, *, was_known: bool) -> bool:
+        """Whether a missing name did exist once. If so, also record it and add a note."""
         if was_known or name in self._lineage.earlier.dropped:
             self.dropped.add(name)
             self.notes.append(f"the mapping names {name}, which the source has dropped")
@@ -108,27 +116,34 @@ class OutdatedNames:
         return replace(options, **flags)  # type: ignore[arg-type]
 
     def _flag(self, text: str, chosen: Sequence[Relation]) -> list[str]:
-        """Translate one value, such as ``COLUMN=VALUE``, ``COLUMN,COLUMN`` or ``TABLE.none``."""
+        """Translate one flag value, such as ``COLUMN=VALUE``, ``COLUMN,COLUMN`` or ``TABLE.none``.
+
+        A column without a table may apply to several of the ``chosen`` tables. So the result has
+        the text itself if some table still has these columns, and a qualified text for each table
+        in which they were renamed. It is empty if they were dropped.
+        """
         columns, equals, value = text.partition("=")
         if columns.endswith(".none"):
             table = self.table(columns.removesuffix(".none"))
             return [f"{table}.none{equals}{value}"] if table else []
         parts = columns.split(",")
-        fitting = [
+        tables_with_columns = [
             one
             for one in chosen
             if column_among(one.name, one.column_names, columns)
             or all(column_among(one.name, one.column_names, part) for part in parts)
         ]
-        found = [text] if fitting else []
+        translated = [text] if tables_with_columns else []
         was_known = False
         for old in self._lineage.earlier.tables:
-            if (relation := self._lineage.successor(old)) not in fitting:
+            if (relation := self._lineage.successor(old)) not in tables_with_columns:
                 names = [self._in_flag(old, part) for part in parts]
                 was_known |= None not in names
                 if relation in chosen and relation and all(names):
-                    found.append(",".join(f"{relation.name}.{n}" for n in names) + equals + value)
-        return found or ([] if self._is_dropped(columns, was_known=was_known) else [text])
+                    translated.append(
+                        ",".join(f"{relation.name}.{n}" for n in names) + equals + value
+                    )
+        return translated or ([] if self._is_dropped(columns, was_known=was_known) else [text])
 
     def _in_flag(self, old: AppliedTable, text: str) -> str | None:
         """Resolve ``COLUMN`` or ``TABLE.COLUMN`` within one table, as ``_successor`` does."""
@@ -146,28 +161,34 @@ class OutdatedNames:
 
     def entries(self, entries: Sequence[TableEntry]) -> list[TableEntry]:
         """Translate a file's entries. Its labels, types and properties keep their names."""
-        found = [new for entry in entries if (new := entry if entry.query else self._entry(entry))]
-        lost = _stored_properties(entries) - _stored_properties(found)
-        kept = []
-        for entry in found:
+        translated = [
+            new for entry in entries if (new := entry if entry.query else self._entry(entry))
+        ]
+        # The (label, property) pairs whose columns are gone. A reference that finds its nodes by
+        # such a property is removed, and its columns become plain properties. A table of
+        # relationships that loses an end in this way is left out.
+        lost = _stored_properties(entries) - _stored_properties(translated)
+        result = []
+        for entry in translated:
             needing = (one for one in entry.all_references if not one.create)
-            unfit = [one for one in needing if any((one.label, n) in lost for n in one.key)]
+            broken = [one for one in needing if any((one.label, n) in lost for n in one.key)]
             self.notes += [
                 f"the mapping lets {entry.table} refer to :{one.label} by {', '.join(one.key)}, "
                 "which the source has dropped"
-                for one in unfit
+                for one in broken
             ]
-            if unfit and entry.start:
+            if broken and entry.start:
                 self.ended.update(filter(None, [self._find(entry.table)]))
                 continue
-            columns = {n: _stored(entry, n, n) for one in unfit for n in one.columns}
-            references = tuple(one for one in entry.references if one not in unfit)
-            kept.append(
+            columns = {n: _stored(entry, n, n) for one in broken for n in one.columns}
+            references = tuple(one for one in entry.references if one not in broken)
+            result.append(
                 replace_fields(entry, references=references, columns=entry.columns | columns)
             )
-        return kept
+        return result
 
     def _entry(self, entry: TableEntry) -> TableEntry | None:
+        """Translate one table's entry. Returns None if the table or one of its ends was dropped."""
         if not (table := self.table(entry.table)):
             return None
         if (relation := self._find(table)) is None:
@@ -182,11 +203,13 @@ class OutdatedNames:
             return None
         columns = {name: column for name, column in entry.columns.items() if names[name] == name}
         ends = {name for one in (entry.start, entry.end) if one for name in one.columns}
+        # A renamed column keeps the property that it had under its old name.
         for name, new in names.items():
             if new not in ("", name) and new not in columns:
                 stored = entry.property_of(name) if name in entry.columns or name in ends else name
                 columns[new] = _stored(entry, name, stored)
         key = tuple(names[name] for name in entry.key)
+        # If a column of the key was dropped, the table's primary key takes over.
         if not all(key):
             key = relation.primary_key
             unstored = (n for n in key if not (entry.start or entry.property_of(n)))
@@ -203,6 +226,7 @@ class OutdatedNames:
         )
 
     def _in_entry(self, relation: Relation, entry: TableEntry, name: str) -> str:
+        """Return today's name of a column that an entry names, or an empty string if dropped."""
         if name in relation.column_names or entry.ignores(name):
             return name
         olds = self._lineage.predecessors(relation)
@@ -213,6 +237,7 @@ class OutdatedNames:
 
 
 def _reference(reference: ReferenceEntry, names: dict[str, str]) -> ReferenceEntry | None:
+    """Rename a reference's columns by ``names``. Returns None if a key column was dropped."""
     columns = tuple(names[name] for name in reference.columns)
     properties = tuple(filter(None, (names[name] for name in reference.properties)))
     return (
@@ -229,6 +254,7 @@ def _stored(entry: TableEntry, name: str, stored: str) -> ColumnEntry:
 
 
 def _stored_properties(entries: Sequence[TableEntry]) -> set[tuple[str, str]]:
+    """Return the (label, property) pair of each column that the entries list."""
     return {
         (label, entry.property_of(name))
         for entry in entries

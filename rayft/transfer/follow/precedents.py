@@ -78,6 +78,8 @@ def set_precedents(
 
     A renamed table gets a new name, unless the graph type, a privilege or a flag has the old one.
     """
+    # ``written`` has the labels that the subscriber filled itself, ``fixed`` the names that must
+    # not change, and ``taken`` the labels of the graph's other data.
     written = {label for old in lineage.earlier.tables for label in old.labels}
     targets = (
         text.partition("=")[2] for text in (*options.reference, *options.start, *options.end)
@@ -88,14 +90,14 @@ def set_precedents(
     present = {one.qualified_name for one in chosen}
     for relation in lineage.catalog:
         old = next(iter(lineage.predecessors(relation)), None)
-        if old and old.scope.name:
+        if old and old.scope.name:  # the table was mapped before
             keeps_name = old.name == relation.name or old.scope.name in fixed
             if relation not in is_chosen:  # it leaves its label to a table that has taken its place
                 keeps_name = old.qualified_name not in present
             relation.label = old.scope.name if keeps_name and old.labels else ""
             relation.relationship_type = old.type if keeps_name else ""
             relation.precedent = _precedent(lineage, old, relation, options, taken)
-        else:
+        else:  # the table is new, or was skipped
             is_own = relation.is_recorded or relation not in is_chosen or relation.label in fixed
             relation.label = relation.label if is_own and relation.label not in written else ""
             relation.relationship_type, relation.precedent = "", Precedent(taken)
@@ -108,6 +110,11 @@ def _precedent(
     options: MappingOptions,
     taken: frozenset[str],
 ) -> Precedent:
+    """Express a table's earlier guesses in today's names of tables and columns.
+
+    Guessed foreign keys are kept while their columns exist. The kind (nodes or relationships) and
+    the key are kept only while the table's ``shape_of`` is the same.
+    """
     columns = lineage.columns(old)
     for column in old.columns:
         if name := columns.get(column.name):
@@ -144,14 +151,14 @@ def with_declared_names(
     lineage: Lineage, tables: Sequence[tuple[SqlTable, TableMapping]], names: GraphNames
 ) -> list[tuple[SqlTable, TableMapping]]:
     """Let proposed mappings keep the properties and types that a graph type or privilege has."""
-    found = []
+    result = []
     renamed = {}
     for table, mapping in tables:
         owner = mapping.type or "".join(mapping.labels[:1])
         columns = dict(mapping.columns)
-        for name, kept in _kept_properties(lineage, table, mapping, names).items():
-            columns[name] = replace(mapping.column(name), name=kept)
-            renamed[owner, name] = kept
+        for name, old_property in _kept_properties(lineage, table, mapping, names).items():
+            columns[name] = replace(mapping.column(name), name=old_property)
+            renamed[owner, name] = old_property
         types = {
             tuple(map(lineage.columns(old).get, one.columns)): one.type
             for old in lineage.predecessors(table.relation)
@@ -161,14 +168,18 @@ def with_declared_names(
         references = tuple(
             replace(r, type=types.get(r.columns, r.type)) for r in mapping.references
         )
-        found.append((table, replace(mapping, columns=columns, references=references)))
-    return with_renamed_keys(found, renamed)
+        result.append((table, replace(mapping, columns=columns, references=references)))
+    return with_renamed_keys(result, renamed)
 
 
 def _kept_properties(
     lineage: Lineage, table: SqlTable, mapping: TableMapping, names: GraphNames
 ) -> dict[str, str]:
-    """Map the columns whose properties are declared to those, unless a new column takes them."""
+    """Map columns to the earlier properties that they must keep, because those are declared.
+
+    For example, ``mail`` is renamed to ``email`` while a constraint names the property ``mail``.
+    The result is then ``{"email": "mail"}``, unless a new column ``mail`` takes that property.
+    """
     referring = {name for one in mapping.references for name in one.columns}
     earlier = {
         name: old.property
@@ -177,10 +188,11 @@ def _kept_properties(
         if old.property and (proposed == name or (not proposed and name in referring))
     }
     owners = [old.scope.name for old in lineage.predecessors(table.relation)[:1]]
+    # For each property, the column that the proposed mapping stores in it.
     takers = {mapping.column(name).name: name for name in table.header}
     kept: dict[str, str] = {}
-    for name, held in earlier.items():
-        if (owners[0], held) in names.declared_properties:
+    for name, old_property in earlier.items():
+        if (owners[0], old_property) in names.declared_properties:
             # A column that would take the property keeps its own, as when two exchange names.
             chain: dict[str, str] = {}
             taker: str | None = name
@@ -209,6 +221,7 @@ def with_renamed_keys(
 
 
 def _source_types(table: SqlTable) -> dict[str, str]:
+    """Map each selected column to the name of its source type, with ``[]`` for an array."""
     kinds = ((column.name, column.type) for column in table.selected)
     return {n: (_WHOLE if kind.is_whole else kind.name) + "[]" * kind.is_array for n, kind in kinds}
 
@@ -255,6 +268,7 @@ def with_earlier_types(lineage: Lineage, table: SqlTable, mapping: TableMapping)
 
 
 def skipped_table(relation: Relation) -> AppliedTable:
+    """Record a table that is not mapped, so that its renames can still be traced."""
     pairs = zip(relation.column_names, relation.column_numbers, strict=True)
     columns = tuple(AppliedColumn(name, number) for name, number in pairs)
     return AppliedTable(relation.oid, relation.name, relation.qualified_name, columns)
@@ -299,6 +313,7 @@ def applied_table(
                 relation.former_types.get(name, ""),
             )
         )
+    # A reference counts as guessed unless a foreign key, a flag or the file states it.
     stated = {name for key in relation.foreign_keys for name in key.columns}
     targets = _flagged(relation, (*options.start, *options.end, *options.reference))
     stated.update(_flagged(relation, options.extract), filter(targets.get, targets))

@@ -53,10 +53,12 @@ _COMPARISONS_MAX: Final = 10  # a dead letter's entity keeps its values, which o
 _ATTEMPTS_MAX: Final = 4  # nodes are written in batches first, and then relationships
 _BATCH_ROWS: Final = 2_000
 _REFUSED_ROWS_MAX: Final = 1_000  # beyond this, the servers refuse more than single rows
+# The dead letter of a row that is written, except for its values for the node that it refers to.
 _PARTLY: Final = Refusal("another row has other values for the node it refers to", is_written=True)
 
 
 def _is_of_rows(error: Exception) -> bool:
+    """Whether an error may be caused by the data of some rows, so that bisecting can help."""
     return not isinstance(error, QueryError) or error.code.startswith(_OF_ROWS)
 
 
@@ -116,6 +118,7 @@ class TableRefresh:
                 return difference.summary()
             except (GraphError, QueryError) as error:
                 attempts += 1
+                # Some writes may have been committed, so compare again before each further attempt.
                 goes_on = _is_of_rows(error) and attempts < _ATTEMPTS_MAX
                 if not (goes_on and self._write_in_batches(self.compare(options))):
                     raise ImportStopped(
@@ -125,11 +128,13 @@ class TableRefresh:
             difference = self.compare(options)
 
     def _compare_once(self) -> Difference:
+        """Compare the graph with the tables, without their refused rows."""
         tables = [
             one.with_table(sql_table(one).with_lines(lines, inverted=True)) if lines else one
             for one in self._tables
             for lines in [self._refused[one.table.origin]]
         ]
+        # The entities of refused rows must not be removed, although the input lacks their rows.
         kept = [pair for one in self._tables for pair in self._entities_of_refused(one)]
         nodes, relationships = (joined_ids([pair[side] for pair in kept]) for side in (0, 1))
         self._following = Following(self._has_filled, self._former_keys, nodes, relationships)
@@ -152,18 +157,19 @@ class TableRefresh:
             return
         rows = sql_table(mapped).with_lines(lines)
         columns = {n: mapping.column(n) for n in rows.header}
+        # Convert only the columns that identify a row, since the others may have the bad value.
         columns |= {n: replace(columns[n], name="") for n in columns if n not in names.columns}
-        found = RelationshipChanges(self._graph, NodeChanges(self._graph), is_stream=False)
+        lookup = RelationshipChanges(self._graph, NodeChanges(self._graph), is_stream=False)
         if mapping.ends:
             named = MappedTable(rows, replace(mapping, columns=columns))
-            stored = [ids[ids >= 0] for _, ids in found.of_rows(named, names.columns)]
+            stored = [ids[ids >= 0] for _, ids in lookup.of_rows(named, names.columns)]
             yield np.arange(0), joined_ids(stored)
             return
         links = list(mapping.links())
         for batch in MappedTable(rows, replace(mapping, references=(), columns=columns)).nodes():
             nodes = Existing(self._graph).nodes_with(batch.keys[0]) if len(batch) else np.arange(0)
             nodes = nodes[nodes >= 0]
-            own = (found.at_nodes(link, link.ends.index(None), nodes.tolist()) for link in links)
+            own = (lookup.at_nodes(link, link.ends.index(None), nodes.tolist()) for link in links)
             yield nodes, np.array([one for some in own for one in some], np.int64)
 
     def _refuse(self, origin: Origin, refusal: Refusal) -> None:
@@ -186,6 +192,7 @@ class TableRefresh:
         return sum(map(len, self._refused.values())) > count
 
     def _write(self, difference: Difference, stored: Mapping[str, Any]) -> None:
+        """Write a difference, and store the position and the summary of the dead letters last."""
         graph = self._graph
         dead_letters = self._applier.dead_letters
         dead_letters.roll_back()
@@ -202,6 +209,7 @@ class TableRefresh:
         dead_letters.ignore_free_values(graph)
 
     def _record_dead_letters(self) -> None:
+        """Add the refused rows and the last comparison's unlinked relationships as dead letters."""
         dead_letters = self._applier.dead_letters
         following = self._following
         for mapped, screen in self._applier.screens.items():
@@ -265,4 +273,5 @@ class TableRefresh:
 
 
 def _written(rows: RefreshRows) -> IntArray:
+    """Return the indexes of the rows that add or change an entity."""
     return distinct(np.concatenate([rows.added, rows.changed]))

@@ -6,6 +6,11 @@ from tables whose rows are relationships (``add_tables``). Each marks the stored
 its rows as deleted, and then keeps those that a new row still matches.
 
 A relationship stays if its row still refers to the same two nodes, even if their keys have changed.
+
+A ``Link`` describes the relationships of one type between two labels. Its *ends* are numbered 0
+(start) and 1 (end). For a foreign key, the *own* node is that of the referring row, and the *other*
+node is the one that it refers to. In arrays of ids, a negative id means that nothing was found, and
+ids from ``NEW`` on are provisional ids of entities that the batch creates.
 """
 
 from collections import defaultdict
@@ -55,7 +60,8 @@ class RelationshipChanges:
         self._nodes = nodes
         self._created_count = 0
         self._kept: set[int] = set()
-        self._ends: dict[int, tuple[int, int]] = {}  # of the relationships that were looked up
+        # The ids of the start and end node of each relationship that was looked up.
+        self._ends: dict[int, tuple[int, int]] = {}
         self.types: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
         self.foreign_keys: list[RefreshRows] = []
         self.kept_references: dict[str, list[int]] = defaultdict(list)  # by their types
@@ -65,7 +71,11 @@ class RelationshipChanges:
     def stored(
         self, link: Link, condition: str = "", values: Sequence[Any] = (None,)
     ) -> dict[int, tuple[int, int]]:
-        """Find a link's relationships that meet a condition on some ``value``, with their ends."""
+        """Find a link's stored relationships that meet a Cypher condition for one of ``values``.
+
+        The condition may use ``value`` and the variables of ``(a)-[r]->(b)``. The result maps each
+        relationship's id to the ids of its start and end node, and is also added to ``_ends``.
+        """
         if not values:
             return {}
         start, end = map(quoted_name, link.labels)
@@ -82,6 +92,7 @@ class RelationshipChanges:
         return found
 
     def at_nodes(self, link: Link, end: int, nodes: Sequence[int]) -> dict[int, tuple[int, int]]:
+        """Like ``stored``, for the relationships that have one of ``nodes`` at the given end."""
         return self.stored(link, f"id({_NODES[end]}) = value", nodes)
 
     def is_decided(self, relationship: int) -> bool:
@@ -98,6 +109,8 @@ class RelationshipChanges:
     def add_references(self, tables: Sequence[ChangedRows], nodes: Sequence[IntArray]) -> None:
         """Add the foreign keys of node tables. ``nodes`` has the node of each of their changes."""
         batches = [list(checked(changes.new.relationships())) for changes in tables]
+        # Look up the referred nodes of all tables together. ``_link`` consumes the results in
+        # order.
         referred = [
             keys for batch in chain(*batches) if (keys := _referred_keys(batch)) is not None
         ]
@@ -108,6 +121,8 @@ class RelationshipChanges:
             tables, nodes, batches, resolved, strict=True
         ):
             with_nodes += self._link(changes, ids, of_table, other_nodes, keys_of_table)
+        # A foreign key that finds no node is stored as a property of the referring node. Compute
+        # the writes that set and remove such properties.
         writes = stored_foreign_keys(self._database, with_nodes)
         for of_table, keys_of_table in zip(batches, resolved, strict=True):
             for _ in of_table:
@@ -135,6 +150,7 @@ class RelationshipChanges:
         self.deleted.update(*(ids for by_node in present.values() for ids in by_node.values()))
         for batch in batches:
             own = own_nodes[batch.lines - 1]
+            # These two values remain for a batch of null foreign keys, which refers to nothing.
             others = own
             linked = own[:0]
             if (keys := _referred_keys(batch)) is not None:
@@ -149,6 +165,7 @@ class RelationshipChanges:
             yield batch, own
 
     def _by_own_node(self, link: Link, nodes: list[int]) -> dict[int, list[int]]:
+        """Map each of ``nodes`` to the stored relationships of its foreign key ``link``."""
         own_end = link.ends.index(None)
         found = defaultdict(list)
         for relationship, ends in self.at_nodes(link, own_end, nodes).items():
@@ -172,27 +189,30 @@ class RelationshipChanges:
 
     def add_tables(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
         """Add the changes of tables of relationships. Returns the relationship of each change."""
-        found = [self._old_relationships(changes) for changes in tables]
+        # Find the relationships of the old rows, which marks them as deleted.
+        ids_by_table = [self._old_relationships(changes) for changes in tables]
         new = [
-            (batch, changes, old)
-            for changes, old in zip(tables, found, strict=True)
+            (batch, changes, old_ids)
+            for changes, old_ids in zip(tables, ids_by_table, strict=True)
             for batch in checked(changes.new.relationships())
         ]
         end_nodes = iter(self._nodes.find([keys for batch, _, _ in new for keys in batch.keys]))
         pending = []
-        for batch, changes, old in new:
+        for batch, changes, old_ids in new:
             batch = replace(batch, ends=[next(end_nodes) for _ in batch.keys])
             is_linked = self._note_unlinked(changes, batch)
             for name, mask in changes.omitted.items():  # the row will be written later
                 if mask[changes.new_changes[batch.lines[~is_linked] - 1]].any():
                     raise changes.table.lacks_value(name)
             batch = replace(batch, keys=()).take(is_linked)
-            ids = old[changes.new_changes[batch.lines - 1]]
+            # An updated row keeps its relationship only if both end nodes stay the same.
+            ids = old_ids[changes.new_changes[batch.lines - 1]]
             for row, pair in enumerate(_pairs(batch.ends)):
                 if self._ends.get(ids.item(row)) != pair:
                     ids[row] = NEW
             self._kept.update(ids[ids < NEW].tolist())
             pending.append(MatchedRows(batch, ids, changes))
+        # The remaining rows take over a deleted row's relationship, or else get a provisional id.
         for (batch, ids, _), (_, changes, of_changes) in zip(pending, new, strict=True):
             self._take_over(changes, batch, ids)
             count = int(np.count_nonzero(ids >= NEW))
@@ -202,27 +222,29 @@ class RelationshipChanges:
         for rows in compared(self._database, pending, of_nodes=False):
             self.types[rows.names[0]].rows.append(rows)
         self.deleted -= self._kept
-        return found
+        return ids_by_table
 
     def _take_over(self, changes: ChangedRows, batch: Batch, ids: IntArray) -> None:
         """Let new rows keep the relationships of deleted rows with the same ends and key."""
         (link,) = changes.table.mapping.links()
-        is_free = (ids >= NEW) & (np.maximum(*batch.ends) < NEW)
+        # Only a row without a relationship, between two stored nodes, can take one over.
+        may_take_over = (ids >= NEW) & (np.maximum(*batch.ends) < NEW)
         for mask in changes.omitted.values():  # such a row needs its own relationship's value
-            is_free &= ~mask[changes.new_changes[batch.lines - 1]]
-        rows = np.flatnonzero(is_free)
-        some = batch.take(rows)
-        pairs = set(_pairs(some.ends))
+            may_take_over &= ~mask[changes.new_changes[batch.lines - 1]]
+        rows = np.flatnonzero(may_take_over)
+        takers = batch.take(rows)
+        pairs = set(_pairs(takers.ends))
         if not any(self._ends[one] in pairs for one in self.deleted - self._kept):
             return
         between = self.stored(link, "id(a) = value[0] AND id(b) = value[1]", [*map(list, pairs)])
-        free = [one for one in between if one in self.deleted and one not in self._kept]
+        available = [one for one in between if one in self.deleted and one not in self._kept]
         key = list(batch.properties if batch.match_by is None else batch.match_by)
-        found = self._matched(some, dict(enumerate(some.ends)), key, free)
+        found = self._matched(takers, dict(enumerate(takers.ends)), key, available)
         ids[rows] = np.where(found < 0, NEW, found)
         self._kept.update(found[found >= 0].tolist())
 
     def _old_relationships(self, changes: ChangedRows) -> IntArray:
+        """Return the stored relationship of each change's old row, or ``NOWHERE``."""
         ids = np.full(len(changes.changes), NOWHERE, np.int64)
         for batch, found in self.of_rows(changes.old, changes.table.identity):
             if batch.skipped:
@@ -236,6 +258,7 @@ class RelationshipChanges:
         """Find the relationships of rows by some columns, and add them to ``deleted``."""
         mapping = rows.mapping
         (link,) = mapping.links()
+        # The ends (0, 1) whose key columns are all among the columns ``identity``.
         known = [n for n, end in enumerate(mapping.ends) if set(end.columns) <= set(identity)]
         key = [mapping.column(name).name for name in mapping.own_columns(identity)]
         for batch in _old_batches(rows, known):
@@ -258,6 +281,7 @@ class RelationshipChanges:
         self, batch: Batch, ends: dict[int, IntArray], key: list[str], candidates: list[int]
     ) -> IntArray:
         """Give each row a different candidate with the same ``ends`` and ``key``, or NOWHERE."""
+        # Group the candidates by (ids of the end nodes..., hashes of the key's values...).
         stored: dict[Hashable, list[int]] = defaultdict(list)
         ids = np.array(candidates, np.int64)
         for some, page in read_pages(self._database, ids, key, of_nodes=False):
@@ -288,4 +312,5 @@ def _old_batches(old: MappedTable, known: list[int]) -> Iterator[Batch]:
 
 
 def _pairs(columns: Sequence[IntArray]) -> list[tuple[int, ...]]:
+    """Turn columns into rows, such as start ids and end ids into (start, end) tuples."""
     return list(zip(*(column.tolist() for column in columns), strict=True))

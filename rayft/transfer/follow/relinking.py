@@ -7,6 +7,13 @@ property, as after a fresh import.
 
 ``Applier`` runs this last for each batch. It only reads the graph, and adds to the batch's
 ``RelationshipChanges``.
+
+For example, order 7 refers to customer 42. If that customer's row is deleted, the relationship is
+an *orphan*. If a row with the key 42 is inserted later, the missing node has *arrived*. Both cases
+yield a ``_Loose`` relationship, whose ends ``_look_up`` then searches again.
+
+Ends are numbered 0 (start) and 1 (end). ``None in link.ends`` means that the link is a foreign key:
+None marks the end that is the referring row's own node.
 """
 
 from collections import defaultdict
@@ -61,12 +68,16 @@ class Relinking:
         Raises ``RefreshNeeded``.
         """
         dead_letters = self._dead_letters
+
+        # Forget the missing references of deleted and changed rows. Those that are still missing
+        # are added again in the last step.
         for link, names in self._links.items():
             if None in link.ends and dead_letters.has_any(names):
                 pairs = zip(tables, nodes, strict=True)
                 changed = [ids[r.new_changes] for r, ids in pairs if r.table.mapped is names.mapped]
                 for node in (*self._nodes.deleted, *(n for ids in changed for n in ids.tolist())):
                     dead_letters.take(reference_place(names, link, node))
+        # Look up the ends of the unchanged rows' relationships again, link by link.
         loose = [*self._arrived(), *self._orphans(rows_max)]
         if len(loose) > rows_max:
             raise RefreshNeeded(f"more than {rows_max:,} rows refer to a key that has arrived")
@@ -75,6 +86,7 @@ class Relinking:
             by_link[one.entry.link].append(one)
         for link, some in by_link.items():
             self._look_up(link, some)
+        # Make dead letters of the changed rows' relationships that lack a node.
         tables_by_mapping = {names.mapped: names for names in self._links.values()}
         for mapped, batch in self._relationships.unlinked:
             dead_letters.add_unlinked(tables_by_mapping[mapped], batch)
@@ -96,39 +108,53 @@ class Relinking:
         relationships = self._relationships
         deleted = nodes.deleted_by_label() if self._links else {}
         for link, names in self._links.items():
-            found = {}
+            orphans = {}
             for end, reference in enumerate(link.ends):
                 if reference is None:
                     continue
                 rekeyed = nodes.rekeyed((reference.label, reference.key))
-                lost = [*deleted.get(reference.label, ()), *rekeyed]
-                if lost and reference.label in self._dead_letters.ambiguous_labels:
+                lost_nodes = [*deleted.get(reference.label, ()), *rekeyed]
+                if lost_nodes and reference.label in self._dead_letters.ambiguous_labels:
                     raise RefreshNeeded(f"a key of :{reference.label} may be unique again")
-                for one, ends in relationships.at_nodes(link, end, lost).items():
+                for item, ends in relationships.at_nodes(link, end, lost_nodes).items():
+                    # A foreign key's relationship is no orphan if its own row is deleted, too.
                     goes_with_row = not link.ends[1 - end] and ends[1 - end] in nodes.deleted
-                    if not (goes_with_row or relationships.is_decided(one)):
-                        found[one] = ends
-            if len(found) > rows_max or (found and any(one and one.create for one in link.ends)):
+                    if not (goes_with_row or relationships.is_decided(item)):
+                        orphans[item] = ends
+            if len(orphans) > rows_max or (
+                orphans and any(item and item.create for item in link.ends)
+            ):
                 raise RefreshNeeded(_FORMER_KEY.format(names.mapped.table.name))
-            if found:
-                relationships.deleted.update(found)
-                yield from self._read_orphans(link, names, found)
+            if orphans:
+                relationships.deleted.update(orphans)
+                yield from self._read_orphans(link, names, orphans)
 
     def _read_orphans(
         self, link: Link, names: RowNames, found: dict[int, tuple[int, int]]
     ) -> Iterator[_Loose]:
+        """Read the keys and properties that are needed to create the relationships ``found`` again.
+
+        ``found`` maps their ids to the ids of their end nodes. The graph still has the old keys.
+        """
         mapping = names.mapped.mapping
-        values = []
+        key_values_by_end = []
         for end, reference in enumerate(link.ends):
             key = reference.key if reference else mapping.key_properties
-            values.append(self._read([ends[end] for ends in found.values()], key, of_nodes=True))
-        keys = [(key_text(start), key_text(end)) for start, end in zip(*values, strict=True)]
+            key_values_by_end.append(
+                self._read([ends[end] for ends in found.values()], key, of_nodes=True)
+            )
+        keys = [
+            (key_text(start), key_text(end)) for start, end in zip(*key_values_by_end, strict=True)
+        ]
         if None in link.ends:
             own = link.ends.index(None)
-            for ends, key, lost in zip(found.values(), keys, values[1 - own], strict=True):
+            for ends, key, lost in zip(
+                found.values(), keys, key_values_by_end[1 - own], strict=True
+            ):
                 place = reference_place(names, link, ends[own])
                 yield _Loose(place, Unlinked(link, key, 1 - own), lost)
             return
+        # The table's rows are relationships, so their properties must be carried over.
         stored = [mapping.column(n).name for n in mapping.own_columns(names.mapped.table.header)]
         for key, row in zip(keys, self._read([*found], stored, of_nodes=False), strict=True):
             if names.is_whole_row and any(isinstance(value, list | dict) for value in row):
@@ -138,6 +164,7 @@ class Relinking:
             yield _Loose(place, Unlinked(link, key, 0, properties))
 
     def _read(self, ids: list[int], keys: Sequence[str], *, of_nodes: bool) -> list[Sequence[Any]]:
+        """Return the values of the properties ``keys`` for each of the entities ``ids``."""
         rows = read_rows(self._database, np.array(ids, np.int64), keys, of_nodes=of_nodes)
         return [row[1:] for row in rows]
 
@@ -153,6 +180,7 @@ class Relinking:
             identity = NodeIdentity(reference.label, reference.key, types)
             keys = Keys(reference.label, [one.entry.keys[end] for one in loose], identity)
             ends += self._nodes.find([keys])
+        # A negative id means that the node was not found.
         is_linked = np.minimum(*ends) >= 0
         for row in np.flatnonzero(~is_linked).tolist():
             self._dead_letters.add(
@@ -166,8 +194,12 @@ class Relinking:
         )
         self._relationships.types[link.type].rows.append(rows)
         if None in link.ends:
+            # The stored foreign key changes for a dead letter (``values`` is None) that is linked
+            # now, and for an orphan that is not.
             pairs = zip(loose, is_linked.tolist(), strict=True)
-            self._store_keys(link, [one for one, is_so in pairs if is_so == (one.values is None)])
+            self._store_keys(
+                link, [one for one, has_nodes in pairs if has_nodes == (one.values is None)]
+            )
 
     def _store_keys(self, link: Link, changed: Sequence[_Loose]) -> None:
         """Store the foreign keys that have lost their node, and remove those that have found it."""

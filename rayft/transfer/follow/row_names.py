@@ -2,6 +2,9 @@
 
 Dead letters are stored under these names. So when the stream changes a row that an earlier refresh
 could not apply, the subscriber finds its dead letter. Messages show the names, too.
+
+A row's *name* is a tuple with the texts of its identifying columns, such as ``("7", "2")`` for the
+row with the key ``order_id = 7, line = 2``. None stands for null.
 """
 
 import hashlib
@@ -38,8 +41,8 @@ class RowNames:
         self._shown = {*mapping.key, *ends} if self.is_whole_row else {*self.columns}
 
     def of_table(self, table: Table) -> dict[int, RowName]:
-        """Name the rows of a table with this mapping, by their lines."""
-        found: dict[int, RowName] = {}
+        """Return the name of each row of ``table``, by its line (its row number, from 1)."""
+        names: dict[int, RowName] = {}
         for block in table.blocks():
             columns = []
             for name in self.columns:
@@ -47,10 +50,11 @@ class RowNames:
                 cells = column.cleaned(block.columns[table.header.index(name)])
                 vector, wrong = column.vector(cells, table.allows_nested)
                 values = enumerate(vector.to_list())
+                # ``wrong`` has the rows whose cell does not convert. Their raw cell is used.
                 columns.append([_text(cells[n] if n in wrong else value) for n, value in values])
             lines = block.lines.tolist()
-            found |= {line: tuple(texts) for line, *texts in zip(lines, *columns, strict=True)}
-        return found
+            names |= {line: tuple(texts) for line, *texts in zip(lines, *columns, strict=True)}
+        return names
 
     def of_relationship(self, keys: Sequence[str], properties: Mapping[str, Any]) -> RowName:
         """Name the row of a relationship, from the keys of its ends and its properties."""
@@ -62,12 +66,14 @@ class RowNames:
         return tuple(map(_text, stored))
 
     def shown(self, name: RowName) -> str:
+        """Format a row's name for a message, as in ``orders (id = 7)``."""
         pairs = [pair for pair in zip(self.columns, name, strict=True) if pair[0] in self._shown]
         key = ", ".join(f"{column} = {'null' if text is None else text}" for column, text in pairs)
         return f"{self.mapped.table.name} ({key or 'a row without a key'})"
 
 
 def shown_key(columns: Sequence[str], key: str) -> str:
+    """Format a key whose parts are joined by ``KEY_SEPARATOR``, as in ``a = 1, b = 2``."""
     parts = key.split(KEY_SEPARATOR, len(columns) - 1)
     return ", ".join(f"{name} = {_text(part)}" for name, part in zip(columns, parts, strict=True))
 

@@ -27,6 +27,7 @@ from rayft.transfer.tables.table import Table
 
 
 def refusal_for(violation: Violation, mapping: TableMapping) -> Refusal:
+    """Describe a broken constraint as a ``Refusal``, with its column if there is just one."""
     constraint = violation.constraint
     columns = [
         name for name, one in mapping.columns.items() if (one.name,) == constraint.properties
@@ -37,6 +38,7 @@ def refusal_for(violation: Violation, mapping: TableMapping) -> Refusal:
 
 
 def _always_fits(column: ImportColumn, source: SourceType) -> bool:
+    """Whether every value of the source's type converts to the column's mapped type."""
     if column.type == NATIVE or (column.type, source.name) == ("double", DECIMAL):
         return type(column) is ImportColumn  # a graph type's subclass is stricter
     is_plain = source.name in ("boolean", "double", "long", "string") and not source.is_array
@@ -55,32 +57,34 @@ class RowScreen:
         used = {*mapping.key, *(name for one in references for name in one.columns)}
         self._used = {name for name in table.header if name in used or mapping.column(name).name}
         types = {one.name: one.type for one in table.selected if one.name in self._used}
+        # The columns whose values may fail to convert, and must be checked one by one.
         self._doubtful = [
             n for n, kind in types.items() if not _always_fits(mapping.column(n), kind)
         ]
         self._lists = {name for name, kind in types.items() if kind.is_array}
         ends = [] if table.may_lack_ends else nullable_ends(table, mapping)
+        # The columns of the key, or of a relationship's ends, that must be checked for nulls.
         self._nullable_key = ends if mapping.ends else table.nullable_columns & {*mapping.key}
 
     def refusals(self, table: Table) -> dict[int, Refusal]:
         """Find the rows with a value that is too large or does not fit, by their lines."""
         assert isinstance(table, SqlTable)
-        found = {}
+        by_line = {}
         for line, sizes in self._large_values(table).items():
             if sum(sizes.values()) > ROW_BYTES_MAX:
                 name = max(sizes, key=sizes.__getitem__)
                 reason = f"{name} has {sizes[name]:,} bytes, and a row may have {ROW_BYTES_MAX:,}"
-                found[line] = Refusal(reason, name)
+                by_line[line] = Refusal(reason, name)
         if table.exact_decimals:
             for block in table.blocks():
                 for name in table.exact_decimals:
                     refusal = Refusal(f"a Float would round the value of {name}", name)
                     cells = block.columns[table.header.index(name)]
                     for row in (n for n, cell in enumerate(cells) if type(cell) is Decimal):
-                        found.setdefault(block.lines.item(row), refusal)
+                        by_line.setdefault(block.lines.item(row), refusal)
         for line, refusal in self._misfits(table):
-            found.setdefault(line, refusal)
-        return found
+            by_line.setdefault(line, refusal)
+        return by_line
 
     def _large_values(self, table: SqlTable) -> dict[int, dict[str, int]]:
         """Return the sizes of the large values, by line and column.
@@ -102,6 +106,7 @@ class RowScreen:
         return found
 
     def _misfits(self, table: Table) -> Iterator[tuple[int, Refusal]]:
+        """Yield (line, refusal) for each value that does not convert, and for each null key."""
         has_ends = bool(self._mapping.ends)  # a null end removes the row's relationship
         if not (self._doubtful or self._nullable_key):
             return
@@ -132,6 +137,7 @@ class RowScreen:
         names = self.names
         if not (refused or dead_letters.has_any(names)):
             return rows
+        # Map the number of each change to the name of its old row, and to that of its new row.
         old, new = (
             {numbers.item(line - 1): name for line, name in names.of_table(some.table).items()}
             for some, numbers in ((rows.old, rows.old_changes), (rows.new, rows.new_changes))
@@ -142,13 +148,15 @@ class RowScreen:
             is_unclear = names.has_key and rows.table.may_repeat_keys and None not in name
             if any(is_unclear or (isinstance(e, Refusal) and e.needs_refresh) for e in entries):
                 raise RefreshNeeded(f"{names.shown(name)} was set aside, and has changed")
-        earlier = {
+        # Remove the old rows' dead letters. A row that is still bad gets a new one below.
+        old_entries = {
             number: dead_letters.take(Place(names, name), only_one=self._may_repeat(name))
             for number, name in old.items()
         }
         changes = list(rows.changes)
         for number, change in enumerate(changes):
-            entries = earlier.get(number, ())
+            entries = old_entries.get(number, ())
+            # If the old row was never applied, the graph may have no entity for it.
             left_out = [one for one in entries if not (isinstance(one, Refusal) and one.is_written)]
             refusal = refused.get(number)
             if left_out:
@@ -157,12 +165,15 @@ class RowScreen:
             if refusal:
                 dead_letters.add(Place(names, new[number]), refusal)
             if refusal and not refusal.is_written:
-                stays = old.get(number) == new[number] and not names.is_whole_row
-                change = SelectedChange(None if stays else change.old, None)
+                # Do not write the new row. If the row's name is unchanged, its entity stays as it
+                # is. Otherwise the change becomes a deletion of the old row.
+                entity_stays = old.get(number) == new[number] and not names.is_whole_row
+                change = SelectedChange(None if entity_stays else change.old, None)
             changes[number] = change
         return rows if changes == rows.changes else rows.table.converted(changes)
 
     def _may_repeat(self, name: RowName) -> bool:
+        """Whether several rows of the table may have this name."""
         return self.names.is_whole_row or None in name
 
     def _lasting(

@@ -191,6 +191,7 @@ class ChangeStream:
                 self.drain("the constraints of the graph have changed")
 
     def _check_conflicts(self, difference: Difference | None) -> None:
+        """Begin to drain if a row that was refused as a duplicate could be written now."""
         if self._plan.applier.dead_letters.has_free_values(self._graph, difference):
             self.drain("a unique value is free for a row that was set aside")
 
@@ -206,6 +207,8 @@ class ChangeStream:
             except QueryError as error:
                 if not error.code.startswith(OF_ROWS):
                     raise
+                # The servers have refused some row. Try again without those that break a
+                # constraint.
                 difference = self._commit(batch, is_checked=True)
         except (FileProblem, GraphError, ImportStopped, QueryError) as error:
             # The error may quote a value of the source.
@@ -231,6 +234,7 @@ class ChangeStream:
         if batch.transactions:
             with source_errors(self._source.address), graph.reading():
                 difference = applier.difference(graph, sql, batch.changes, is_checked=is_checked)
+        # While draining, store the position 0, which makes the next session refresh.
         values: dict[str, Any] = {"position": 0 if self._refresh_reason else batch.position}
         if batch.last_commit:
             values["last_commit"] = batch.last_commit

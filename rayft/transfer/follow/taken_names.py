@@ -21,6 +21,7 @@ _NUMBERS_MAX: Final = 100
 
 
 def _choices(name: str, prefix: str) -> list[str]:
+    """List the names to try: ``score``, ``public_score``, ``public_score_2``, and so on."""
     return [name, f"{prefix}_{name}", *(f"{prefix}_{name}_{n}" for n in range(2, _NUMBERS_MAX))]
 
 
@@ -42,18 +43,18 @@ class TakenNames:
         self, tables: Sequence[tuple[SqlTable, TableMapping]]
     ) -> list[tuple[SqlTable, TableMapping]]:
         """Return the mappings, with a prefix on each name that is taken."""
-        olds = [next(iter(self._lineage.predecessors(t.relation)), None) for t, _ in tables]
-        for (_, mapping), old in zip(tables, olds, strict=True):
+        predecessors = [next(iter(self._lineage.predecessors(t.relation)), None) for t, _ in tables]
+        for (_, mapping), old in zip(tables, predecessors, strict=True):
             if mapping.labels and old and old.labels:
                 self._former_labels[mapping.labels[0]] = old.labels[0]
-        found = []
+        result = []
         renamed = dict[tuple[str, str], str]()
-        for (table, proposed), old in zip(tables, olds, strict=True):
+        for (table, proposed), old in zip(tables, predecessors, strict=True):
             mapping = proposed
             if mapping.ends and (old is None or old.scope.name):
                 ends = [end.label for end in mapping.ends]
-                kind = self._type(table, mapping.type, ends, old.type if old else "")
-                mapping = replace(mapping, type=kind)
+                free_type = self._type(table, mapping.type, ends, old.type if old else "")
+                mapping = replace(mapping, type=free_type)
             if old and (old.type if mapping.ends else old.labels):
                 names = dict(self._properties(table, mapping, old))
                 columns = {n: replace(mapping.column(n), name=new) for n, new in names.items()}
@@ -62,8 +63,8 @@ class TakenNames:
                     mapping, columns={**mapping.columns, **columns}, references=references
                 )
                 renamed |= {(label, n): names[n] for label in mapping.labels for n in names}
-            found.append((table, mapping))
-        return with_renamed_keys(found, renamed)
+            result.append((table, mapping))
+        return with_renamed_keys(result, renamed)
 
     def _properties(
         self, table: SqlTable, mapping: TableMapping, old: AppliedTable
@@ -78,8 +79,10 @@ class TakenNames:
                 continue
             choices = [c for c in _choices(name, table.relation.schema) if c not in used - {name}]
             if before and before.name == name:
+                # The column is not new, so it keeps the prefixed name that it got earlier, if any.
                 new = before.property if before.property in choices else name
             else:
+                # A name is free if the subscriber wrote it itself, or if no entity has it.
                 new = next(c for c in choices if c in written or not self._has(old.scope, c))
                 if new != name:
                     self._note(table, f"the property {name!r}", repr(new))
@@ -89,6 +92,7 @@ class TakenNames:
     def _references(
         self, table: SqlTable, mapping: TableMapping, old: AppliedTable
     ) -> Iterator[Reference]:
+        """Yield a table's foreign keys, each with a relationship type that is not taken."""
         columns = self._lineage.columns(old)
         earlier = {tuple(map(columns.get, one.columns)): one.type for one in old.references}
         for one in mapping.references:
@@ -96,6 +100,11 @@ class TakenNames:
             yield replace(one, type=self._type(table, one.type, ends, earlier.get(one.columns, "")))
 
     def _type(self, table: SqlTable, name: str, ends: Sequence[str], before: str) -> str:
+        """Return the type to use for ``name`` between the labels ``ends``.
+
+        ``before`` is the type in the earlier mapping. It stays if it is ``name`` or a prefixed
+        form.
+        """
         choices = _choices(name, table.relation.schema.upper())
         if before in choices:
             return before
