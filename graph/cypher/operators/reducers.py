@@ -6,6 +6,13 @@ finishes, the scan gives only that reducer's nodes from then on, still in the or
 
 A reducer is only a shortcut. It is abandoned if a predicate raises an error, or if it would need
 much memory. The later steps then see every row, and raise their own errors.
+
+Take a statement that returns the ten newest documents for which ``EXISTS { (:User {id:
+$id})-[:CAN_READ]->(doc) }`` holds. The scan reads the documents by date. A *reducer* searches from
+the user instead, for a superset of the documents that can match. The scan is faster if the user can
+read most documents, and the reducer if the user can read few.
+
+A reducer's search is a generator (``Gradual``) that yields amounts of work, so it can be paused.
 """
 
 from collections.abc import Iterator
@@ -90,11 +97,11 @@ class ReducedRangeOperator(IndexRangeOperator):
         self, execution: Execution, index: IndexInfo, values: list[Any], chunk: Chunk, row: int
     ) -> Iterator[IntArray]:
         scan = self.found(execution, index, values)
-        own = chunk.slice(row, row + 1)
+        input_row = chunk.slice(row, row + 1)
         for reducer in self.reducers:  # an earlier scan has proved its matches for another row
             execution.context.cache.pop((ProvedMatches, reducer.proves), None)
         searches = [
-            PausedSearch(self._ordered_nodes(execution, index, values, own, reducer))
+            PausedSearch(self._ordered_nodes(execution, index, values, input_row, reducer))
             for reducer in self.reducers
         ]
         hops = [hop for reducer in self.reducers for chain in reducer.chains for hop in chain.hops]
@@ -103,25 +110,29 @@ class ReducedRangeOperator(IndexRangeOperator):
         is_prepaid = any(hop.steps.maximum != 1 for hop in hops)
         room_bytes = execution.budget.spare_bytes() // _MEMORY_SHARE
         work_max = room_bytes // _WORK_BYTES // len(searches)
-        given = [NO_IDS]
+        yielded_ids = [NO_IDS]
         held = HeldMemory(execution.budget)
-        earned = 0
+        earned_work = 0
         for ids in scan:
+            # Each page of the scan earns the reducers more work. If one of them finishes, output
+            # its nodes that the scan has not yielded yet, and stop.
             page_work = max(row_work, 1) * (len(ids) + _PAGE_ROWS)
-            allowed = min((earned + is_prepaid * page_work) // len(self.reducers), work_max)
-            if allowed and (nodes := _first_result(searches, allowed)) is not None:
+            allowed_work = min(
+                (earned_work + is_prepaid * page_work) // len(self.reducers), work_max
+            )
+            if allowed_work and (nodes := _first_result(searches, allowed_work)) is not None:
                 searches.clear()
                 held.add(2 * nodes.nbytes)  # in the order of the index, and as ``ProvedMatches``
-                nodes = nodes[~among(nodes, distinct(np.concatenate(given)))]
+                nodes = nodes[~among(nodes, distinct(np.concatenate(yielded_ids)))]
                 yield from (nodes[page] for page in pages(len(nodes), page_sizes(execution)))
                 return
             yield ids
-            if not searches or allowed == work_max:
+            if not searches or allowed_work == work_max:
                 break
             held.add(ids.nbytes)
-            given.append(ids)
-            earned += page_work
-        del searches, given, held
+            yielded_ids.append(ids)
+            earned_work += page_work
+        del searches, yielded_ids, held
         yield from scan
 
     def _ordered_nodes(
@@ -162,6 +173,7 @@ def _first_result(searches: list[PausedSearch[IntArray]], work_max: int) -> IntA
 
 
 def _chain_ends(execution: Execution, chain: CompiledChain, row: Chunk) -> Gradual[IntArray]:
+    """Follow a chain's hops from its start nodes, and return the nodes at its far end."""
     nodes = yield from _start_nodes(execution, chain, row)
     for hop in chain.hops:
         if hop.source_test is not None:
@@ -173,6 +185,7 @@ def _chain_ends(execution: Execution, chain: CompiledChain, row: Chunk) -> Gradu
 
 
 def _start_nodes(execution: Execution, chain: CompiledChain, row: Chunk) -> Gradual[IntArray]:
+    """Find the nodes at which a chain begins, in an index or in a list of nodes."""
     root = execution.context.root
     values = [boxed(value.evaluate(row, execution.context))[0] for value in chain.values]
     if chain.lookup is not None:
@@ -219,15 +232,15 @@ def _in_index_order(
     held = HeldMemory(budget)
     while start < len(nodes):
         budget.check()
-        some = nodes[start : start + execution.chunk_rows]
-        some = some[: root.rows_as_objects(some, index.top_keys, of_nodes=True)]
-        found = cast("list[bytes | None]", root.entry_keys(serving, some))
-        size_bytes = sum(map(len, filter(None, found))) + _WORK_BYTES * len(found)
+        page_nodes = nodes[start : start + execution.chunk_rows]
+        page_nodes = page_nodes[: root.rows_as_objects(page_nodes, index.top_keys, of_nodes=True)]
+        page_keys = cast("list[bytes | None]", root.entry_keys(serving, page_nodes))
+        size_bytes = sum(map(len, filter(None, page_keys))) + _WORK_BYTES * len(page_keys)
         if (room_bytes := room_bytes - size_bytes) < 0:
             raise _UnusableError
         held.add(size_bytes)
-        keys += found
-        start += len(some)
+        keys += page_keys
+        start += len(page_nodes)
     has_key = np.array([key is not None for key in keys], dtype=np.bool_)
     entries = NO_ENTRIES.with_many(cast("list[bytes]", [*compress(keys, has_key)]), nodes[has_key])
     ordered = [*entries.pages(low, high, shape.descending, repeat(execution.chunk_rows))]

@@ -5,6 +5,11 @@ the next one, their neighbour lists are intersected: each row iterates over its 
 looks those nodes up in the other lists. So a hub adds no cost, and the work has the bound of the
 generic join (Ngo, Ré, Rudra 2013, "Skew strikes back"). Rows are processed in small batches, so the
 memory does not depend on the number of matches.
+
+A *variable* is a node of the pattern, given by its number. A *factor* is a vector of weights for
+one variable, or a matrix for two linked variables (``network.py``). For the triangle
+``(a)-->(b)-->(c)-->(a)``, the rows begin as the pairs (a, b). Each is extended by the nodes c that
+are in the lists of both b and a.
 """
 
 from collections.abc import Iterator
@@ -86,6 +91,7 @@ class _PairLookup:
         self._keys = (np.arange(len(pairs.sources)) * self.width).repeat(pairs.degrees)
         self._keys += rows.indices
         self._values = None if pairs.is_simple else rows.data
+        # ``_marks`` is the table of flags. It is exact if no two pairs share a flag.
         self._is_exact = size >= cells
         self._marks = np.zeros(size, dtype=np.bool_)
         self._marks[self._keys & (size - 1)] = True
@@ -93,19 +99,21 @@ class _PairLookup:
     def find(self, keys: IntArray) -> tuple[IntArray, Floats | None]:
         """Look up keys ``source * width + target``; return the hits' positions and their values."""
         slots = keys if self._is_exact else keys & (len(self._marks) - 1)
-        found = self._marks.take(slots).nonzero()[0]
+        hits = self._marks.take(slots).nonzero()[0]
         if self._is_exact and self._values is None:
-            return found, None
-        keys = keys.take(found)
+            return hits, None
+        keys = keys.take(hits)
         entries = self._keys.searchsorted(keys)
         if not self._is_exact:
             is_there = self._keys.take(entries, mode="clip") == keys
-            found = found[is_there]
+            hits = hits[is_there]
             entries = entries[is_there]
-        return found, None if self._values is None else self._values.take(entries)
+        return hits, None if self._values is None else self._values.take(entries)
 
 
 class _Join:
+    """Extends partial matches by one variable at a time, depth first, until all are bound."""
+
     __slots__ = ("_lookups", "_network", "_room", "_wanted")
 
     def __init__(self, network: FactorNetwork, wanted: tuple[int, ...], room: CountMemory) -> None:
@@ -125,9 +133,14 @@ class _Join:
             for variable in links[source].keys() - places.keys():
                 degrees = links[source][variable].degrees.take(column)
                 ways.setdefault(variable, {})[source] = degrees
-        least = {variable: reduce(np.minimum, way.values()) for variable, way in ways.items()}
-        variable = min(least, key=lambda variable: (least[variable].sum(), -len(ways[variable])))
-        fewest = least[variable]
+        fewest_by_variable = {
+            variable: reduce(np.minimum, way.values()) for variable, way in ways.items()
+        }
+        variable = min(
+            fewest_by_variable,
+            key=lambda variable: (fewest_by_variable[variable].sum(), -len(ways[variable])),
+        )
+        fewest = fewest_by_variable[variable]
         # Expanding all rows from the same bound variable saves a lookup table. Do that unless it
         # visits far more neighbours than choosing the best variable for each row.
         totals = {source: degrees.sum() for source, degrees in ways[variable].items()}
@@ -135,10 +148,10 @@ class _Join:
         if 2 * totals[source] <= 3 * (fewest.sum() + rows.length):
             yield from self.walk(rows, source, variable)
             return
-        is_left = fewest > 0
+        is_unassigned = fewest > 0
         for source, degrees in ways[variable].items():
-            chosen = (is_left & (degrees == fewest)).nonzero()[0]
-            is_left[chosen] = False
+            chosen = (is_unassigned & (degrees == fewest)).nonzero()[0]
+            is_unassigned[chosen] = False
             yield from self.walk(rows.take(chosen), source, variable)
 
     def walk(self, rows: Matches, source: int, variable: int) -> Iterator[Matches]:
@@ -146,19 +159,26 @@ class _Join:
         network = self._network
         pairs = network.links[source][variable]
         weights = network.weights[variable].values
-        others = [end for end in network.links[variable] if end in rows.places and end != source]
+        other_neighbours = [
+            end for end in network.links[variable] if end in rows.places and end != source
+        ]
         is_last = len(rows.places) + 1 == len(network.weights)
-        kept = {v: column for v, column in rows.places.items() if not is_last or v in self._wanted}
+        kept_columns = {
+            v: column for v, column in rows.places.items() if not is_last or v in self._wanted
+        }
         starts = pairs.rows.indptr.take(rows.places[source])
         degrees = pairs.degrees.take(rows.places[source])
         for piece in pieces(degrees, _PIECE_ROWS):
             self._room.check()
             counts = degrees[piece]
+            # List the candidates. ``nodes`` are the neighbours, ``entries`` their indexes in the
+            # matrix, and ``parents`` the rows that they extend.
             entries = spans(starts[piece], counts)
             nodes = pairs.rows.indices.take(entries)
             parents = np.arange(piece.start, piece.stop).repeat(counts)
             values: Floats | None = None
-            for number, other in enumerate(others):
+            # Keep the candidates that are also adjacent to the other bound neighbours.
+            for number, other in enumerate(other_neighbours):
                 lookup = self._lookup(other, variable)
                 column = rows.places[other]
                 if number:
@@ -166,16 +186,17 @@ class _Join:
                 else:
                     keys = (column[piece] * lookup.width).repeat(counts)
                 keys += nodes
-                found, numbers = lookup.find(keys)
-                parents = parents.take(found)
-                nodes = nodes.take(found)
-                entries = entries[found]
-                values = _product(numbers, values, found)
+                hits, factor_values = lookup.find(keys)
+                parents = parents.take(hits)
+                nodes = nodes.take(hits)
+                entries = entries[hits]
+                values = _product(factor_values, values, hits)
             if not len(nodes):
                 continue
+            # Multiply by the matrix entry, the new node's weight, and the value of the parent row.
             values = _product(values, None if pairs.is_simple else pairs.rows.data, entries)
             values = _product(_product(values, weights, nodes), rows.values, parents)
-            places = {v: column.take(parents) for v, column in kept.items()}
+            places = {v: column.take(parents) for v, column in kept_columns.items()}
             longer = Matches({**places, variable: nodes.astype(np.int64)}, values, len(nodes))
             yield from (longer,) if is_last else self._extended(longer)
 

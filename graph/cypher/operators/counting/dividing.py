@@ -56,35 +56,39 @@ def counted_in_pieces(
     Raises:
         NoRoomError: the smallest piece does not fit, or the counts do not.
     """
-    nodes, sizes = _beginnings(pattern, given, execution, room)
-    total = int(sizes.sum())
-    found = list[Counts]()
+    nodes, degrees = _beginnings(pattern, given, execution, room)
+    total = int(degrees.sum())
+    all_counts = list[Counts]()
     size_max = total // _SHRINKING
     while len(nodes):
-        piece = nodes[: next(pieces(sizes, size_max)).stop]
-        first = Weights(piece, None if given is None else given.at(piece))
+        piece = nodes[: next(pieces(degrees, size_max)).stop]
+        start_weights = Weights(piece, None if given is None else given.at(piece))
         try:
             with room.scope(of_all=True):
-                more = _fitting(count(first), room)
+                piece_counts = _fitting(count(start_weights), room)
         except NoRoomError:
             size_max //= _SHRINKING
             if len(piece) == 1 or size_max * _PIECES_MAX < total:
                 raise
             continue
-        room.hold(sum([counts.size_bytes for counts in more]))
-        found += more
+        room.hold(sum([counts.size_bytes for counts in piece_counts]))
+        all_counts += piece_counts
         nodes = nodes[len(piece) :]
-        sizes = sizes[len(piece) :]
-    if not found:
+        degrees = degrees[len(piece) :]
+    if not all_counts:
         return None
     return Counts(
-        tuple(map(np.concatenate, zip(*[counts.nodes for counts in found], strict=True))),
-        np.concatenate([counts.values for counts in found]),
-        {name: concat_values([c.measures[name] for c in found]) for name in found[0].measures},
+        tuple(map(np.concatenate, zip(*[counts.nodes for counts in all_counts], strict=True))),
+        np.concatenate([counts.values for counts in all_counts]),
+        {
+            name: concat_values([c.measures[name] for c in all_counts])
+            for name in all_counts[0].measures
+        },
     )
 
 
 def _fitting(counts: Iterator[Counts], room: CountMemory) -> list[Counts]:
+    """Collect all ``counts`` in a list. Raises ``NoRoomError`` if they do not fit into memory."""
     found = []
     size_bytes = 0
     for some in counts:

@@ -7,6 +7,11 @@
 * A triangle, or a network without such a variable, is enumerated by ``cycles.py``.
 
 This is variable elimination as in Abo Khamis, Ngo, Rudra 2016, "FAQ: questions asked frequently".
+
+A *variable* is a node of the pattern. A *factor* is a vector of weights for one variable, or a
+matrix for two linked variables. To count ``(a)-->(b)-->(c)``, c is eliminated by weighting each b
+with its number of c's. Then b is eliminated in the same way, and the weights of a are added up. A
+*middle* is a variable with two neighbours. ``room`` tracks the memory of the count.
 """
 
 from collections.abc import Iterator, Sequence
@@ -40,6 +45,7 @@ _PATHS_PER_ENTRY = 8  # randomized: 1..4
 
 
 def zero(axes: Axes) -> Any:
+    """The count 0 in the form for ``axes``: a number, a vector or a sparse matrix."""
     shape = tuple(len(nodes) for _, nodes in axes)
     none = np.empty(0, dtype=np.int32)
     return np.zeros(shape) if len(axes) < 2 else sparse_of(np.empty(0), none, none, shape)
@@ -69,6 +75,7 @@ def counted(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
             simplify(network, kept, room)
             if network.is_empty:
                 return zero(axes)
+            # The count is known once only the grouping variables, or a single variable, remain.
             if len(network.weights) <= max(len(set(kept)), 1):
                 return _result(network, axes)
             middle, work = _cheapest_middle(network, kept)
@@ -77,13 +84,15 @@ def counted(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
             if _closes_triangle(network, middle):
                 _close(network, middle, room)
                 continue
+            # Eliminate the middle by a matrix product. If that is too much work at once, split the
+            # nodes of its larger neighbour into parts, and add up the counts of the parts.
             sizes = {end: len(network.weights[end].nodes) for end in network.links[middle]}
-            divided = max(sizes, key=sizes.__getitem__)
+            larger_end = max(sizes, key=sizes.__getitem__)
             cells = prod(sizes.values())
             is_small = cells <= 2 * room.entries_max  # two cells fit the memory of one entry
             work_max = room.entries_max * (_PATHS_PER_ENTRY if is_small else 1)
-            if work > work_max and sizes[divided] > 1:
-                parts = _divided(network, middle, divided, work_max)
+            if work > work_max and sizes[larger_end] > 1:
+                parts = _divided(network, middle, larger_end, work_max)
                 return reduce(add, (counted(part, axes, room) for part in parts))
             _multiply(network, middle, room)
 
@@ -120,6 +129,7 @@ def _cheapest_middle(network: FactorNetwork, kept: Sequence[int]) -> tuple[int |
 
 
 def _closes_triangle(network: FactorNetwork, middle: int) -> bool:
+    """Whether the two neighbours of the variable ``middle`` are linked with each other."""
     one, other = network.links[middle]
     return other in network.links[one]
 
@@ -127,8 +137,8 @@ def _closes_triangle(network: FactorNetwork, middle: int) -> bool:
 def _multiply(network: FactorNetwork, middle: int, room: CountMemory) -> None:
     """Eliminate a variable with two neighbours, by multiplying its two matrices."""
     (one, left), (other, right) = sorted(network.links[middle].items())
-    most = min(int(left.degrees.dot(right.degrees)), len(left.targets) * len(right.targets))
-    room.hold(24 * most)
+    entries_max = min(int(left.degrees.dot(right.degrees)), len(left.targets) * len(right.targets))
+    room.hold(24 * entries_max)
     rows = left.flipped.rows @ right.scaled(network.weights[middle].values, None)
     network.remove(middle)
     network.link(one, other, Pairs(left.targets, right.targets, rows))
@@ -173,6 +183,7 @@ def _result(network: FactorNetwork, axes: Axes) -> Any:
     weights = network.weights[one]
     if len(axes) == 1:
         return weights.dense(sources)
+    # Both axes are the same variable, so the matrix has entries only for equal nodes.
     if one == other:
         ends = places_in(sources, weights.nodes), places_in(targets, weights.nodes)
         return sparse_of(weights.dense(weights.nodes), *ends, (len(sources), len(targets)))
@@ -188,6 +199,7 @@ def _listed(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
     total, held = zero(axes), list[Matches]()
 
     def matrix() -> Any:
+        """Sum the buffered matches into a sparse matrix over the two axes."""
         values = [np.ones(rows.length) if rows.values is None else rows.values for rows in held]
         one, other = (
             at.take(np.concatenate([rows.places[variable] for rows in held]))

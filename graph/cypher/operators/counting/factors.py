@@ -3,6 +3,10 @@
 A factor lists its nodes by ascending id, so its size does not depend on the size of the graph. An
 absent node or pair has the value 0. Values are floats, which hold integers exactly below
 ``EXACT_MAX``. SciPy is imported by the first count, because that takes 0.1 s.
+
+To count the matches of ``(a:Person)-[:KNOWS]->(b)``, a ``Weights`` vector has a 1 for each person,
+and a ``Pairs`` matrix has the number of KNOWS relationships for each pair of nodes. The count is
+the sum of their product. A *place* is an index into a factor's sorted array of node ids.
 """
 
 from __future__ import annotations
@@ -26,6 +30,7 @@ _CELLS_PER_ID = 32  # randomized: 0..4
 
 
 def csr(values: Floats, columns: Any, starts: Any, width: int) -> Sparse:
+    """Build a CSR matrix of ``width`` columns. Row i has the entries from ``starts[i]`` on."""
     from scipy.sparse import csr_array
 
     return csr_array((values, columns, starts), shape=(len(starts) - 1, width))
@@ -44,6 +49,7 @@ def _same(nodes: IntArray, others: IntArray) -> bool:
 
 def places_in(nodes: IntArray, ids: IntArray) -> IntArray:
     """Return the index in ``nodes`` of each of ``ids``, or -1. Both must be sorted and unique."""
+    # Only ``nodes[first:stop]`` and ``ids[within]`` lie in the range that both arrays cover.
     first = stop = 0
     if len(ids):
         first, stop = nodes.searchsorted((ids.item(0), ids.item(-1) + 1)).tolist()
@@ -51,20 +57,22 @@ def places_in(nodes: IntArray, ids: IntArray) -> IntArray:
         return np.full(len(ids), -1, dtype=np.int64)
     low = nodes.item(first)
     high = nodes.item(stop - 1)
-    found = np.empty(len(ids), dtype=np.int64)
+    places = np.empty(len(ids), dtype=np.int64)
     within = slice(*ids.searchsorted((low, high + 1)).tolist())
-    found[: within.start] = found[within.stop :] = -1
+    places[: within.start] = places[within.stop :] = -1
     ids = ids[within]
+    # Consecutive nodes need only a subtraction. Dense ones get a lookup table, and sparse ones a
+    # binary search.
     if high - low + 1 == stop - first:
-        np.subtract(ids, low - first, out=found[within])
+        np.subtract(ids, low - first, out=places[within])
     elif high - low < _CELLS_PER_ID * len(ids):
         table = np.full(high - low + 1, -1, dtype=np.int32)
         table[nodes[first:stop] - low] = np.arange(first, stop, dtype=np.int32)
-        found[within] = table.take(ids - low)
+        places[within] = table.take(ids - low)
     else:
-        near = nodes.searchsorted(ids)
-        found[within] = np.where(nodes.take(near) == ids, near, -1)
-    return found
+        insertion_points = nodes.searchsorted(ids)
+        places[within] = np.where(nodes.take(insertion_points) == ids, insertion_points, -1)
+    return places
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,10 +102,12 @@ class Weights:
         return None if places.min(initial=0) >= 0 else (places >= 0).astype(np.float64)
 
     def dense(self, ids: IntArray) -> Floats:
+        """The same as ``at``, but always as an array."""
         values = self.at(ids)
         return np.ones(len(ids)) if values is None else values
 
     def times(self, other: Weights) -> Weights:
+        """Multiply two vectors element by element. Only their common nodes remain."""
         if len(other.nodes) < len(self.nodes):
             return other.times(self)
         values = other.at(self.nodes)
@@ -123,6 +133,8 @@ class Pairs:
         self.sources = sources
         self.targets = targets
         self.is_simple = is_simple
+        # Both caches have the original matrix at index 0, and its transpose at index 1. ``_side``
+        # says which of the two this object is.
         self._layouts: list[Sparse] = [rows, None]
         self._degrees: list[IntArray | None] = [None, None]
         self._side = 0
@@ -229,9 +241,11 @@ class Pairs:
     def from_some(self, places: IntArray) -> Pairs:
         """The submatrix of the rows at ``places``, without the columns that become empty."""
         rows = self.rows[places]
-        met, columns = numbered(rows.indices.astype(np.int64))
-        rows = csr(rows.data, columns.astype(rows.indices.dtype), rows.indptr, len(met))
-        return Pairs(self.sources.take(places), self.targets.take(met), rows, self.is_simple)
+        used_columns, columns = numbered(rows.indices.astype(np.int64))
+        rows = csr(rows.data, columns.astype(rows.indices.dtype), rows.indptr, len(used_columns))
+        return Pairs(
+            self.sources.take(places), self.targets.take(used_columns), rows, self.is_simple
+        )
 
     def scaled(self, of_sources: Floats | None, of_targets: Floats | None) -> Sparse:
         """Scale the rows by ``of_sources`` and the columns by ``of_targets``. None means 1."""

@@ -7,6 +7,15 @@ The links are read in the planner's order, each from the remaining candidates fo
 So a pattern that begins with few nodes reads little, and a pattern over the whole graph uses the
 matrices that the store caches. A node is tested once, however many paths lead to it. Where tests
 leave few nodes, the neighbouring variables are narrowed too (a semi-join).
+
+For ``(a)-[r]-(b)-[s]-(c)``, r and s must be different relationships. So the count is that of all
+pairs (r, s), minus that of a term in which r and s are the same relationship. In such a term, links
+and variables are merged: ``term.links[i]`` and ``term.nodes[i]`` are the numbers of the first link
+or variable with which number i is merged.
+
+A *variable* is a node of the pattern. A link's ``role`` is "each" if every relationship gives a
+match, "some" if it acts like EXISTS, and "none" if it acts like NOT EXISTS. ``Edges`` are three
+arrays: source nodes, relationship ids and target nodes.
 """
 
 from __future__ import annotations
@@ -119,6 +128,7 @@ class Factors:
         self._pairs: dict[Members, Pairs] = {}
         self._loops: dict[Members, Weights] = {}
         self.weights: dict[int, Weights] = {} if given is None else {0: self._tested(0, given)}
+        # Load each link, then find and test the candidates of its ends that are still unknown.
         for number, (source, target) in enumerate(self._ends):
             pairs = self._pairs_of(((number, False),))
             for side, end in enumerate((source, target)):
@@ -138,6 +148,7 @@ class Factors:
         for first, (source, target) in ends.items():
             if source == target:
                 network.weigh(source, self._loops_of(groups[first]))
+        # Variables that the term merges must pass the tests of each of them.
         for variable, first in enumerate(term.nodes):
             if first != variable and not network.is_empty:
                 network.weigh(first, self.weights[variable])
@@ -235,6 +246,7 @@ class Factors:
         return weights
 
     def _run(self, part: NodePlan, operator: Operator, nodes: IntArray) -> Weights:
+        """Run a node's subplan for ``nodes``. A node's weight is the total of its output rows."""
         columns = {
             part.node: Vector(Kind.NODE, nodes),
             part.row: Vector(Kind.INT, np.arange(len(nodes))),
@@ -269,6 +281,7 @@ class Factors:
     # links
 
     def _loops_of(self, members: Members) -> Weights:
+        """For each node, the number of its self-loops that match all ``members``."""
         if members not in self._loops:
             links = [self._compiled.pattern.links[number] for number, _ in members]
             if self._execution.context.root.may_have_loops(common_types(links)):
@@ -296,13 +309,14 @@ class Factors:
         links, ways, direction = self._ways(members)
         types = common_types(links)
         has_tests = any(link.tests for link in links)
+        # If one member alone is as strict as all together, its matrix can be reused.
         for link, way, (number, is_turned) in zip(links, ways, members, strict=True):
             is_narrowest = way is direction and common_types([link]) == types
             if len(links) > 1 and is_narrowest and not has_tests:
                 alike = self._pairs[((number, False),)]
                 return alike.flipped if is_turned else alike
-        given = self.weights.get(self._ends[members[0][0]][0])
-        nodes = None if given is None else given.nodes
+        source_weights = self.weights.get(self._ends[members[0][0]][0])
+        nodes = None if source_weights is None else source_weights.nodes
         pairs = None if has_tests else self._stored(members[0][0], nodes, direction, types)
         pairs = pairs or self._read(members, nodes)
         self._pairs[members] = pairs = pairs if links[0].role == "each" else pairs.marks()
@@ -326,18 +340,21 @@ class Factors:
         pairs, self._matrices[number] = Pairs.of(matrix), matrix
         if nodes is None or nodes is pairs.sources:
             return pairs
-        names = [part.node for part, _ in self._compiled.parts]
-        is_tested = self._compiled.pattern.links[number].target in names
-        step = len(nodes) // _SAMPLED_NODES + 1
-        size = step * _entries(matrix, _rows_of(matrix, nodes[step // 2 :: step]))
+        tested_variables = [part.node for part, _ in self._compiled.parts]
+        is_tested = self._compiled.pattern.links[number].target in tested_variables
+        sample_stride = len(nodes) // _SAMPLED_NODES + 1
+        estimated_entries = sample_stride * _entries(
+            matrix, _rows_of(matrix, nodes[sample_stride // 2 :: sample_stride])
+        )
         share = _TESTED_SHARE if is_tested or self._is_piece else _COPIED_SHARE
-        if size * share >= pairs.size:
+        if estimated_entries * share >= pairs.size:
             return pairs
         places = _rows_of(matrix, nodes)
         self._room.hold(24 * _entries(matrix, places))
         return pairs.from_some(places)
 
     def _read(self, members: Members, nodes: IntArray | None) -> Pairs:
+        """Build the matrix for ``members`` by reading and testing their relationships."""
         sources = [np.empty(0, dtype=np.int64)]
         targets = [np.empty(0, dtype=np.int64)]
         with self._room.scope():
@@ -391,6 +408,7 @@ class Factors:
         return Chunk(dict(zip(names, map(Vector, kinds, edges), strict=True)), len(edges[0]))
 
     def _evaluated(self, value: Compiled, rows: Chunk) -> Iterator[Vector]:
+        """Evaluate an expression for ``rows``, and yield the values a chunk at a time."""
         execution = self._execution
         budget = self._execution.budget
         chunks = slices(rows, execution.chunk_rows)
@@ -405,9 +423,11 @@ class Factors:
 
 
 def _rows_of(matrix: AdjacencyMatrix, nodes: IntArray) -> IntArray:
+    """The row numbers in ``matrix`` of those ``nodes`` that have a row."""
     places = places_in(matrix.sources, nodes)
     return places[places >= 0]
 
 
 def _entries(matrix: AdjacencyMatrix, rows: IntArray) -> int:
+    """The total number of entries in some rows of a matrix."""
     return int(matrix.starts.take(rows + 1).sum() - matrix.starts.take(rows).sum())

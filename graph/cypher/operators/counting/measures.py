@@ -4,6 +4,11 @@ A sum is a count in which each node is weighted by its value, so it adds up over
 (``plan/terms.py``) as a count does. A minimum or maximum is propagated along the pattern, from the
 node with the value to the grouping node. That requires a single term without a cycle. A
 relationship is treated as a node between its ends.
+
+In ``MATCH (a)-->(b)-->(c) RETURN a, sum(c.price)``, the aggregate is called a *measure*, ``c`` is
+its *subject*, and the grouping variable ``a`` is the *axis*. A *term* is one summand of the
+inclusion-exclusion formula for the count, and its *network* holds its vectors and matrices.
+``CannotCountError`` makes the operator enumerate the matches instead.
 """
 
 from collections.abc import Sequence
@@ -85,6 +90,7 @@ class Measurer:
         return columns
 
     def _parts(self, subject: str, compiled: CompiledPattern) -> list[_MeasuredTerm]:
+        """Prepare each non-empty term for aggregating a value of the variable ``subject``."""
         names = compiled.pattern.nodes
         parts = []
         links = [link.relationship for link in compiled.pattern.links]
@@ -111,6 +117,7 @@ class Measurer:
     def _of(
         self, measure: Measure, parts: list[_MeasuredTerm], values: list[Vector], budget: Budget
     ) -> Vector:
+        """Compute one aggregate. ``values[i]`` has its argument for the rows of ``parts[i]``."""
         if measure.function == "count":
             return Vector(Kind.INT, self._count(parts, values).astype(np.int64))
         if measure.function == "sum":
@@ -120,6 +127,7 @@ class Measurer:
         return self._extreme(parts[0], values[0], budget, greatest=measure.function == "max")
 
     def _count(self, parts: list[_MeasuredTerm], values: list[Vector]) -> Floats:
+        """For each group, the number of matches whose value is not null."""
         present = [~vector.null_mask() for vector in values]
         return self._counts if all(map(np.all, present)) else self._weighed(parts, present)
 
@@ -148,6 +156,12 @@ class Measurer:
     def _extreme(
         self, part: _MeasuredTerm, values: Vector, budget: Budget, *, greatest: bool
     ) -> Vector:
+        """Return each group's maximum or minimum, or null if it has no non-null value.
+
+        The values are compared through float keys. Integers that a float holds exactly are their
+        own keys, and other values use their rank in sort order. A minimum is the maximum of the
+        negated keys. A null has the key -inf.
+        """
         is_null = values.null_mask()
         sign = 1.0 if greatest else -1.0
         order = None
@@ -176,6 +190,7 @@ class Measurer:
         return total
 
     def _greatest(self, part: _MeasuredTerm, keys: Floats) -> Floats:
+        """Carry the greatest key along the pattern, link by link, to the grouping variable."""
         network = part.network.copy()
         variable = part.variable
         nodes = network.weights[variable].nodes

@@ -1,6 +1,10 @@
 """A factor network: the vectors and matrices for counting one term (``plan/terms.py``).
 
 Its *count* is the sum, over all assignments of nodes to variables, of the product of all factors.
+
+A *variable* is a node of the pattern, given by its number. A *factor* is a vector or a matrix. For
+``(a:Person)-->(b)``, ``weights[a]`` has a 1 for each person, and ``links[a][b]`` has the number of
+relationships for each pair of nodes. ``links[b][a]`` is the transpose of that matrix.
 """
 
 from collections.abc import Collection
@@ -38,6 +42,7 @@ class FactorNetwork:
         self.weights[variable], self.links[variable] = weights, {}
 
     def weigh(self, variable: int, weights: Weights) -> None:
+        """Multiply a variable's vector by ``weights``, which drops the nodes that these lack."""
         self.weights[variable] = self.weights[variable].times(weights)
 
     def link(self, one: int, other: int, pairs: Pairs) -> None:

@@ -8,6 +8,17 @@ An input batch falls back to the operators that enumerate the matches if it is s
 need only a few matches, or if there is too little memory even to count it in pieces
 (``dividing.py``). It also falls back if a predicate raises an error for a node, because that node
 may not be part of any match.
+
+For ``MATCH (a)-->(b)-->(c) RETURN a, count(*)``, the operator outputs one row for each ``a``. Its
+column ``plan.weight`` has the number of matches that the row stands for.
+
+* A *term* is one summand of the inclusion-exclusion formula for the count.
+* The *axes* are the node variables by which the count is grouped, here ``a``.
+* A *measure* is an aggregate that is computed along with the count, such as ``sum(c.price)``.
+* A pattern is *anchored* if the input rows supply its first node.
+* With ``is_apart``, each input row gets its own counts. Otherwise a batch is counted as a whole.
+
+The calls go from ``run`` through ``_batch``, ``_counted``, ``_all_sums`` and ``_sums`` to ``_sum``.
 """
 
 from collections.abc import Iterator, Sequence
@@ -80,6 +91,7 @@ class CountMatchesOperator(UnaryOperator):
             budget.release(size_bytes)
 
     def _listed(self, execution: Execution, rows: Chunk) -> Iterator[Chunk]:
+        """The fallback: enumerate the matches for ``rows`` with the plan ``inner``."""
         plan = self.plan
         made = filter(None, [plan.weight, *(measure.name for measure in plan.measures)])
         names = (*self.kept, *plan.outputs, *made, *execution.carried)
@@ -88,9 +100,12 @@ class CountMatchesOperator(UnaryOperator):
             yield Chunk({name: chunk.columns[name] for name in names}, chunk.length)
 
     def _batch(self, execution: Execution, rows: Chunk) -> Iterator[Chunk]:
+        """Count the matches for a batch of input rows, or enumerate them if that is necessary."""
         plan = self.plan
         budget = execution.budget
         is_apart = plan.apart or (bool(execution.carried) and execution.argument.length > 1)
+        # Group by the output nodes, and first by the start node if the rows are counted apart.
+        # Measures need an axis, so they use the start node if there is no other.
         axes = tuple(dict.fromkeys((*plan.pattern.nodes[: int(is_apart)], *plan.outputs)))
         axes = axes or plan.pattern.nodes[: int(bool(plan.measures))]
         axes_max = 1 if plan.measures else OUTPUTS_MAX
@@ -121,9 +136,10 @@ class CountMatchesOperator(UnaryOperator):
         is_apart: bool,
         room: CountMemory,
     ) -> Iterator[Chunk]:
+        """Yield the output for a batch: count from its start nodes, and build the rows."""
         plan = self.plan
         names = self.plan.pattern.nodes
-        given = None
+        start_weights = None
         room.hold(32 * rows.length)
         if plan.anchored:
             ids, valid = entity_ids(rows.columns[names[0]], Kind.NODE)
@@ -131,10 +147,13 @@ class CountMatchesOperator(UnaryOperator):
                 rows = rows.take(valid, int(valid.sum()))
                 ids = ids[valid]
             nodes, places = numbered(ids)
-            given = Weights(nodes)
+            start_weights = Weights(nodes)
+            # A start node counts once for each input row that has it, times that row's weight.
             if not is_apart and (plan.weighted or len(nodes) < len(ids)):
-                given = Weights(nodes, np.bincount(places, self._weights(rows)).astype(np.float64))
-        for counts in self._all_sums(given, [*map(names.index, axes)], execution, room):
+                start_weights = Weights(
+                    nodes, np.bincount(places, self._weights(rows)).astype(np.float64)
+                )
+        for counts in self._all_sums(start_weights, [*map(names.index, axes)], execution, room):
             if is_apart:
                 yield from self._joined(execution, rows, (nodes, places), axes, counts)
                 continue
@@ -143,6 +162,7 @@ class CountMatchesOperator(UnaryOperator):
             yield self._chunk(carried, axes, counts)
 
     def _weights(self, rows: Chunk) -> Floats | None:
+        """The number of matches that each input row already stands for; None if it is 1."""
         plan = self.plan
         return rows.columns[plan.weight].data * 1.0 if plan.weight and plan.weighted else None
 
@@ -166,12 +186,13 @@ class CountMatchesOperator(UnaryOperator):
 
         ``firsts`` holds the distinct start nodes, and each row's index into them.
         """
+        # The counts of one start node are adjacent, and ``heads`` are where each such run begins.
         heads = np.flatnonzero(np.diff(counts.nodes[0], prepend=-1))
-        found = places_in(counts.nodes[0].take(heads), firsts[0]).take(firsts[1])
-        some = np.flatnonzero(found >= 0)
-        found = found.take(some)
-        starts = heads.take(found)
-        lengths = np.diff(heads, append=len(counts.values)).take(found)
+        run_numbers = places_in(counts.nodes[0].take(heads), firsts[0]).take(firsts[1])
+        some = np.flatnonzero(run_numbers >= 0)
+        run_numbers = run_numbers.take(some)
+        starts = heads.take(run_numbers)
+        lengths = np.diff(heads, append=len(counts.values)).take(run_numbers)
         weights = self._weights(rows)
         for piece in pieces(lengths, execution.chunk_rows):
             execution.budget.check()
@@ -241,29 +262,33 @@ class CountMatchesOperator(UnaryOperator):
             if len(found := np.flatnonzero(total > 0)):
                 yield Counts(tuple(axis.take(found) for axis in nodes), total.take(found), {})
             return
-        held: list[tuple[Term, FactorNetwork]] = []
+        # There are two axes. Simplify each term once. Then count for as many nodes of the first
+        # axis at a time as the bound on their pairs allows.
+        simplified: list[tuple[Term, FactorNetwork]] = []
         for term, network in networks:
             simplify(network, [term.nodes[variable] for variable in variables], room)
             room.hold(network.size_bytes)
-            held.append((term, network))
-        if not held or held[0][1].is_empty:  # the other terms match subsets of the first term
+            simplified.append((term, network))
+        if (
+            not simplified or simplified[0][1].is_empty
+        ):  # the other terms match subsets of the first term
             return
-        whole = held[0][1]
-        left = whole.weights[variables[0]].nodes
-        bounds = pair_bounds(whole, *variables)
-        while len(left):
+        whole_pattern = simplified[0][1]
+        remaining_nodes = whole_pattern.weights[variables[0]].nodes
+        bounds = pair_bounds(whole_pattern, *variables)
+        while len(remaining_nodes):
             # The limit is read anew each time, because rows that were output may have used up
             # memory.
             count = next(pieces(bounds, room.entries_max)).stop
-            some = left[:count]
-            left = left[count:]
+            batch_nodes = remaining_nodes[:count]
+            remaining_nodes = remaining_nodes[count:]
             bounds = bounds[count:]
-            parts = [(term, network.copy()) for term, network in held]
+            parts = [(term, network.copy()) for term, network in simplified]
             for term, network in parts:
-                network.weigh(term.nodes[variables[0]], Weights(some))
-            total = self._sum(factors.terms, iter(parts), variables, [some, nodes[1]], room)
+                network.weigh(term.nodes[variables[0]], Weights(batch_nodes))
+            total = self._sum(factors.terms, iter(parts), variables, [batch_nodes, nodes[1]], room)
             if total.nnz:
-                ends = some.repeat(np.diff(total.indptr)), nodes[1].take(total.indices)
+                ends = batch_nodes.repeat(np.diff(total.indptr)), nodes[1].take(total.indices)
                 with room.scope():
                     room.hold(28 * total.nnz)
                     yield Counts(ends, total.data, {})
@@ -276,6 +301,11 @@ class CountMatchesOperator(UnaryOperator):
         nodes: list[IntArray],
         room: CountMemory,
     ) -> Any:
+        """Add up the counts of the terms, each multiplied by its coefficient.
+
+        ``nodes[i]`` are the candidates of the grouping variable ``variables[i]``. The result is a
+        number, a vector or a sparse matrix, for no, one or two such variables.
+        """
         total = None
         largest = 0.0
         for term, network in networks:

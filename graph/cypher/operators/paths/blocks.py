@@ -116,6 +116,9 @@ class TrailsOperator(UnaryOperator):
     ``lists`` names the group variables, which collect one entity per repetition. ``width`` is the
     number of relationships in a repetition. ``length`` names an output column for the trail's
     length.
+
+    With ``into``, the column ``target`` is already bound, and only trails that end there match.
+    ``reverse`` says that the pattern is traversed from right to left.
     """
 
     source: str
@@ -137,6 +140,7 @@ class TrailsOperator(UnaryOperator):
         """Extend a block's trails by one repetition. Below a LIMIT, the first batches are small."""
 
     def repetitions_max(self, execution: Execution) -> int | None:
+        """The maximum number of repetitions in this run, or None if there is no limit."""
         return self.maximum
 
     def fresh(
@@ -227,21 +231,27 @@ class TrailsOperator(UnaryOperator):
     def _trails(
         self, execution: Execution, chunk: Chunk, work_max: float, lazy_work_max: int
     ) -> Iterator[TrailBlock | _TrailBatch]:
-        """Yield the trails of a chunk in blocks, including those below the minimum length."""
+        """Yield the trails of a chunk in blocks, including those below the minimum length.
+
+        The stack holds blocks, and iterators that create blocks on demand. Each round takes one
+        block, prunes it, yields it, and pushes its extensions. ``work_max`` is as in ``rows_for``.
+        Below a LIMIT, extensions are created on demand until the work reaches ``lazy_work_max``.
+        After several levels with only a few trails each, ``_narrowly`` continues in plain Python.
+        """
         ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
         rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
         rows = rows[execution.context.root.nodes_alive(ids[rows])]
-        allowed = self.repetitions_max(execution)
+        pattern_maximum = self.repetitions_max(execution)
         budget = execution.budget
-        maximum = execution.shorter(allowed)
-        whole = execution.limited(0)
-        nothing = Histories.empty(len(rows))
-        first = TrailBlock(rows, ids[rows], nothing, (nothing,) * len(self.lists))
+        maximum = execution.shorter(pattern_maximum)
+        unlimited = execution.limited(0)
+        no_steps = Histories.empty(len(rows))
+        first = TrailBlock(rows, ids[rows], no_steps, (no_steps,) * len(self.lists))
         stack: list[TrailBlock | Iterator[TrailBlock]] = [iter((first,))]
-        work = trails = depth = narrow = 0
-        many = _MANY_TRAILS * (1 + len(rows) / _MANY_ROWS)
+        work = trail_count = depth = narrow_levels = 0
+        prune_after = _MANY_TRAILS * (1 + len(rows) / _MANY_ROWS)
         if (is_useful := self.first_visits(execution, chunk)) is not None:
-            many = inf
+            prune_after = inf
         while stack:
             budget.check()
             block: TrailBlock | None
@@ -250,10 +260,15 @@ class TrailsOperator(UnaryOperator):
                 block = top
             elif (block := next(top, None)) is not None:
                 stack.append(top)
-            if trails >= many > 0 and block and self.postpones_pruning(execution, block, trails):
-                many = 2 * trails
-            elif trails >= many and block:
-                many = inf
+            # After many trails, decide once whether to prune, unless the subclass postpones that.
+            if (
+                trail_count >= prune_after > 0
+                and block
+                and self.postpones_pruning(execution, block, trail_count)
+            ):
+                prune_after = 2 * trail_count
+            elif trail_count >= prune_after and block:
+                prune_after = inf
                 budget.advice = LISTING_ADVICE
                 may_prune = work_max == inf or self.source == self.target
                 is_useful = self.pruning(execution, chunk) if may_prune else None
@@ -262,28 +277,32 @@ class TrailsOperator(UnaryOperator):
             if block is None or not len((block := self._within(execution, chunk, block)).rows):
                 continue
             yield block
-            before = depth
+            previous_depth = depth
             depth = block.trail.length // self.width
-            narrow = narrow + 1 if depth > before and len(block.rows) <= _NARROW_TRAILS_MAX else 0
+            narrow_levels = (
+                narrow_levels + 1
+                if depth > previous_depth and len(block.rows) <= _NARROW_TRAILS_MAX
+                else 0
+            )
             work += _BLOCK_WORK + len(block.rows)
-            trails += len(block.rows)
-            is_narrow = narrow >= _NARROW_BLOCKS + depth // _STEPS_PER_NARROW_BLOCK
+            trail_count += len(block.rows)
+            is_narrow = narrow_levels >= _NARROW_BLOCKS + depth // _STEPS_PER_NARROW_BLOCK
             if is_narrow and is_useful is None and depth != maximum:
                 block, count = yield from self._narrowly(execution, chunk, block, work_max - work)
                 work = work + count
                 depth = block.trail.length // self.width
-                narrow = 0
+                narrow_levels = 0
             if work > work_max:
                 raise TooManyPathsError
             if not len(block.rows):
                 continue
             if maximum is not None and depth >= maximum:
-                execution.cut_off(allowed, depth, chunk, block.rows)
+                execution.cut_off(pattern_maximum, depth, chunk, block.rows)
             elif execution.soon and work < lazy_work_max and depth < _LAZY_DEPTH_MAX:
                 stack.append(self.following(execution, chunk, block))
             else:
                 place = len(stack)
-                for longer in self.following(whole, chunk, block):
+                for longer in self.following(unlimited, chunk, block):
                     budget.charge(longer.nbytes)
                     stack.insert(place, longer)
 
@@ -330,6 +349,7 @@ class TrailsOperator(UnaryOperator):
             return block
         rows = chunk.columns[execution.partition].data[block.rows]
         newest = block.trail.recent[-self.width :]
+        # Encode each pair of a relationship and an outer row as ``Execution.within`` does.
         steps = newest * execution.argument.length + rows
         allowed = among(steps.ravel(), execution.within).reshape(steps.shape).all(axis=0)
         block = block.take(np.flatnonzero(allowed))
@@ -344,24 +364,24 @@ class TrailsOperator(UnaryOperator):
         """Convert the matching trails to output chunks, combining small blocks."""
         sizes = page_sizes(execution, FEW_ROWS)
         waiting: list[TrailBlock] = []
-        weight = work = due = 0
+        buffered_rows = work = flush_at_work = 0
         for block in blocks:
             if isinstance(block, _TrailBatch):
                 yield from self._output(chunk, waiting, sizes) if waiting else ()
                 yield from self._output_trail_batch(execution, chunk, block)
                 waiting = []
-                weight = 0
+                buffered_rows = 0
                 continue
             work += _BLOCK_WORK + len(block.rows)
             if block.trail.length >= self.minimum * self.width:
                 block = block.take(self._arrived(chunk, block)) if self.into else block
                 waiting += [block] if len(block.rows) else []
-                weight += len(block.rows) * (1 + block.trail.length // _STEPS_PER_ROW)
-            if waiting and (work >= due or 2 * weight >= execution.chunk_rows):
+                buffered_rows += len(block.rows) * (1 + block.trail.length // _STEPS_PER_ROW)
+            if waiting and (work >= flush_at_work or 2 * buffered_rows >= execution.chunk_rows):
                 yield from self._output(chunk, waiting, sizes)
                 waiting = []
-                weight = 0
-                due = work + min(work, _WAITED_WORK_MAX)
+                buffered_rows = 0
+                flush_at_work = work + min(work, _WAITED_WORK_MAX)
         if waiting:
             yield from self._output(chunk, waiting, sizes)
 
@@ -374,32 +394,37 @@ class TrailsOperator(UnaryOperator):
     def _output_trail_batch(
         self, execution: Execution, chunk: Chunk, trail_batch: _TrailBatch
     ) -> Iterator[Chunk]:
+        """Yield the output rows for the matching trails of a batch from plain Python."""
+
         def listed(places: IntArray) -> IntArray:
             lists = trail_batch.trails.relationships_of(places)
             return np.concatenate([ids[::-1] for ids in lists] if self.reverse else lists)[None]
 
-        kept = self._arrived(chunk, trail_batch) if self.into else np.arange(len(trail_batch.rows))
-        kept = kept[trail_batch.lengths[kept] >= self.minimum]
+        matching = (
+            self._arrived(chunk, trail_batch) if self.into else np.arange(len(trail_batch.rows))
+        )
+        matching = matching[trail_batch.lengths[matching] >= self.minimum]
         for page in path_pages(
-            execution, trail_batch.lengths[kept] * (self.relationships is not None)
+            execution, trail_batch.lengths[matching] * (self.relationships is not None)
         ):
             execution.budget.check()
-            some = kept[page]
+            page_trails = matching[page]
             added = dict[str, Vector]()
-            lengths = trail_batch.lengths[some]
+            lengths = trail_batch.lengths[page_trails]
             if self.relationships is not None:
-                makers = np.full(len(some), listed, dtype=object)
-                places = trail_batch.places[some]
+                makers = np.full(len(page_trails), listed, dtype=object)
+                places = trail_batch.places[page_trails]
                 added[self.relationships] = LazyLists(Kind.RELATIONSHIP, makers, places, lengths)
             if self.length is not None:
                 added[self.length] = Vector(Kind.INT, lengths)
             if not self.into:
-                added[self.target] = Vector(Kind.NODE, trail_batch.nodes[some])
-            yield pick(chunk, trail_batch.rows[some], added)
+                added[self.target] = Vector(Kind.NODE, trail_batch.nodes[page_trails])
+            yield pick(chunk, trail_batch.rows[page_trails], added)
 
     def _output(
         self, chunk: Chunk, blocks: list[TrailBlock], sizes: Iterator[int]
     ) -> Iterator[Chunk]:
+        """Yield an output row for each trail of ``blocks``, in chunks of the lengths ``sizes``."""
         counts = [len(block.rows) for block in blocks]
         trails = [block.trail for block in blocks]
         added: dict[str, Vector] = {}
@@ -417,6 +442,7 @@ class TrailsOperator(UnaryOperator):
             yield pick(chunk, rows[page], some)
 
     def _lists(self, ids: list[Histories], counts: list[int], kind: Kind, width: int) -> Vector:
+        """A column with a list of ids for each trail. The lists are built only if they are read."""
         makers = [partial(self._listed, each, width) for each in ids]
         return LazyLists.made_by(kind, makers, counts, [each.length for each in ids])
 

@@ -5,6 +5,11 @@ of a path's first node, integer totals, and predicates that read the path so far
 
 Searches add floats, which round integers from 2**53 on. The paths with such totals are held back,
 and their totals are added up and compared again as integers.
+
+A path's *total* is the sum of its weights. A *place* is an index into the arrays of a
+``SearchTree``. ``every`` asks for all paths that tie for the lowest total, instead of one.
+``steps.greedy`` says that a predicate reads the path so far, and ``steps.heaviest`` is an upper
+limit on the total.
 """
 
 import sys
@@ -72,23 +77,26 @@ class LightestSearch:
         """
         if target == origin:
             return
-        large: list[tuple[FoundPaths, list[int]]] = []
+        held_back: list[tuple[FoundPaths, list[int]]] = []
         held = HeldMemory(self._network.budget)
         for paths in self._by_floats(origin, target, every=every):
             assert paths.totals is not None
             if (is_large := paths.totals.data >= EXACT_FLOAT_MAX).any():
-                some = paths.take(is_large.nonzero()[0])
-                held.add(_STEP_BYTES * int(some.lengths.sum()))
-                if (totals := self._integer_totals(some)) is not None:
-                    large.append((some, totals))
+                large_paths = paths.take(is_large.nonzero()[0])
+                held.add(_STEP_BYTES * int(large_paths.lengths.sum()))
+                if (totals := self._integer_totals(large_paths)) is not None:
+                    held_back.append((large_paths, totals))
                     paths = paths.take((~is_large).nonzero()[0])
             if len(paths.lengths):
                 yield paths
-        if large and not every and not self._steps.greedy:
-            large += self._alternatives(origin, target, np.concatenate([p.lasts for p, _ in large]))
-        yield from _lightest(large, every=every)
+        if held_back and not every and not self._steps.greedy:
+            held_back += self._alternatives(
+                origin, target, np.concatenate([p.lasts for p, _ in held_back])
+            )
+        yield from _lightest(held_back, every=every)
 
     def _by_floats(self, origin: int, target: int | None, *, every: bool) -> Iterator[FoundPaths]:
+        """Choose a search, and yield the paths that are the lightest when floats are added."""
         if every and self._steps.greedy:
             found = self._enumerated(origin, target)
         elif target is not None and not (every or self._needs_rounds):
@@ -114,17 +122,20 @@ class LightestSearch:
 
         The search is repeated with a growing cost radius, so that a LIMIT can stop it early.
         """
-        step = max(self._network.weighted(origin)[2], default=0.0)
-        radii = [n * step for n in _RADII if n * step < self._cost_max]
-        for done, radius in pairwise([-1.0, *radii, self._cost_max]):
+        heaviest_first_step = max(self._network.weighted(origin)[2], default=0.0)
+        radii = [
+            n * heaviest_first_step for n in _RADII if n * heaviest_first_step < self._cost_max
+        ]
+        for previous_radius, radius in pairwise([-1.0, *radii, self._cost_max]):
             tree = CheapestPaths(self._network, radius).tree(origin)
             places = (tree.nodes != origin).nonzero()[0]
             places = places[tree.costs[places].argsort(kind="stable")]
-            given = int(tree.costs[places].searchsorted(done, "right"))
-            if given < len(places):
-                yield self._of_tree(origin, tree, places, given)
+            yielded_count = int(tree.costs[places].searchsorted(previous_radius, "right"))
+            if yielded_count < len(places):
+                yield self._of_tree(origin, tree, places, yielded_count)
 
     def _route(self, origin: int, target: int) -> Iterator[tuple[Walks, FloatArray]]:
+        """Yield one lightest path between two nodes with its cost, if there is a path."""
         if (route := self._cheapest.route(origin, target)) is not None:
             path, cost = route
             yield Walks(np.array([path.nodes]), np.array([path.relationships])), np.array([cost])
@@ -206,6 +217,8 @@ class LightestSearch:
         """Add up the weights of each path exactly. Returns None unless all are integers."""
         indexes = np.arange(len(paths.lengths))
         backwards = self._network.backwards
+        # ``nodes`` has the nodes of all paths in a row. Without each path's last node they are the
+        # starts of the steps (``here``), and without its first node their ends (``there``).
         nodes = paths.nodes(indexes).ravel()
         ends = paths.lengths.cumsum()
         here = np.delete(nodes, ends + indexes)
@@ -232,6 +245,7 @@ class LightestSearch:
                 break
 
     def _weigh(self, step: dict[str, Vector]) -> Vector:
+        """Evaluate the weight expression for the steps that the columns ``step`` describe."""
         assert self._steps.weight is not None
         rows = np.full(len(step[EDGE]), self._row)
         return self._steps.weight.vector(self._execution, self._chunk, rows, step)
@@ -244,15 +258,16 @@ class LightestSearch:
         step = step_columns(nodes, (nodes, nodes))
         step[EDGE] = Vector.nulls(Kind.RELATIONSHIP, len(nodes))
         vector = self._weigh(step)
-        given = np.flatnonzero(~vector.null_mask())
-        weights[given] = checked_weights(vector.take(given))
-        return weights, _are_integers(vector.take(given))
+        non_null = np.flatnonzero(~vector.null_mask())
+        weights[non_null] = checked_weights(vector.take(non_null))
+        return weights, _are_integers(vector.take(non_null))
 
     # ----------------------------------------------------------------- tests that read the path
 
     def _passes_after(
         self, tree: SearchTree, parents: IntArray, relationships: IntArray, nodes: IntArray
     ) -> BoolArray:
+        """Whether each step passes the test, if it extends the tree's path to its parent."""
         places, rows = numbered(parents)
         _, along, over = tree.paths(places)
         before = Walks(along.reshape(len(places), -1), over.reshape(len(places), -1))
@@ -291,15 +306,15 @@ class LightestSearch:
                 if not len(rows):
                     continue
                 longer = walks.longer(rows, ids, nodes)
-                fresh = self._passes(longer, totals[rows])
-                fresh = fresh & (walks.nodes[rows] != nodes[:, None]).all(axis=1)
-                longer = longer.take(fresh)
-                weights = network.weights(longer.nodes[:, -2], ids[fresh], nodes[fresh])
-                sums = totals[rows[fresh]] + weights
+                is_allowed = self._passes(longer, totals[rows])
+                is_allowed = is_allowed & (walks.nodes[rows] != nodes[:, None]).all(axis=1)
+                longer = longer.take(is_allowed)
+                weights = network.weights(longer.nodes[:, -2], ids[is_allowed], nodes[is_allowed])
+                sums = totals[rows[is_allowed]] + weights
                 if target in best:
-                    light = sums <= best[target] * (1 + _MARGIN)
-                    longer = longer.take(light)
-                    sums = sums[light]
+                    may_be_lightest = sums <= best[target] * (1 + _MARGIN)
+                    longer = longer.take(may_be_lightest)
+                    sums = sums[may_be_lightest]
                 _keep(longer, sums, target, best, kept)
                 held.add(longer.nbytes)
                 for start in range(0, len(sums), _BLOCK_ROWS):

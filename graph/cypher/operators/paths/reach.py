@@ -17,6 +17,14 @@ Step 2 ends when no node is undecided. In a graph with many cycles the first few
 of them, and in a graph with few cycles the searches see different parts of it. At worst it makes a
 search for each trail up to the lower bound, and no search costs more than the trails that it saves.
 Each search takes dozens of NumPy calls, though, so trails that turn out to be few are enumerated.
+
+A *trail* is a path that repeats no relationship, while a *walk* may repeat them. Take
+``(a)-[*2..3]->(b)`` and a direct neighbour ``n`` of ``a``: ``n`` is near, and is a result only if a
+trail of 2 or 3 relationships also leads to it.
+
+Many searches run together, a level at a time. A pair of a search and a node is encoded as the
+single integer ``search * stepper.width + node``. ``steps.alike`` says that the same steps are
+allowed for all input rows, so that rows can share a search.
 """
 
 from collections.abc import Iterator
@@ -119,6 +127,7 @@ class ReachOperator(UnaryOperator):
                     yield pick(chunk, rows[page], added)
 
     def _reached(self, execution: Execution, chunk: Chunk) -> Iterator[Reached]:
+        """Yield what the rows of a chunk reach, by the first of five strategies that applies."""
         sources, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
         usable = execution.context.root.nodes_alive(sources)
         usable = usable if valid is None else usable & valid
@@ -127,6 +136,7 @@ class ReachOperator(UnaryOperator):
             targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
             usable = usable if valid is None else usable & valid
         rows = np.flatnonzero(usable)
+        # 1. Both ends are bound, and all rows have the same source or the same target.
         if self.into and len(rows) >= _SHARED_END_ROWS_MIN:
             lengths = self._by_shared_end(execution, chunk, sources[rows], targets[rows])
             if lengths is not None:
@@ -135,6 +145,7 @@ class ReachOperator(UnaryOperator):
                 return
         steps = self.steps.bounded(execution)
         lazy = execution.soon > 0
+        # 2. A single row needs only its set of end nodes, without lengths and in any order.
         is_plain = self.walks and steps.minimum <= 1 and not self.into and self.length is None
         if self.any_order and is_plain and len(rows) == 1 and not lazy:
             network = steps.network(execution, chunk, rows.item(), self.reverse)
@@ -142,19 +153,21 @@ class ReachOperator(UnaryOperator):
             yield np.broadcast_to(rows, len(tree.nodes)), tree.nodes, NO_PAIRS
             return
         stepper = steps.stepper(execution, chunk, self.reverse)
-        # After a deferred error, the rows cannot share one search: the recheck of the predicate
-        # must see which input row reached each node.
+        # 3. One search starts from all sources at once. That is not possible after a deferred
+        # error: the recheck of the predicate must see which input row reached each node.
         is_pooled = self.pooled and not has_deferred_error(execution)
         if is_pooled and len(rows) > 1 and execution.argument.length == 1:
             origins = Origins.at(rows[:1], sources[rows[:1]])
             yield from self._everywhere(stepper, origins, lazy, distinct(sources[rows]))
             return
+        # 4. Rows with the same source share a search.
         if len(rows) > 1 and stepper.alike and not self.into:
             starts, numbers = numbered(sources[rows])
             if len(starts) < len(rows):
                 found = self._searched(execution, stepper, np.arange(len(starts)), starts, targets)
                 yield from _for_each_row(found, rows, numbers)
                 return
+        # 5. Each row has its own search.
         yield from self._searched(execution, stepper, rows, sources, targets)
 
     def _by_shared_end(
@@ -176,8 +189,8 @@ class ReachOperator(UnaryOperator):
         if backwards and steps.test is not None:
             return None  # the test might fail for a step that no source reaches
         # A write may change the graph between two chunks.
-        is_kept = execution.writer is None and not isinstance(execution.context.root, Overlay)
-        cache = execution.context.cache if is_kept else {}
+        may_cache = execution.writer is None and not isinstance(execution.context.root, Overlay)
+        cache = execution.context.cache if may_cache else {}
         key = near.item(0), backwards, avoided
         pairs: PairsWithEnd | None = cache.get((self, PairsWithEnd))
         if pairs is None or pairs.key != key:
@@ -200,22 +213,25 @@ class ReachOperator(UnaryOperator):
         sources: IntArray,
         targets: IntArray,
     ) -> Iterator[Reached]:
-        sizes = execution.context.cache
+        """Run a search for each of ``rows``, in batches. ``targets`` is used only with ``into``."""
+        cache = execution.context.cache
         lazy = execution.soon > 0
         size = _FIRST_BATCH_ROWS
         if self.into and len(rows) > size and stepper.alike:
             # Rows that have an end in common share a search, if they are in one batch.
             size *= len(rows) // min(len(distinct(ends[rows])) for ends in (sources, targets))
-        for batch in _batches(stepper, len(rows), max(size, sizes.get(self, 0))):
-            sizes[self] = batch.stop - batch.start  # the next chunk starts with this batch size
+        for batch in _batches(stepper, len(rows), max(size, cache.get(self, 0))):
+            cache[self] = batch.stop - batch.start  # the next chunk starts with this batch size
             origins = Origins.at(rows[batch], sources[rows[batch]])
             if self.into:
-                each = np.arange(len(origins.rows))
+                row_indexes = np.arange(len(origins.rows))
                 detours = _Detours(stepper, origins.rows, targets[origins.rows], self.length)
-                yield from detours.search(origins, each, each, each)
+                yield from detours.search(origins, row_indexes, row_indexes, row_indexes)
             else:
-                few = None if self.walks else _ends_of_few(stepper, origins)
-                yield from self._everywhere(stepper, origins, lazy) if few is None else few
+                enumerated = None if self.walks else _ends_of_few(stepper, origins)
+                yield from (
+                    self._everywhere(stepper, origins, lazy) if enumerated is None else enumerated
+                )
 
     def _everywhere(
         self, stepper: Stepper, origins: Origins, lazy: bool, pool: IntArray | None = None
@@ -225,6 +241,7 @@ class ReachOperator(UnaryOperator):
         if pool is not None:
             frontiers.pairs = frontiers.nodes = pool
             frontiers.searches = np.zeros(len(pool), dtype=np.int64)
+        # Advance to the lower bound, and remember the (search, node) pairs that are nearer.
         near = NO_PAIRS
         for length in range(stepper.minimum):
             if not len(frontiers.pairs) or length == stepper.maximum:
@@ -232,16 +249,17 @@ class ReachOperator(UnaryOperator):
             if not self.walks:
                 near = distinct(np.concatenate((near, frontiers.pairs)))
             frontiers.advance()
+        # Search on from there. A near node that is reached again is left to ``_Detours``.
         undecided: list[IntArray] = []
         depth_max = None if stepper.maximum is None else stepper.maximum - stepper.minimum
         for searches, nodes, depths in frontiers.spread(depth_max, lazy=lazy):
             if len(near):
                 pairs = searches * stepper.width + nodes
-                again = among(pairs, near)
-                undecided.append(pairs[again])
-                searches = searches[~again]
-                nodes = nodes[~again]
-                depths = depths[~again]
+                is_near = among(pairs, near)
+                undecided.append(pairs[is_near])
+                searches = searches[~is_near]
+                nodes = nodes[~is_near]
+                depths = depths[~is_near]
             yield origins.rows[searches], nodes, depths + stepper.minimum
         if any(map(len, undecided)):
             searches, nodes = np.divmod(np.concatenate(undecided), stepper.width)
@@ -305,11 +323,11 @@ def _ends_of_few(stepper: Stepper, trails: Origins) -> list[Reached] | None:
     rows = len(trails.rows)
     if stepper.maximum is None or stepper.maximum > _FEW_HOPS:
         return None
-    left = min(_FEW_TRAILS * rows, _PAIRS_MAX // _FEW_HOPS)
+    trails_left = min(_FEW_TRAILS * rows, _PAIRS_MAX // _FEW_HOPS)
     found: list[Reached] = []
     while trails.length < stepper.maximum and len(trails.rows):
-        left -= stepper.degree(trails.nodes, backwards=False)
-        if left < 0:
+        trails_left -= stepper.degree(trails.nodes, backwards=False)
+        if trails_left < 0:
             return None
         parts = stepper.follow(trails, np.arange(len(trails.rows)), trails.nodes)
         trails = trails.longer(*map(np.concatenate, zip(*parts, strict=True)))
@@ -392,11 +410,11 @@ class _Detours:
         else:
             searches, goals, distances = self._distances(trails, parents, counts, owners, goals)
         lengths = distances + trails.length
-        near = lengths < self._minimum
-        yield self._decided(goals[~near], lengths[~near])
-        near &= self._limits[goals] >= self._minimum
-        if near.any():
-            yield from self.step_aside(trails, searches[near], goals[near])
+        is_too_short = lengths < self._minimum
+        yield self._decided(goals[~is_too_short], lengths[~is_too_short])
+        is_too_short &= self._limits[goals] >= self._minimum
+        if is_too_short.any():
+            yield from self.step_aside(trails, searches[is_too_short], goals[is_too_short])
 
     def _distances(
         self,
@@ -433,6 +451,7 @@ class _Detours:
         new = (np.diff(goals, prepend=-1) != 0) & (lengths <= self._limits[goals])
         goals = goals[new]
         lengths = lengths[new]
+        # If the least length is wanted, only a shorter trail still matters. Otherwise none does.
         self._limits[goals] = lengths - 1 if self._least else -1
         return self._rows[goals], self._nodes[goals], lengths
 

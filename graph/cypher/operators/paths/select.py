@@ -61,6 +61,13 @@ class SelectPathsOperator(UnaryOperator):
     """Joins each input row with the k shortest paths, or groups of paths, of the inner plan.
 
     See ``plan.SelectPaths``. ``repeats`` says that a path may use a relationship twice.
+
+    * ``inner`` lists the paths. It adds the columns ``names``, with the path in column ``path``.
+      The hidden column ``row`` numbers its input rows.
+    * ``count`` is k. With ``groups``, all paths of the k smallest lengths are selected.
+    * ``parts`` has a pair for each quantified part: the relationships in one repetition, and the
+      minimum length of the rest of the path.
+    * ``quick`` is a faster plan. ``inner`` runs only for the rows for which it finds nothing.
     """
 
     inner: Operator
@@ -87,32 +94,38 @@ class SelectPathsOperator(UnaryOperator):
                     done = found.columns[self.row].data
                     yield from self._joined(execution, chunk, done, found, np.arange(found.length))
                     waiting = without(waiting, done)
-            asked = np.zeros(chunk.length, dtype=np.bool_)
+            asked_automaton = np.zeros(chunk.length, dtype=np.bool_)
             shortest: dict[int, int] = {}  # maps a row to the length of its shortest accepted walk
             while len(waiting):
                 cut: list[IntArray | None] = []
-                some = chunk.take(waiting, len(waiting))
-                found = self._found(execution, self.inner, some, limit, cut)
+                waiting_rows = chunk.take(waiting, len(waiting))
+                found = self._found(execution, self.inner, waiting_rows, limit, cut)
                 # Count the trails that the limit cut off. Their rows may have more paths.
-                trails = np.zeros(len(waiting), dtype=np.int64)
+                cut_trails = np.zeros(len(waiting), dtype=np.int64)
                 for rows in cut:
-                    trails += 1 if rows is None else np.bincount(rows, minlength=len(waiting))
-                over = trails > 0
+                    cut_trails += 1 if rows is None else np.bincount(rows, minlength=len(waiting))
+                is_unfinished = cut_trails > 0
                 if found is not None:
-                    least = min(((limit + 1) * part + rest for part, rest in self.parts), default=0)
-                    rows, chosen, enough = self._chosen(found, counts[waiting], least)
-                    over &= ~enough
-                    chosen = chosen[~over[rows[chosen]]]
+                    # A path that was cut off has at least ``limit + 1`` repetitions of some part.
+                    unseen_length_min = min(
+                        ((limit + 1) * part + rest for part, rest in self.parts), default=0
+                    )
+                    rows, chosen, enough = self._chosen(found, counts[waiting], unseen_length_min)
+                    is_unfinished &= ~enough
+                    chosen = chosen[~is_unfinished[rows[chosen]]]
                     yield from self._joined(execution, chunk, waiting[rows[chosen]], found, chosen)
-                many = trails > min(_ROW_TRAILS_MAX, _TRAILS_MAX // len(waiting))
-                alone = waiting[over & (trails > _ALONE_FACTOR * _ROW_TRAILS_MAX)]
-                rows = waiting[over & many & ~asked[waiting]]
-                waiting = waiting[over]
+                # For rows with many trails, ask the automaton instead of only raising the limit.
+                has_many_trails = cut_trails > min(_ROW_TRAILS_MAX, _TRAILS_MAX // len(waiting))
+                rows_to_search_alone = waiting[
+                    is_unfinished & (cut_trails > _ALONE_FACTOR * _ROW_TRAILS_MAX)
+                ]
+                rows = waiting[is_unfinished & has_many_trails & ~asked_automaton[waiting]]
+                waiting = waiting[is_unfinished]
                 settled: list[int] = []
                 if len(rows):
-                    asked[rows] = True
+                    asked_automaton[rows] = True
                     settled = yield from self._by_walks(execution, chunk, rows, counts, shortest)
-                for row in sorted(shortest.keys() & {*alone.tolist()} - {*settled}):
+                for row in sorted(shortest.keys() & {*rows_to_search_alone.tolist()} - {*settled}):
                     paths = self._near_walks(execution, chunk, row, counts, shortest.pop(row))
                     if paths is not None:
                         yield from paths
@@ -158,6 +171,7 @@ class SelectPathsOperator(UnaryOperator):
             return settled
         tried = np.array(list(walks))
         lengths = np.array(list(map(len, walks.values())))
+        # Encode the pairs of a relationship and a row as ``Execution.within`` expects them.
         steps = [id * len(tried) + at for at, walk in enumerate(walks.values()) for id in walk]
         within = np.sort(np.array(steps, dtype=np.int64))
         some = chunk.take(tried, len(tried))
@@ -198,6 +212,7 @@ class SelectPathsOperator(UnaryOperator):
             if missing.any():
                 part = part.take(np.flatnonzero(~missing), int((~missing).sum()))
             parts.append(part)
+            # The estimate is 200 bytes for a path, and 80 for each of its relationships.
             size = int((self._lengths(part) * 80 + 200).sum())
             charged += size
             execution.budget.charge(size)
@@ -218,19 +233,19 @@ class SelectPathsOperator(UnaryOperator):
         rows = found.columns[self.row].data
         lengths = self._lengths(found)
         order = np.lexsort((lengths, rows))
-        ordered = rows[order]
-        long = lengths[order]
-        first = np.ones(len(order), dtype=np.bool_)
-        first[1:] = ordered[1:] != ordered[:-1]
-        counted = first.copy()
-        counted[1:] |= long[1:] != long[:-1] if self.groups else True
+        sorted_rows = rows[order]
+        sorted_lengths = lengths[order]
+        begins_row = np.ones(len(order), dtype=np.bool_)
+        begins_row[1:] = sorted_rows[1:] != sorted_rows[:-1]
+        begins_rank = begins_row.copy()
+        begins_rank[1:] |= sorted_lengths[1:] != sorted_lengths[:-1] if self.groups else True
         # The rank of each path within its row; with ``groups``, the rank of its length.
-        number = np.cumsum(counted, dtype=np.int64)
-        number -= np.repeat(number[first], np.diff(np.flatnonzero(first), append=len(order)))
+        rank = np.cumsum(begins_rank, dtype=np.int64)
+        rank -= np.repeat(rank[begins_row], np.diff(np.flatnonzero(begins_row), append=len(order)))
         enough = np.zeros(len(counts), dtype=np.bool_)
-        last = (number == counts[ordered] - 1) & (long < least)
-        enough[ordered[last]] = True
-        return rows, order[number < counts[ordered]], enough
+        last = (rank == counts[sorted_rows] - 1) & (sorted_lengths < least)
+        enough[sorted_rows[last]] = True
+        return rows, order[rank < counts[sorted_rows]], enough
 
     def _lengths(self, found: Chunk) -> IntArray:
         paths: list[PathRef] = found.columns[self.path].data.tolist()

@@ -57,7 +57,15 @@ _NODE_BYTES = 80
 
 
 class ShortestPathOperator(UnaryOperator):
-    """Finds each row's shortest path, or all tied paths, to its target or to every node."""
+    """Finds each row's shortest path, or all tied paths, to its target or to every node.
+
+    * ``bound`` says whether the input has the source (``bound[0]``) and the target (``bound[1]``).
+    * ``names`` are the output columns for the relationships, the path and its total weight. A name
+      is None if that column is not needed. ``length`` is the column for the length.
+    * ``every`` asks for all tied paths instead of one.
+    * ``count`` is the k of a ``SHORTEST k`` selector, and None without a selector.
+    * ``steps.greedy`` says that the predicate of a step reads the path so far.
+    """
 
     source: str
     target: str
@@ -113,12 +121,14 @@ class ShortestPathOperator(UnaryOperator):
             self._known(chunk, name) if bound else unknown
             for name, bound in zip((self.source, self.target), self.bound, strict=True)
         )
+        # How often the source, and how often the target, differs from that of the previous row.
         changes = [sum(map(ne, ends[1:], ends)) for ends in (sources, targets)]
 
         def search_for(row: int, steps: Steps) -> _RowSearch:
             return _RowSearch(self, steps, execution, chunk, row, changes)
 
         def alone(rows: list[int]) -> Iterator[Chunk]:
+            """Search for the paths of one row after another."""
             parts: list[_Piece] = []
             count = 0
             search = None
@@ -145,15 +155,16 @@ class ShortestPathOperator(UnaryOperator):
             if count:
                 yield self._columns(parts)
 
+        # A row in which a bound end is null has no path.
         ends = enumerate(zip(sources, targets, strict=True))
         rows = [row for row, (a, b) in ends if (a is not None, b is not None) == self.bound]
         if len(rows) < _TOGETHER_MIN or not self._may_search_together(execution, chunk):
             return alone(rows)
-        apart = [row for row in rows if sources[row] != targets[row]]
-        closed = [row for row in rows if sources[row] == targets[row]]
+        with_distinct_ends = [row for row in rows if sources[row] != targets[row]]
+        with_equal_ends = [row for row in rows if sources[row] == targets[row]]
         sizes = tuple([min(size, searches_max(execution.context.root)) for size in _TOGETHER])
-        together = self._in_groups(execution, chunk, apart, sizes, alone)
-        return _merged(together, alone(closed))
+        together = self._in_groups(execution, chunk, with_distinct_ends, sizes, alone)
+        return _merged(together, alone(with_equal_ends))
 
     def _in_groups(
         self,
@@ -181,6 +192,7 @@ class ShortestPathOperator(UnaryOperator):
                 execution.budget.used_bytes -= held_bytes
 
     def _may_search_together(self, execution: Execution, chunk: Chunk) -> bool:
+        """Whether ``ManySearches`` applies. It knows no weights, and finds only shortest paths."""
         steps = self.steps
         if steps.weight is not None or steps.greedy:
             return False
@@ -221,6 +233,7 @@ class ShortestPathOperator(UnaryOperator):
         return [_by_rows(self._columns(held))], held_bytes, searches.waiting.tolist()
 
     def _known(self, chunk: Chunk, name: str) -> list[int | None]:
+        """The node id in each row of a column, or None for a null."""
         return Vector(Kind.NODE, *entity_ids(chunk.columns[name], Kind.NODE)).to_list()
 
 
@@ -275,6 +288,7 @@ class _RowSearch:
             yield paths.turned() if source is None else paths
 
     def _shortest(self, origin: int, target: int | None) -> Iterator[FoundPaths]:
+        """Yield the shortest paths by hops to ``target``, or to all nodes if that is None."""
         steps = self._steps
         network = self._network
         if steps.minimum == 0 and target in (None, origin) and network.root.has_node(origin):
@@ -315,10 +329,13 @@ class _RowSearch:
         start = np.array([origin])
         trees = growing_trees(network, start, steps.maximum, with_paths=True, lazy=self._is_lazy)
         for tree, first in trees:
+            # The tree's nodes are sorted by depth. Skip those of earlier rounds, those below the
+            # minimum length, and the origin at index 0.
             first = max(first, int(tree.depths.searchsorted(steps.minimum)), 1)
             if first == len(tree.nodes):
                 continue
             if not self._every:
+                # Put the cycle between the shorter paths and the others.
                 if cycle is not None and cycle.lengths[0] <= tree.depths[-1]:
                     middle = max(int(tree.depths.searchsorted(cycle.lengths[0])), first)
                     if first < middle:

@@ -3,6 +3,14 @@
 ``try_batch`` is the only place that lets rows run together. The batch reads through a view that
 records what it reads, and its writes are recorded too (``storage/reading/accesses.py``). At the
 first conflict or error, all that it has done is taken back.
+
+For example, ``UNWIND $rows AS row MATCH (n {id: row.id}) SET n.x = row.x`` can write all rows at
+once. But if a row reads a property that an earlier row sets, it must see the new value. That is a
+*conflict*. The batch's ``AccessLog`` is then marked as *refused*, which ``OutOfOrderError``
+reports, and the caller runs the rows one by one.
+
+A read through a variable of the row, such as ``n.x``, is an *own read*. It is recorded with its
+entities and rows (``BatchRows``), so that rows with different entities do not conflict.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -30,9 +38,9 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind
 _Write = Callable[[Execution, Chunk], Iterable[Chunk]]
 
 SPACES = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
-# After each further conflict in a row, this many times as many rows go without an attempt.
+# With each consecutive conflict, the number of batches that are not tried grows by this factor.
 _BACKOFF = 4
-# So a job whose rows always conflict tries one batch in about this many.
+# The limit of that growth: a job whose rows always conflict tries one batch in about this many.
 _BACKOFF_MAX = 64  # randomized: 1..4
 
 
@@ -54,6 +62,7 @@ class BatchHistory:
         return self._untried_rows < 0
 
     def note(self, rows: int, has_conflict: bool) -> None:
+        """Record the outcome of a batch of ``rows`` rows, and set how many rows to skip next."""
         self._untried_rows = rows * (self._backoff - 1) if has_conflict else 0
         self._backoff = min(self._backoff * _BACKOFF, _BACKOFF_MAX) if has_conflict else 1
 
@@ -66,12 +75,12 @@ def try_batch(
     if not writer.choose(history.is_worth_trying(rows.length)):
         return None
     go_back = savepoint(execution)
-    found = None
+    output = None
     with recorded(execution) as log:
         writer.batch = log
         writer.row_columns = []
         try:
-            found = in_batch(write, execution, rows)
+            output = in_batch(write, execution, rows)
         except CorruptionError:
             raise
         except OutOfOrderError:
@@ -81,10 +90,10 @@ def try_batch(
         finally:
             writer.batch = None
     history.note(rows.length, log.is_refused)
-    if found is None or log.is_refused:
+    if output is None or log.is_refused:
         go_back()
         return None
-    return found
+    return output
 
 
 def in_batch(write: _Write, execution: Execution, rows: Chunk) -> list[Chunk]:
@@ -124,9 +133,10 @@ def recorded(execution: Execution, log: AccessLog | None = None) -> Iterator[Acc
 
 @contextmanager
 def in_turn(execution: Execution) -> Iterator[None]:
-    """Let a step of the running batch, if any, take its rows in turn on the graph itself.
+    """Let a step of the running batch, if there is one, process its rows one by one.
 
-    Its reads are unknown, so it must be the batch's only write, and the last access.
+    Inside the block, the step reads the graph directly, so its reads are not recorded. Therefore it
+    must be the batch's only write, and its last access. Otherwise the batch is refused.
     """
     context = execution.context
     writer = writer_of(execution)

@@ -1,8 +1,15 @@
-"""Keeps the result of a subquery while a write runs row by row, until a row changes what it read.
+"""Caches the result of a subquery while a write runs row by row, until a write invalidates it.
 
-A subquery first runs for each row. When the runs for the same arguments have cost as much as one
-run of its operators, these compute it under a ``Watch``, and later rows take that result. If the
-rows keep changing its input, such attempts become ever rarer.
+In ``UNWIND $ids AS id CALL (id) { CREATE (:Order {id: id, shops: COUNT { (:Shop) }}) }``, each row
+would count the shops again, although no row changes them.
+
+At first, the subquery does run for each row, and ``KeptResults.spend`` adds up the cost for each
+set of arguments. Once that equals the cost of one run of the subquery's operators, ``compute`` runs
+them, and records what they read. Later rows with the same arguments use the cached result.
+
+A ``Watch`` compares each later write with the recorded reads, and marks its log as *refused* at a
+conflict. The cache is then cleared. If that happens before the results have been used much, the
+next result must cost more before it is cached.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
@@ -31,7 +38,8 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # The cost of one run of a subquery's operators, in steps of generated code.
 OPERATOR_STEPS = 256  # randomized: 1..16
-# A result that fewer rows have taken was not worth keeping. The next one must cost so much more.
+# Caching has paid off if the results were used more than this many times on average. Otherwise the
+# cost that justifies caching is multiplied by the same factor.
 _BACKOFF = 4
 # The limits for one subquery: its distinct arguments, and its share of the remaining memory.
 _KEYS_MAX = 4_096  # randomized: 1..4
@@ -63,6 +71,7 @@ class KeptResults:
         self._size_bytes = 0
 
     def get(self, key: Hashable, execution: Execution) -> _Result | None:
+        """Return the cached result for ``key``, or None. A conflicting write clears the cache."""
         if self.watch is not None and self.watch.log.is_refused:
             writer_of(execution).watches.remove(self.watch)
             has_paid = self._uses > _BACKOFF * len(self._results)
@@ -82,6 +91,7 @@ class KeptResults:
         self._spent_steps[key] = self._spent_steps.get(key, 0) + steps
 
     def is_worth_keeping(self, key: Hashable, more_steps: int = 0) -> bool:
+        """Whether the uncached runs for ``key`` have cost enough to justify caching its result."""
         is_costly = self._spent_steps.get(key, 0) >= self._steps_min + more_steps
         return is_costly and key is not None and len(self._results) < _KEYS_MAX
 
@@ -107,6 +117,7 @@ class KeptResults:
         self.watch.note_new_reads()
 
     def _result(self, step: Operator, execution: Execution, names: Sequence[str]) -> _Result:
+        """Run the subquery to its end. Raises ``OutOfOrderError`` if its rows are too large."""
         bytes_max = execution.budget.left_bytes // _MEMORY_SHARE
         parts = []
         for chunk in step.run(execution):
@@ -125,7 +136,10 @@ class KeptResults:
 
 
 def kept_results(subquery: Hashable, execution: Execution) -> KeptResults | None:
-    """A subquery's results in the running clause. A batch has none: its log needs each read."""
+    """Return a subquery's cache for the running clause, or None if nothing may be cached.
+
+    Nothing is cached while rows run together as a batch, because the batch must record each read.
+    """
     writer = execution.writer
     if writer is None or not writer.is_optimized or writer.calls.batch is not None:
         return None
@@ -161,6 +175,7 @@ class KeptSubqueryOperator(Operator):
                 yield from slices(joined, execution.chunk_rows)
 
     def _added(self, kept: KeptResults, execution: Execution, row: Chunk) -> Chunk | None:
+        """The subquery's cached columns for one input row, or None if it must run as usual."""
         key = exact_key([boxed(row.columns[name])[0] for name in self.keys if name in row.columns])
         if (result := kept.get(key, execution)) is None and kept.is_worth_keeping(key):
             kept.compute(key, execution, self.alone, row, self.names)

@@ -5,6 +5,14 @@ relationship between bound nodes, and one relationship with one new node. A row 
 earlier row has created only if it asks for the same: equal values, the same names and the same
 bound nodes. So a batch looks up all rows, creates what is missing once for each such key, and lets
 the other rows of that key match it. The log of the batch shows whether anything else interferes.
+
+For ``UNWIND [1, 2, 1] AS id MERGE (:User {id: id})`` on an empty graph, the first two rows create a
+node each, and the third matches the node of the first.
+
+A *batch* is a set of rows that are written together. Its *log* records its reads and writes.
+``OutOfOrderError`` says that the result could differ from running the rows one by one; the batch is
+then undone, and they do run one by one (``batches.py``). ``plan.fast`` names the pattern as "node",
+"relationship" or "neighbour", and is empty for any other pattern.
 """
 
 import sys
@@ -66,7 +74,10 @@ _Found = tuple[IntArray, dict[str, IntArray], list[Vector]]
 
 
 class MergeOperator(WriteOperator, kw_only=True):
-    """MERGE. ``actions`` are the operators of ON CREATE and ON MATCH, if it has them."""
+    """MERGE. ``actions`` are the operators of ON CREATE and ON MATCH, if it has them.
+
+    ``match`` is the plan that finds the pattern, and ``blueprint`` describes what to create.
+    """
 
     plan: p.Merge
     match: Operator
@@ -76,15 +87,19 @@ class MergeOperator(WriteOperator, kw_only=True):
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
         if rows.length > 1 and not self.plan.fast:
             raise OutOfOrderError
+        # Evaluate the pattern's properties, then find or create the pattern for each row.
         values = self._values(BatchRows(execution, rows).reading(execution), rows)
         mark = self._mark(values)
-        with _searching(execution, (each._replace(merge=mark) for each in self._searches(values))):
+        with _searching(
+            execution, (search._replace(merge=mark) for search in self._searches(values))
+        ):
             joined, created = self._joined(unrecorded(execution), rows, values, mark)
         if execution.budget.read_dependencies is not None:
             for dependency in self._read_dependencies(execution, joined, created, values):
                 execution.budget.add_read_dependency(dependency)
         if self.plan.path is not None:
             joined = joined.with_columns({self.plan.path[0]: _paths(joined, *self.plan.path[1:])})
+        # Run ON CREATE for the rows that created the pattern, and ON MATCH for the others.
         for action, mask in zip(self.actions, (created, ~created), strict=True):
             if action is not None and len(places := mask.nonzero()[0]):
                 action.write(execution, joined.take(places, len(places)))
@@ -93,7 +108,11 @@ class MergeOperator(WriteOperator, kw_only=True):
     def _read_dependencies(
         self, execution: Execution, joined: Chunk, created: BoolArray, values: _Values
     ) -> Iterator[ReadDependency]:
-        """Say what the rows have matched, and how they would have known what they have created."""
+        """Yield what this MERGE relied on without changing it, which a revert must respect.
+
+        A ``Match`` names the existing entities that rows have found. An ``Identity`` names the
+        labels and keys, or the type, by which rows looked for an entity that they then created.
+        """
         nodes = self.blueprint.nodes
         relationships = self.blueprint.relationships
         for node, wanted in zip(nodes, values, strict=False):
@@ -101,15 +120,15 @@ class MergeOperator(WriteOperator, kw_only=True):
             if node.names:
                 groups = rows_by_names(node.labels_of(joined, unrecorded(execution)))
             for labels, rows in groups.items():
-                found = joined.columns[node.variable].data[rows[~created[rows]]]
-                if len(found):
-                    yield Match(True, labels, tuple(wanted.columns), found)
-                if len(found) < len(rows) and not relationships:
+                matched_ids = joined.columns[node.variable].data[rows[~created[rows]]]
+                if len(matched_ids):
+                    yield Match(True, labels, tuple(wanted.columns), matched_ids)
+                if len(matched_ids) < len(rows) and not relationships:
                     yield Identity(True, labels, tuple(wanted.columns))
         for link, wanted in zip(relationships, values[len(nodes) :], strict=True):
-            if len(found := joined.columns[link.variable].data[~created]):
-                yield Match(False, (), tuple(wanted.columns), found)
-            if len(found) < len(created) and self.plan.undirected:
+            if len(matched_ids := joined.columns[link.variable].data[~created]):
+                yield Match(False, (), tuple(wanted.columns), matched_ids)
+            if len(matched_ids) < len(created) and self.plan.undirected:
                 yield Identity(False, (link.type,))
 
     def _values(self, execution: Execution, rows: Chunk) -> _Values:
@@ -127,9 +146,11 @@ class MergeOperator(WriteOperator, kw_only=True):
         return values
 
     def _mark(self, values: _Values) -> Hashable:
-        """The labels and keys of a node, unless it matters which row creates it (``Access.merge``).
+        """Return the tag of this MERGE in the batch's log (``Access.merge``), or None.
 
-        Equal integers, strings and booleans are identical, unlike 1 and 1.0.
+        The tag consists of the node's labels and property keys. There is none if it matters which
+        row creates the node: if the MERGE has ON CREATE or ON MATCH, for example, or if equal
+        values can differ, as 1 and 1.0 do. Equal integers, strings and booleans are identical.
         """
         if self.plan.fast != "node" or self.plan.named or any(self.actions):
             return None
@@ -151,29 +172,36 @@ class MergeOperator(WriteOperator, kw_only=True):
     def _joined(
         self, execution: Execution, rows: Chunk, values: _Values, mark: Hashable
     ) -> tuple[Chunk, BoolArray]:
-        """Join each row with its matches or with what it creates, and mark the latter.
+        """Join each row with its matches, or with the entities that it creates.
 
-        Many rows go in parts, since each makes several Python objects, and freeing those blocks
-        other threads. Without an index they do not, since each part would scan the whole label.
+        Also returns a mask of the output rows that created the pattern.
+
+        Many rows are processed in parts, because each row makes several Python objects, and freeing
+        those blocks other threads. A node without an index is an exception, since each part would
+        scan the whole label.
         """
         size = execution.chunk_rows
         root = execution.context.root
         if self.plan.fast == "node":
             labels = self.blueprint.nodes[0].labels
             size = size if index_for(root, labels, values[0].columns) else sys.maxsize
-        ways = {
+        finders = {
             "node": self._nodes,
             "relationship": self._relationships,
             "neighbour": self._neighbours,
         }
-        find = ways.get(self.plan.fast)
+        find = finders.get(self.plan.fast)
         parts = []
-        for some, *wanted in zip(*[slices(each, size) for each in (rows, *values)], strict=True):
+        for part_rows, *wanted in zip(
+            *[slices(each, size) for each in (rows, *values)], strict=True
+        ):
             execution.budget.check()
-            with execution.budget.reserving(_ROW_BYTES * some.length):
-                places, ids, keys = (find or self._matches)(execution, some, wanted)
+            with execution.budget.reserving(_ROW_BYTES * part_rows.length):
+                places, ids, keys = (find or self._matches)(execution, part_rows, wanted)
                 keys += [vector for each in wanted for vector in each.columns.values()]
-                parts.append(_completed(execution, some, self.blueprint, (places, ids, keys), mark))
+                parts.append(
+                    _completed(execution, part_rows, self.blueprint, (places, ids, keys), mark)
+                )
         return concat_chunks([part for part, _ in parts]), np.concatenate([m for _, m in parts])
 
     def _matches(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:
@@ -203,6 +231,7 @@ class MergeOperator(WriteOperator, kw_only=True):
         return places, {node.variable: ends, link.variable: links}, [Vector(Kind.INT, hubs)]
 
     def _nodes(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:
+        """Find the matches of a single node. Rows with dynamic labels are grouped by those."""
         node, (wanted,) = self.blueprint.nodes[0], values
         if not node.names:
             places, ids = matching_nodes(execution, node.labels, wanted)
@@ -211,17 +240,20 @@ class MergeOperator(WriteOperator, kw_only=True):
         # A row could match the new node of a row whose labels include its own.
         if len({*map(len, groups)}) > 1 or len({*map(frozenset, groups)}) < len(groups):
             raise OutOfOrderError
-        numbers = np.empty(rows.length, np.int64)
+        group_numbers = np.empty(rows.length, np.int64)
         pairs = []
-        for number, (labels, some) in enumerate(groups.items()):
+        for number, (labels, group_rows) in enumerate(groups.items()):
             execution.budget.check()
-            numbers[some] = number
-            places, ids = matching_nodes(execution, labels, wanted.take(some, len(some)))
-            pairs.append((some[places], ids))
+            group_numbers[group_rows] = number
+            places, ids = matching_nodes(
+                execution, labels, wanted.take(group_rows, len(group_rows))
+            )
+            pairs.append((group_rows[places], ids))
         places, ids = map(np.concatenate, zip(*pairs, strict=True))
-        return places, {node.variable: ids}, [Vector(Kind.INT, numbers)]
+        return places, {node.variable: ids}, [Vector(Kind.INT, group_numbers)]
 
     def _relationships(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:
+        """Find the matches of a single relationship between two bound nodes."""
         new = self.blueprint.relationships[0]
         keys = []
         ends = _bound_end(rows, new.source), _bound_end(rows, new.target)
@@ -239,7 +271,11 @@ class MergeOperator(WriteOperator, kw_only=True):
 
 @contextmanager
 def _searching(execution: Execution, searches: Iterable[Access]) -> Iterator[None]:
-    """Record ``searches`` for a block whose rows do see what the block has created."""
+    """Enter the reads ``searches`` of a MERGE into the batch's log, around a ``with`` block.
+
+    They are checked against earlier writes before the block, but are appended only after it. So
+    they do not conflict with the block's own creations, which its rows match by their keys.
+    """
     if (log := writer_of(execution).batch) is None:
         yield
         return
@@ -263,19 +299,24 @@ def _completed(
     created = np.zeros(len(rows), dtype=np.bool_)
     missing = (np.bincount(rows, minlength=chunk.length) == 0).nonzero()[0]
     if len(missing):
-        first: dict[Any, int] = {}
-        lists = [value_keys(vector.take(missing)) for vector in keys] or [[0] * len(missing)]
-        if len(missing) > 1 and any(None in each for each in lists):
+        first_row_by_key: dict[Any, int] = {}
+        key_columns = [value_keys(vector.take(missing)) for vector in keys] or [[0] * len(missing)]
+        if len(missing) > 1 and any(None in each for each in key_columns):
             raise OutOfOrderError  # a list with a NaN matches no other row's
-        wanted = lists[0] if len(lists) == 1 else zip(*lists, strict=True)
-        creators = np.fromiter(map(first.setdefault, wanted, missing.tolist()), np.int64)
+        row_keys = key_columns[0] if len(key_columns) == 1 else zip(*key_columns, strict=True)
+        # For each row without a match, ``creators`` has the first such row with the same key.
+        creators = np.fromiter(
+            map(first_row_by_key.setdefault, row_keys, missing.tolist()), np.int64
+        )
         creating = missing[creators == missing]
         step = writer_of(execution).new_step()
-        made = blueprint.build(chunk.take(creating, len(creating)), execution, step).columns
+        new_columns = blueprint.build(chunk.take(creating, len(creating)), execution, step).columns
         step.note_merged()
         writer_of(execution).apply(step, merge=mark)
         places = creating.searchsorted(creators)
-        columns = {n: np.concatenate((ids, made[n].data[places])) for n, ids in columns.items()}
+        columns = {
+            n: np.concatenate((ids, new_columns[n].data[places])) for n, ids in columns.items()
+        }
         rows = np.concatenate((rows, missing))
         created = np.concatenate((created, creators == missing))
     order = rows.argsort(kind="stable")
@@ -310,6 +351,7 @@ def _has_nan(vector: Vector) -> bool:
 
 
 def _bound_end(chunk: Chunk, name: str) -> IntArray:
+    """The node ids in the column ``name``. Raises ``CypherArgumentError`` for a null."""
     ids, valid = entity_ids(chunk.columns[name], Kind.NODE)
     if valid is not None and not valid.all():
         raise CypherArgumentError(
@@ -321,6 +363,7 @@ def _bound_end(chunk: Chunk, name: str) -> IntArray:
 
 
 def _paths(rows: Chunk, nodes: tuple[str, ...], relationships: tuple[str, ...]) -> Vector:
+    """Build the path of ``MERGE p = ...`` for each row, from the columns of its elements."""
     columns = [_bound_end(rows, name) for name in nodes]
     columns += [rows.columns[name].data for name in relationships]
     along = zip(*[column.tolist() for column in columns], strict=True)

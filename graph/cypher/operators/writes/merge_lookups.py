@@ -2,6 +2,10 @@
 
 Nodes are found by their labels and property values, through an index if one fits. Relationships are
 found by their end nodes.
+
+A result "(rows, ids)" is two arrays of equal length: input row ``rows[i]`` matches the entity
+``ids[i]``. A row may occur several times, or not at all. A *hub* is a node with very many
+relationships.
 """
 
 from collections.abc import Collection, Iterator
@@ -57,17 +61,20 @@ def matching_nodes(
     columns = wanted.columns
     if (pairs := _in_exact_index(root, labels, columns)) is not None:
         return pairs
+    # Otherwise read the properties of all candidates, and join them with the rows by hash.
     keys = row_keys(columns, wanted.length)
-    found: dict[Any, list[int]] = {key: [] for key in keys}
+    ids_by_key: dict[Any, list[int]] = {key: [] for key in keys}
     for ids in _candidates(execution, labels, columns, keys):
         for label in labels:
             ids = ids[root.has_label(ids, label)]
         stored = row_keys({key: root.node_property(ids, key) for key in columns}, len(ids))
         for id, key in zip(ids.tolist(), stored, strict=True):
-            if key is not None and key in found:
-                found[key].append(id)
-    each = [*map(found.__getitem__, keys)]
-    return np.arange(len(keys)).repeat([*map(len, each)]), np.fromiter(chain(*each), np.int64)
+            if key is not None and key in ids_by_key:
+                ids_by_key[key].append(id)
+    ids_by_row = [*map(ids_by_key.__getitem__, keys)]
+    return np.arange(len(keys)).repeat([*map(len, ids_by_row)]), np.fromiter(
+        chain(*ids_by_row), np.int64
+    )
 
 
 def _candidates(
@@ -76,9 +83,13 @@ def _candidates(
     """Yield ascending ids that include all matches: from an index on some keys, or by a scan."""
     root = execution.context.root
     if (index := index_for(root, labels, columns)) is not None:
+        # ``index[1]`` are the indexed property keys. Look up each distinct combination of them
+        # once.
         positions = [[*columns].index(key) for key in index[1]]
-        rows = {tuple(key[p] for p in positions): row for row, key in enumerate(keys) if key}
-        places = np.fromiter(rows.values(), np.int64)
+        row_by_index_key = {
+            tuple(key[p] for p in positions): row for row, key in enumerate(keys) if key
+        }
+        places = np.fromiter(row_by_index_key.values(), np.int64)
         probes = [columns[key].take(places) for key in index[1]]
         yield distinct(root.index_lookup_rows(root.range_index(NODE, *index), probes)[1])
         return
@@ -144,8 +155,9 @@ def matching_neighbours(
     root = execution.context.root
     hubs = distinct(nodes)
     of_node, of_link = (each.columns for each in wanted)
-    asked = map(value_keys, (*of_node.values(), *of_link.values()))
-    keys = [*zip(nodes.tolist(), *asked, strict=True)]
+    wanted_keys = map(value_keys, (*of_node.values(), *of_link.values()))
+    keys = [*zip(nodes.tolist(), *wanted_keys, strict=True)]
+    # Map each row's key (its node and values) to its (relationship, neighbour) pairs.
     matches: dict[Any, list[tuple[int, int]]] = {key: [] for key in keys if None not in key}
     for places, links, ends in expand_pieces(root, hubs, way[0], way[1:]):
         execution.budget.check()
@@ -197,20 +209,23 @@ def _named_between(
     root: GraphReads, sources: IntArray, targets: IntArray, direction: str, types: list[str]
 ) -> Iterator[tuple[IntArray, IntArray]]:
     """Like ``relationships_between``, with a type for each row."""
-    numbers = {name: root.type_id(name) for name in set(types)}
-    wanted = np.array([-1 if numbers[name] is None else numbers[name] for name in types])
+    type_ids = {name: root.type_id(name) for name in set(types)}
+    wanted = np.array([-1 if type_ids[name] is None else type_ids[name] for name in types])
+    # Rows with a low degree at one end read all types at once. The others are read type by type.
     degrees = np.minimum(*(root.degree_bounds(ends, "both") for ends in (sources, targets)))
-    plain = np.flatnonzero(degrees <= _ALL_TYPES_DEGREE_MAX)
-    for rows, ids in relationships_between(root, sources[plain], targets[plain], direction, None):
-        same = root.relationship_types(ids) == wanted[plain[rows]]
-        yield plain[rows[same]], ids[same]
+    low_degree_rows = np.flatnonzero(degrees <= _ALL_TYPES_DEGREE_MAX)
+    for rows, ids in relationships_between(
+        root, sources[low_degree_rows], targets[low_degree_rows], direction, None
+    ):
+        same = root.relationship_types(ids) == wanted[low_degree_rows[rows]]
+        yield low_degree_rows[rows[same]], ids[same]
     hubs = np.flatnonzero(degrees > _ALL_TYPES_DEGREE_MAX)
     for names, places in rows_by_names([types[row] for row in hubs.tolist()]).items():
-        some = hubs[places]
+        hub_rows = hubs[places]
         for rows, ids in relationships_between(
-            root, sources[some], targets[some], direction, names
+            root, sources[hub_rows], targets[hub_rows], direction, names
         ):
-            yield some[rows], ids
+            yield hub_rows[rows], ids
 
 
 def _are_equal(stored: Vector, wanted: Vector) -> BoolArray:

@@ -7,6 +7,14 @@ operation in the log.
 A pending change *touches* its entity. That of a relationship also touches both ends, and the
 deletion of a node touches its relationships and neighbours. The pending changes are applied before
 a touched entity is read or deleted, so rows that do not overlap form one batch.
+
+The pending changes of one kind become one operation. These are the kinds, and their values:
+
+* ``("node", labels, keys)``: the id, and a value for each key.
+* ``("relationship", type, keys)``: the id, the source, the target, and a value for each key.
+* ``("set", is_node, key)``: the id and the value.
+* ``("label", label)`` and ``("no label", label)``: the id of the node that gains or loses it.
+* ``("delete",)``: an id, and the nodes and the relationships to delete with it.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -33,6 +41,7 @@ _PENDING_MAX = 20_000  # randomized: 1..16
 # The order in which the kinds of pending changes are applied, after the deletions.
 _ORDER = ("node", "relationship", "set", "label", "no label")
 _DELETION = ("delete",)  # such a change has an id, and all nodes and relationships that go with it
+# A pending change is a pair of tuples. The first names its kind, and the second has its values.
 _Key = tuple[Any, ...]
 _Change = tuple[_Key, _Key]  # the kind of a change, and the id with its values or end nodes
 
@@ -89,10 +98,10 @@ class ProcedureWrites:
     ) -> NodeRef:
         """Create a node, and return its reference. Null properties are left out."""
         id = self.allocator.nodes(1)
-        held = {key: value for key, value in properties.items() if value is not None}
-        key = ("node", tuple(dict.fromkeys(labels)), tuple(held))
+        non_null = {key: value for key, value in properties.items() if value is not None}
+        key = ("node", tuple(dict.fromkeys(labels)), tuple(non_null))
         self._is_merge = merged
-        self._add(key, (id, *held.values()), [id])
+        self._add(key, (id, *non_null.values()), [id])
         return NodeRef(id)
 
     def create_relationship(
@@ -106,10 +115,10 @@ class ProcedureWrites:
     ) -> RelationshipRef:
         """Create a relationship, and return its reference. Null properties are left out."""
         id = self.allocator.relationships(1)
-        held = {key: value for key, value in properties.items() if value is not None}
-        key = ("relationship", type, tuple(held))
+        non_null = {key: value for key, value in properties.items() if value is not None}
+        key = ("relationship", type, tuple(non_null))
         self._is_merge = merged
-        self._add(key, (id, source.id, target.id, *held.values()), [source.id, target.id], [id])
+        self._add(key, (id, source.id, target.id, *non_null.values()), [source.id, target.id], [id])
         return RelationshipRef(id)
 
     def set_property(self, entity: NodeRef | RelationshipRef, key: str, value: Any) -> None:
@@ -129,7 +138,9 @@ class ProcedureWrites:
 
     def add_labels(self, node: NodeRef, labels: Iterable[str]) -> None:
         for label in labels:
-            if ("no label", label) in self._accesses:  # which would be applied afterwards
+            if ("no label", label) in self._accesses:
+                # Removals are applied after additions. So apply a pending removal first, if it may
+                # concern this node.
                 self.root_of(node)
             self._add(("label", label), (node.id,), [node.id])
 
@@ -197,6 +208,7 @@ class ProcedureWrites:
             raise
 
     def _apply(self, changes: Iterable[_Change], checks_unique: bool) -> None:
+        """Group ``changes`` by kind, and apply them with one operation for each kind."""
         kinds: dict[_Key, list[_Key]] = {}
         for key, change in changes:
             kinds.setdefault(key, []).append(change)
@@ -254,6 +266,7 @@ def _accesses(key: _Key) -> list[Access]:
 
 
 def _operation(step: WriteSet, key: _Key, columns: list[_Key]) -> None:
+    """Add one operation to ``step``, for the changes of kind ``key``, given as columns."""
     kind, *names = key
     ids = np.array(columns[0], dtype=np.int64)
     if kind == "node":

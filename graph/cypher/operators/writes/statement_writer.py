@@ -3,6 +3,14 @@
 A ``StatementWriter`` belongs to one statement. Each step of a write clause produces a write set.
 That is applied to the transaction's graph at once, so that later clauses see it. It is also
 appended to the statement's combined write set, which is replicated.
+
+A *step* is the write set of one such action. A *root* is one version of the graph. While many rows
+are written together as a *batch*, each step is also entered into the batch's ``AccessLog``, which
+detects conflicts between rows (``batches.py``). To *refuse* a log is to mark it as having a
+conflict. A ``Watch`` refuses its log as soon as a write conflicts with one of that log's reads.
+
+A unique key may be duplicated for a while, as when a clause swaps two values. ``check_unique``
+raises the error if a duplicate remains.
 """
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
@@ -100,7 +108,10 @@ class StatementWriter:
         return WriteSet(allows_nested=self._budget.nested_properties)
 
     def choose(self, wish: bool) -> bool:
-        """Return ``wish``, or in a replay the first run's choice, so that it takes the same ids."""
+        """Decide whether to try a batch: return ``wish``, and record it in ``choices``.
+
+        A replay of the statement gets the recorded choice instead, so that it takes the same ids.
+        """
         if self._chosen == len(self.choices):
             self.choices.append(wish)
         self._chosen += 1
@@ -181,6 +192,7 @@ class StatementWriter:
         return bool(are_identical(read(step.ids, step.key), step.values).all())
 
     def _apply(self, step: WriteSet, counters: Counters | None, may_duplicate: bool = True) -> None:
+        """Apply a step to the graph, count its changes, and append it to ``write_set``."""
         if step.empty:
             return
         self._budget.before_rows(step.rows)
@@ -209,6 +221,7 @@ class StatementWriter:
             except ConstraintError as error:
                 if error.diagnostics != gql.NOT_UNIQUE:
                     raise
+            # This is the first duplicate. Remember the graph before it, for ``check_unique``.
             self._last_unique = self.root.fork(), len(self.write_set.steps)
             stored_root(self.root).has_duplicates = True
         return self.root.apply(replace(step, is_checked=True), partial=True)

@@ -2,6 +2,11 @@
 
 Consecutive assignments to one entity's properties happen at once, as in Neo4j: ``SET p.a = p.b,
 p.b = p.a`` swaps the two. Any other item sees what the items before it have written.
+
+An *item* is one comma-separated part of the clause. Its *subject* is the entity that it changes.
+``writer.batch`` is set while many rows are written together (``batches.py``). If an entity then
+occurs in several rows, ``SET n.count = n.count + 1`` is computed in rounds, which are called
+*waves* (``waves.py``).
 """
 
 from __future__ import annotations
@@ -39,7 +44,11 @@ _KINDS: dict[type, Kind] = {NodeRef: Kind.NODE, RelationshipRef: Kind.RELATIONSH
 
 @dataclass(frozen=True, slots=True)
 class UpdateStep:
-    """One compiled item of SET or REMOVE, without its subject (see ``plan.UpdateItem``)."""
+    """One compiled item of SET or REMOVE, without its subject (see ``plan.UpdateItem``).
+
+    ``action`` is "property" (``n.key = value``), "dynamic_property" (``n[key] = value``), "replace"
+    (``n = map``), "add_labels" or "remove_labels". Any other action is ``n += map``.
+    """
 
     action: str
     key: str
@@ -69,18 +78,21 @@ class UpdateOperator(WriteOperator, kw_only=True):
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
         writer = writer_of(execution)
         batch = BatchRows(execution, rows)
-        own = batch.reading(execution)
+        recording_execution = batch.reading(execution)
         for group in self.groups:
-            subject = group.subject.evaluate(rows, own.context)
-            steps = group.steps if writer.batch is None else _in_waves(group, own, rows)
+            subject = group.subject.evaluate(rows, recording_execution.context)
+            steps = (
+                group.steps if writer.batch is None else _in_waves(group, recording_execution, rows)
+            )
             for kind, places, ids in _subjects(subject):
                 part = rows if places is None else rows.take(places, len(places))
                 pending = writer.new_step()
                 entities = batch.entities(ids, part)
+                # ``SET n = map`` reads which properties n has, in order to remove the others.
                 if writer.batch is not None and group.steps[0].action == "replace":
                     writer.batch.add(Access(Action.READ, SPACES[kind], None, entities))
                 for step in steps:
-                    _add(step, kind, ids, part, own, pending)
+                    _add(step, kind, ids, part, recording_execution, pending)
                 writer.update(pending, entities)
         return ()
 
@@ -93,10 +105,10 @@ def _in_waves(group: UpdateGroup, execution: Execution, rows: Chunk) -> Iterable
         new = named_values_in_waves(execution, rows, subject, first.names[0], group.from_old_value)
         return group.steps if new is None else [replace(first, value=new), *labellings]
     values = {step.key: step.value for step in group.steps if isinstance(step.value, Compiled)}
-    found = group.accumulates and values_in_waves(execution, rows, group.accumulates, values)
-    if not found:
+    computed = group.accumulates and values_in_waves(execution, rows, group.accumulates, values)
+    if not computed:
         return group.steps
-    return [replace(step, value=found[step.key]) if step.value else step for step in group.steps]
+    return [replace(step, value=computed[step.key]) if step.value else step for step in group.steps]
 
 
 def _subjects(vector: Vector) -> Iterator[tuple[Kind, IntArray | None, IntArray]]:
@@ -109,15 +121,15 @@ def _subjects(vector: Vector) -> Iterator[tuple[Kind, IntArray | None, IntArray]
             yield vector.kind, rows, vector.data[rows]
         return
     values = vector.to_list()
-    found: dict[Kind, list[int]] = {}
+    rows_by_kind: dict[Kind, list[int]] = {}
     for row, value in enumerate(values):
         if type(value) in _KINDS:
-            found.setdefault(_KINDS[type(value)], []).append(row)
+            rows_by_kind.setdefault(_KINDS[type(value)], []).append(row)
         elif value is not None:
             raise CypherTypeError(
                 f"Only nodes and relationships have properties to set, but got {value!r}."
             )
-    for kind, places in found.items():
+    for kind, places in rows_by_kind.items():
         yield kind, np.array(places), np.array([values[row].id for row in places], dtype=np.int64)
 
 
@@ -149,6 +161,8 @@ def _add(
     if step.action == "property":
         _set(pending, kind, ids, step.key, vector)
         return
+    # The value is a map. A ``MapVector`` has a column for each key already; other maps are
+    # converted to columns below.
     if isinstance(vector, MapVector) and not vector.null_mask().any():
         if step.action == "replace":
             _remove_others(pending, kind, ids, [dict.fromkeys(vector.keys)] * len(ids), execution)

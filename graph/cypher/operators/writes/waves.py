@@ -4,6 +4,10 @@ The first row of each entity is in the first *wave*, its second row in the secon
 a value reads a property of ``n`` that the items assign, it gets the result of the wave before. All
 other reads go to the graph, and into the batch's log. So each row sees what the earlier rows would
 have written to its own entity, and the log finds any other dependency.
+
+If the rows hold the nodes a, b, a, a, b, the waves are the rows (0, 1), (2, 4) and (3). Each wave
+is evaluated as one vector. A *batch* is a set of rows that are written together, and its *log*
+records their reads and writes to detect conflicts (``batches.py``).
 """
 
 from collections.abc import Mapping
@@ -59,6 +63,8 @@ def values_in_waves(
     if writer.may_meet_deleted and not alive(ids).all():
         return None
     read = root.node_property if subject.kind is Kind.NODE else root.relationship_property
+    # ``last`` stands in for the graph. It starts with the stored values, and then holds the results
+    # of the latest wave.
     last: Any = _LastWave(ids, {key: read(ids, key) for key in values})
     from_last = replace(context, root=last, check_deleted=False)
 
@@ -74,6 +80,7 @@ def values_in_waves(
         last.ids = subject.data[places]
         last.values = checked_columns(new, wave.length, execution.budget.nested_properties)
         results.append(last.values)
+    # The results are in the order of the waves. Put them back into the order of the rows.
     order = np.empty(rows.length, np.int64)
     order[np.concatenate(waves)] = np.arange(rows.length)
     return {key: concat_values([each[key] for each in results]).take(order) for key in values}
@@ -91,15 +98,18 @@ def named_values_in_waves(
     keys = boxed(name.evaluate(rows, context))
     if {*map(type, keys)} != {str} or not alive(subject.data).all():
         return None
-    numbers = {key: number for number, key in enumerate(dict.fromkeys(keys))}
-    cells = subject.data * len(numbers) + np.fromiter(map(numbers.__getitem__, keys), np.int64)
+    key_numbers = {key: number for number, key in enumerate(dict.fromkeys(keys))}
+    # A cell is a pair of an entity and a property key, encoded as one integer.
+    cells = subject.data * len(key_numbers) + np.fromiter(
+        map(key_numbers.__getitem__, keys), np.int64
+    )
     waves = _waves(cells) or [cells.argsort()]
     last_cells = cells[waves[0]]
     if not is_ascending(last_cells):  # there are too many waves
         return None
     reader = root.node_reader if subject.kind is Kind.NODE else root.relationship_reader
-    readers = [*map(reader, numbers)]
-    places = (divmod(cell, len(numbers)) for cell in last_cells.tolist())
+    readers = [*map(reader, key_numbers)]
+    places = (divmod(cell, len(key_numbers)) for cell in last_cells.tolist())
     results = [tighten([readers[number](id) for id, number in places])]
     for wave in waves:
         execution.budget.check()
@@ -116,10 +126,11 @@ def _waves(ids: IntArray) -> list[IntArray]:
     if len(distinct(ids)) == len(ids):
         return []
     order = ids.argsort(kind="stable")
-    ascending = ids[order]
-    numbers = np.arange(len(ids)) - ascending.searchsorted(ascending)
-    sizes = np.bincount(numbers)
+    sorted_ids = ids[order]
+    # A row's wave is the number of earlier rows with the same id.
+    wave_numbers = np.arange(len(ids)) - sorted_ids.searchsorted(sorted_ids)
+    sizes = np.bincount(wave_numbers)
     if len(sizes) * _WAVE_ROWS_MIN > len(ids):
         return []
-    places = order[numbers.argsort(kind="stable")]
+    places = order[wave_numbers.argsort(kind="stable")]
     return [places[start:stop] for start, stop in pairwise([0, *sizes.cumsum().tolist()])]

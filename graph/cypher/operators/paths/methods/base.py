@@ -7,6 +7,13 @@ The input rows are divided into *groups*, each of which takes one pass over the 
 that it reaches. A group's paths are listed instead if that turns out to be cheaper (``race.py``),
 if the method does not apply, or if the method meets an error. So only the listing raises errors,
 and only for paths that match.
+
+A *step* is one relationship of a path, taken in one direction. A *fold* is a value that is
+accumulated along a path, such as its cost. A *position* is the index of a node in a ``Subgraph``.
+An error inside ``with Attempt(...)`` is suppressed, so the code after such a block is the fallback.
+
+The main flow is ``run``, the subclass's ``rows_for``, and ``by_groups``. The method that the
+subclass passes to ``by_groups`` calls ``path_set`` to read the subgraph.
 """
 
 from __future__ import annotations
@@ -64,6 +71,7 @@ _SHALLOW_HOPS = 6  # randomized: 0..4
 _FOREST_ROWS_MIN = 256  # randomized: 1..16
 _FOREST_PATHS = 8  # randomized: 0..16
 _SAMPLED_ROWS = 1_024  # randomized: 1..16
+# What a path of each mode may not repeat. The default is "relationships".
 _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WALK: "nothing"}
 
 # Computes the output for a group of rows. Any error is raised by the call itself, and none while
@@ -90,6 +98,9 @@ class MethodParts:
     """The compiled parts of a ``plan.PathMethod``.
 
     ``context`` are the input columns that the steps, the folds or the test of the ends read.
+
+    ``listing`` is the operator that enumerates the paths. ``ends`` tests whether a path may end at
+    a node; with None, no such test is needed.
     """
 
     expansion: p.VariableExpand
@@ -135,34 +146,48 @@ class PathMethodOperator(UnaryOperator):
         """Run the algorithm ``method`` for each group of rows that has many paths.
 
         The paths of the other groups are enumerated. ``groups`` has each row's group number.
+
+        Consecutive groups are tried in batches. If a batch has few paths, they are output, and the
+        next batch may be larger. If it has too many, it is tried again with fewer groups. Once a
+        batch of the minimum size has too many, ``method`` runs for each of its groups.
         """
+        # The rows of group g are ``order[bounds[g] : bounds[g + 1]]``.
         order = groups.argsort(kind="stable")
-        cuts = np.append(0, np.bincount(groups).cumsum()).tolist()
-        count = len(cuts) - 1
+        bounds = np.append(0, np.bincount(groups).cumsum()).tolist()
+        group_count = len(bounds) - 1
         maximum = self.parts.listing.steps.bounded(execution).maximum
         is_shallow = maximum is not None and maximum <= _SHALLOW_HOPS
         batch_min = 1 if is_shallow else max(MANY_PATHS // max(_FEW_PATHS, 1), 1)
 
         def rows_of(first: int, end: int) -> Chunk:
-            return chunk if count == 1 else pick(chunk, order[cuts[first] : cuts[end]], {})
+            return (
+                chunk if group_count == 1 else pick(chunk, order[bounds[first] : bounds[end]], {})
+            )
 
         start = 0
-        batch = batch_min
-        while start < count:
-            stop = min(start + batch, count)
-            paths_max = MANY_PATHS if is_shallow else _FEW_PATHS * (stop - start) * (count > 1)
-            rows = cuts[stop] - cuts[start]
-            if rows >= _FOREST_ROWS_MIN and self._may_be_forest(execution, rows_of(start, stop)):
-                paths_max = max(paths_max, _FOREST_PATHS * rows)
+        batch_size = batch_min
+        while start < group_count:
+            stop = min(start + batch_size, group_count)
+            # The last factor makes the limit 0 if a single group has all the rows.
+            paths_max = (
+                MANY_PATHS if is_shallow else _FEW_PATHS * (stop - start) * (group_count > 1)
+            )
+            row_count = bounds[stop] - bounds[start]
+            if row_count >= _FOREST_ROWS_MIN and self._may_be_forest(
+                execution, rows_of(start, stop)
+            ):
+                paths_max = max(paths_max, _FOREST_PATHS * row_count)
             paths_max //= self.row_cost
-            if (few := self.listed_if_few(execution, rows_of(start, stop), paths_max)) is not None:
-                listed = 0
-                for found in few:
-                    listed += found.length
-                    yield found
-                batch *= 4 if 16 * listed < MANY_PATHS else 1
+            if (
+                listed_chunks := self.listed_if_few(execution, rows_of(start, stop), paths_max)
+            ) is not None:
+                listed_rows = 0
+                for output in listed_chunks:
+                    listed_rows += output.length
+                    yield output
+                batch_size *= 4 if 16 * listed_rows < MANY_PATHS else 1
             elif stop - start > batch_min:
-                batch = max((stop - start) // 16, batch_min)
+                batch_size = max((stop - start) // 16, batch_min)
                 continue
             else:
                 for group in range(start, stop):
@@ -170,13 +195,17 @@ class PathMethodOperator(UnaryOperator):
             start = stop
 
     def _may_be_forest(self, execution: Execution, chunk: Chunk) -> bool:
-        """Whether the rows may have only a few paths each. A very large chunk is sampled."""
+        """Whether the rows may have only a few paths each. A very large chunk is sampled.
+
+        In a forest, such as a tree of folders walked upwards, listing is as cheap as any method.
+        """
         if chunk.length < 16 * _SAMPLED_ROWS:
             return True
         sample = pick(chunk, np.arange(_SAMPLED_ROWS) * (chunk.length // _SAMPLED_ROWS), {})
         return self.listed_if_few(execution, sample, 3 * _FOREST_PATHS * _SAMPLED_ROWS) is not None
 
     def _by_method(self, execution: Execution, group: Chunk, method: Method) -> Iterable[Chunk]:
+        """Run ``method`` for one group, or list its paths if the method fails or loses the race."""
         listing = self.parts.listing
 
         def from_start() -> Iterator[Chunk]:
@@ -192,6 +221,7 @@ class PathMethodOperator(UnaryOperator):
             found = method(execution, group, race)
             race.give_up()
             return found
+        # This line is reached only if ``Attempt`` has suppressed an error of the method.
         return self._matches(execution, race.rows())
 
     def listed(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
@@ -209,12 +239,12 @@ class PathMethodOperator(UnaryOperator):
         if chunk.length > paths_max or not isinstance(listing, VariableExpandOperator):
             return None
         with Attempt(execution.budget):
-            found = []
+            chunks = []
             for rows in listing.rows_for(execution.limited(0), chunk, paths_max):
                 execution.budget.keep(chunk_bytes(rows))
-                found.append(rows)
-            execution.budget.release(sum(map(chunk_bytes, found)))
-            return self._matches(execution, found)
+                chunks.append(rows)
+            execution.budget.release(sum(map(chunk_bytes, chunks)))
+            return self._matches(execution, chunks)
         return None
 
     def first_paths(self, execution: Execution, chunk: Chunk) -> Generator[Chunk, None, bool]:
@@ -229,6 +259,7 @@ class PathMethodOperator(UnaryOperator):
         return True
 
     def _matches(self, execution: Execution, chunks: Iterable[Chunk]) -> Iterator[Chunk]:
+        """Keep the listed paths whose end passes ``parts.ends``, and add the output columns."""
         for chunk in chunks:
             if self.parts.ends is not None:
                 chunk = pick(chunk, self.parts.ends.passed(execution, chunk).nonzero()[0], {})
@@ -256,12 +287,15 @@ class PathMethodOperator(UnaryOperator):
             row = RowContext(execution, group)
             within = goal.cost_limit.subgraph(row, steps, starts, reverse=step.reverse)
         maximum = min((n for n in (steps.maximum, within) if isinstance(n, int)), default=None)
+        # Read the reachable subgraph, unless the caller or the cost limit has supplied one.
         if not isinstance(subgraph := within, Subgraph):
             # The ``distinct_from`` columns hold relationships that this path must not reuse. Skip
             # empty lists. They are common, because an earlier ``PathSummary`` lists only the
             # relationships on cycles: a path that continues from its end can reach no others again.
-            own = group.slice(0, 1).columns
-            avoided = tuple(name for name in steps.distinct_from if own[name].to_list() != [[]])
+            first_row = group.slice(0, 1).columns
+            avoided = tuple(
+                name for name in steps.distinct_from if first_row[name].to_list() != [[]]
+            )
             network = replace(steps, distinct_from=avoided).network(
                 execution, group, 0, step.reverse
             )
@@ -274,6 +308,8 @@ class PathMethodOperator(UnaryOperator):
                 subgraph = shortest_subgraph(network, starts.item(), targets.item(0), maximum)
         held = HeldMemory(execution.budget)
         held.add(ENTRY_BYTES * subgraph.size)
+        # Mark the nodes at which a path may end: those that a step enters, and the sources if the
+        # minimum length is 0. Then narrow them to the bound targets, or by the test of the ends.
         starts = subgraph.positions(sources)
         ends = np.zeros(len(subgraph.nodes), dtype=np.bool_)
         ends[subgraph.targets] = True
@@ -282,8 +318,10 @@ class PathMethodOperator(UnaryOperator):
             ends &= among(subgraph.nodes, distinct(group.columns[step.target].data))
         elif (test := self.parts.ends) is not None:
             nodes = Vector(Kind.NODE, subgraph.nodes[ends])
-            first = np.zeros(len(nodes), dtype=np.int64)
-            ends[ends.nonzero()] = test.passed(execution, pick(group, first, {step.target: nodes}))
+            first_row_repeated = np.zeros(len(nodes), dtype=np.int64)
+            ends[ends.nonzero()] = test.passed(
+                execution, pick(group, first_row_repeated, {step.target: nodes})
+            )
         if has_deferred_error(execution):  # a recheck above must see each row and each end
             raise MustListError
         unique = _UNIQUE.get(step.mode, "relationships")

@@ -2,6 +2,11 @@
 
 The Sort operator above recomputes each cost by the query's own expression, which may round floats
 differently. So more paths are output if their costs are nearly equal to the last one.
+
+An example is ``MATCH p = (a)-[*]->(b) RETURN p ORDER BY length(p) LIMIT 3``. The sort key is a
+*fold*: a value that is accumulated along the path. ``_best`` searches ever larger parts of the
+graph (``_stages``), until ``_first`` finds enough paths in one of them. Raising ``MustListError``
+makes the base class enumerate all paths instead, which is called *listing*.
 """
 
 from collections.abc import Iterable, Iterator
@@ -55,7 +60,11 @@ class _Wanted(NamedTuple):
 
 
 class BestPathsOperator(PathMethodOperator):
-    """Joins input rows with their best paths by length or cost (``plan.BestPaths``)."""
+    """Joins input rows with their best paths by length or cost (``plan.BestPaths``).
+
+    ``count`` is the number of paths wanted. Only paths that pass the test ``accepts`` count.
+    ``page_size`` is the LIMIT of a statement that has no ORDER BY.
+    """
 
     plan: p.BestPaths
     count: Compiled
@@ -71,6 +80,7 @@ class BestPathsOperator(PathMethodOperator):
         return self.by_groups(execution, chunk, groups_of(chunk, names), self._answer)
 
     def _wanted(self, execution: Execution) -> int:
+        """The number of paths to find, which is at least 1."""
         count = self.count.value(execution.context)
         if type(count) is not int:
             raise MustListError
@@ -98,6 +108,7 @@ class BestPathsOperator(PathMethodOperator):
         return slices(self._rows(row, paths, pairs.first_paths(best)), execution.chunk_rows)
 
     def _answer(self, execution: Execution, group: Chunk, race: ListingRace) -> Iterable[Chunk]:
+        """Compute the output of one group of rows, in a race with the listing of its paths."""
         count = self._wanted(execution)
         size = None if self.page_size is None else self.page_size.value(execution.context)
         if type(size) is int:
@@ -114,6 +125,7 @@ class BestPathsOperator(PathMethodOperator):
     def _best(
         self, execution: Execution, group: Chunk, race: ListingRace, count: int
     ) -> Iterable[Chunk]:
+        """Find the group's ``count`` best paths, in the first search area that has enough."""
         sources = group.columns[self.parts.expansion.source].data
         stages = [(None, inf)] if self.plan.descending else self._stages(execution, group, count)
         for within, cost_max in stages:
@@ -151,11 +163,15 @@ class BestPathsOperator(PathMethodOperator):
         elif is_single and (route := self.cheapest_route(execution, group)):
             yield route, inf
             return
-        elif not self.parts.expansion.into and (around := self.surroundings(execution, group)):
-            weights = around.network.subgraph.weights
+        elif not self.parts.expansion.into and (
+            local_search := self.surroundings(execution, group)
+        ):
+            weights = local_search.network.subgraph.weights
             assert weights is not None
-            usual = float(weights[:: 1 + len(weights) // _SAMPLED_WEIGHTS].mean())
-            yield from ((around.within(1.001 * n * usual), n * usual) for n in _RADII)
+            mean_weight = float(weights[:: 1 + len(weights) // _SAMPLED_WEIGHTS].mean())
+            yield from (
+                (local_search.within(1.001 * n * mean_weight), n * mean_weight) for n in _RADII
+            )
         yield None, inf
 
     def _first(
@@ -171,16 +187,18 @@ class BestPathsOperator(PathMethodOperator):
         order = CheapestFirst(cost_max)
         ranked = order.search(paths, _as_costs(fold, descending=self.plan.descending))
         best: list[RankedPath] = []
-        refused = 0
+        rejected_count = 0
         while len(best) < count:
-            batch = [*islice(ranked, min(count - len(best) + refused, _BATCH_PATHS_MAX))]
+            batch = [*islice(ranked, min(count - len(best) + rejected_count, _BATCH_PATHS_MAX))]
             if not batch:
                 return best
             if self.accepts is not None:
                 passed = self.accepts.passed(execution, self._rows(group, paths, batch))
-                refused += int((~passed).sum())
+                rejected_count += int((~passed).sum())
                 batch = [batch[at] for at in passed.nonzero()[0]]
             best += batch
+        # Enough paths were found. Lower the search's ceiling, so that ``ranked`` now yields only
+        # the paths that tie with the last one, or that differ from it by no more than rounding.
         last = best[count - 1]
         margin = self._margin(fold, best[count - 1].cost)
         order.ceiling = last.cost + margin
@@ -210,6 +228,7 @@ class BestPathsOperator(PathMethodOperator):
         return is_uniform and fold.last is None and not self.plan.fold.operations
 
     def _rows(self, group: Chunk, paths: PathSet, found: list[RankedPath]) -> Chunk:
+        """Build an output row for each path: its input row, its end node and its relationships."""
         step = self.parts.expansion
         subgraph = paths.subgraph
         ends = np.array([path.end for path in found], dtype=np.int64)

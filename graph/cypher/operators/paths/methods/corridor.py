@@ -3,6 +3,11 @@
 An enumeration builds a corridor once it has followed many paths. The corridor stores the distance
 from each node to each row's target. If the statement limits a cost, it also stores the lowest
 remaining cost from each node.
+
+For example, in ``MATCH p = (a)-[*..6]->(b)`` with a known ``b``, a partial path of 4 hops is
+dropped if its last node is more than 2 hops from ``b``. The distances come from searches that run
+backwards from the targets. A *position* is the index of a node in the subgraph, or -1 if the node
+is not in it.
 """
 
 from __future__ import annotations
@@ -78,9 +83,12 @@ class Corridor:
         network = steps.network(execution, chunk, 0, goal.reverse)
         row = RowContext(execution, chunk)
         limit = goal.cost_limit
-        near = limit and limit.subgraph(row, steps, starts, reverse=goal.reverse)
-        given = None if goal.target is None else _nodes_in(chunk, goal.target)
-        self._subgraph = subgraph = near or reached_subgraph(network, starts, steps.maximum, given)
+        within_cost = limit and limit.subgraph(row, steps, starts, reverse=goal.reverse)
+        bound_targets = None if goal.target is None else _nodes_in(chunk, goal.target)
+        # Read the part of the graph that the paths can reach.
+        self._subgraph = subgraph = within_cost or reached_subgraph(
+            network, starts, steps.maximum, bound_targets
+        )
         self._held = HeldMemory(budget)
         self._held.add(ENTRY_BYTES * subgraph.size)
         if goal.target == goal.source:
@@ -97,8 +105,9 @@ class Corridor:
             self._components = strong_components(subgraph, budget)
             targets, _ = entity_ids(chunk.columns[goal.target], Kind.NODE)
             self._last = self._components.take(subgraph.positions(targets))
-        back = subgraph.transposed()
-        self._hops = np.stack([least_hops(back, some, budget) for some in ends])
+        backward_graph = subgraph.transposed()
+        # ``_hops[s, n]`` is the distance from position n to the nearest target of search s.
+        self._hops = np.stack([least_hops(backward_graph, some, budget) for some in ends])
         self._costs = _costs(row, subgraph, goal, np.concatenate(ends))
 
     def allows(self, rows: IntArray, nodes: IntArray, trails: Histories) -> BoolArray:
@@ -110,9 +119,13 @@ class Corridor:
         hops = self._hops[self._searches.take(rows), positions] + trails.length
         allowed: BoolArray = hops < np.inf if self._maximum is None else hops <= self._maximum
         if self._components is not None and self._last is not None:
-            own = self._components.take(positions)
-            last = self._last.take(rows)
-            allowed &= own == last if self._is_closed else own <= last
+            node_components = self._components.take(positions)
+            target_components = self._last.take(rows)
+            allowed &= (
+                node_components == target_components
+                if self._is_closed
+                else node_components <= target_components
+            )
         if (costs := self._costs) is not None:
             places = costs.relationships.searchsorted(trails.matrix(np.arange(len(rows))))
             spent = costs.weights.take(places, mode="clip").sum(axis=1)
@@ -121,6 +134,7 @@ class Corridor:
 
 
 def _nodes_in(chunk: Chunk, column: str) -> IntArray:
+    """The distinct ids of the nodes in a column, without nulls."""
     ids, valid = entity_ids(chunk.columns[column], Kind.NODE)
     return distinct(ids if valid is None else ids[valid])
 

@@ -30,7 +30,11 @@ _NODES_PER_ROW = 16
 
 
 class OnCycleOperator(UnaryOperator):
-    """Keeps the rows whose two nodes are in one strongly connected component that has a cycle."""
+    """Keeps the rows whose two nodes are in one strongly connected component that has a cycle.
+
+    If a chunk has few rows, or computing the components fails, the operator ``search`` filters the
+    rows instead. If that is None, all rows pass, and a later expansion tests them.
+    """
 
     plan: p.OnCycle
     steps: Steps
@@ -40,14 +44,14 @@ class OnCycleOperator(UnaryOperator):
         known: list[_Components] = []
         for chunk in gathered(self.input.stream(execution), execution):
             chunk = rows_with_nodes(execution, chunk, {self.plan.source, self.plan.target})
-            found = None
+            kept_rows = None
             if chunk.length >= _ROWS_MIN:
                 with Attempt(execution.budget):
-                    found = self._on_cycles(execution, chunk, known)
-            if found is None and self.search is not None:
+                    kept_rows = self._on_cycles(execution, chunk, known)
+            if kept_rows is None and self.search is not None:
                 yield from self.search.stream(replace(execution, argument=chunk))
             else:
-                yield from slices(found or chunk, execution.chunk_rows)
+                yield from slices(kept_rows or chunk, execution.chunk_rows)
 
     def _on_cycles(self, execution: Execution, chunk: Chunk, known: list[_Components]) -> Chunk:
         """Keep the rows on a cycle. ``known`` caches the whole graph's components across chunks."""
@@ -55,13 +59,13 @@ class OnCycleOperator(UnaryOperator):
         sources = chunk.columns[plan.source].data
         targets = chunk.columns[plan.target].data
         network = self.steps.network(execution, chunk, 0, plan.reverse)
-        whole = network.compact(_ROW_WORK * chunk.length)
-        if whole is None or not len(whole.subgraph.nodes):
+        whole_graph = network.compact(_ROW_WORK * chunk.length)
+        if whole_graph is None or not len(whole_graph.subgraph.nodes):
             known.clear()
-        elif not known or known[0].subgraph is not whole.subgraph:
+        elif not known or known[0].subgraph is not whole_graph.subgraph:
             known.clear()
-            if len(whole.subgraph.nodes) < _NODES_PER_ROW * chunk.length:
-                known.append(_Components(whole.subgraph, execution.budget))
+            if len(whole_graph.subgraph.nodes) < _NODES_PER_ROW * chunk.length:
+                known.append(_Components(whole_graph.subgraph, execution.budget))
         if known:
             components = known[0]
         else:
@@ -78,6 +82,7 @@ class _Components:
         self._held = HeldMemory(budget)
         self._numbers = numbers = strong_components(subgraph, budget)
         self._held.add(numbers.nbytes + subgraph.size_bytes)
+        # A node is on a cycle if its component has another node, or if it has a self-loop.
         self._is_on_cycle = np.bincount(numbers).take(numbers) > 1
         self._is_on_cycle[subgraph.targets[subgraph.sources() == subgraph.targets]] = True
 

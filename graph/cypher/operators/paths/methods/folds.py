@@ -2,6 +2,9 @@
 
 A fold is a value that is accumulated along a path, such as the sum of its relationships' costs. The
 path algorithms in ``graph/traversal`` then aggregate these arrays without listing the paths.
+
+In ``reduce(s = 0, r IN relationships(p) | s + r.km)``, the operator is ``+``, the first operand is
+0, and the term of each step is ``r.km``. ``plan.PathFold`` documents the other fields.
 """
 
 from __future__ import annotations
@@ -74,12 +77,14 @@ def evaluated(compiled: CompiledFold, row: RowContext, paths: PathSet, *, revers
             raise MustListError
         return fold
     # Below this bound no sum overflows, and floats hold a sum of integers exactly.
-    uses = max(paths.maximum or 1, 1) if paths.unique == "nothing" else 1
+    uses_per_step = max(paths.maximum or 1, 1) if paths.unique == "nothing" else 1
     magnitude = sum([np.nansum(np.abs(each.astype(np.float64))) for each in fold.operands])
-    if uses * magnitude >= EXACT_FLOAT_MAX:
+    if uses_per_step * magnitude >= EXACT_FLOAT_MAX:
         raise MustListError
-    starts = [first, last] if compiled.begins_at_target and last is not None else [first]
-    if compiled.divisions and not any(map(are_floats, starts)):
+    # A division is treated as a product, which is wrong for a division of integers. So the initial
+    # value, or else an operand of each division, must be a float.
+    initial_operands = [first, last] if compiled.begins_at_target and last is not None else [first]
+    if compiled.divisions and not any(map(are_floats, initial_operands)):
         for division in compiled.divisions:
             if not are_floats(row.of_steps(division, subgraph, reverse=reverse)):
                 raise MustListError
@@ -107,6 +112,7 @@ def formula_of(
         return formula and replace(
             formula, penalty=penalty.per_step, penalty_precedes=penalty.precedes_target
         )
+    # The statement's operations at each step, as pairs of an operator and its operand per edge.
     written = [
         (how, row.of_steps(operand, paths.subgraph, reverse=reverse))
         for how, operand in compiled.operations

@@ -7,6 +7,10 @@ ends, the method is abandoned, and the two have cost at most three times the lis
 A listing follows every step of the subgraph that a method reads. So a method that makes only a few
 passes over that subgraph never starts the listing. Nor does a method for which a quick count shows
 that there are very many paths.
+
+*Listing* means enumerating the paths one by one. Its work is measured in *trails*: the partial
+paths that it has followed. The method calls ``read`` and ``spend``, which raise ``MustListError``
+once the listing has won. The caller then takes the listing's output from ``rows``.
 """
 
 from collections.abc import Callable, Generator, Iterator
@@ -48,8 +52,10 @@ class ListingRace:
         self._progress = progress
         self._from_start = from_start
         self._work_per_trail = 2 * _TRAIL_WORK * row_cost
+        # ``_trails`` is the listing's work so far, and ``_trails_min`` a lower bound on its total.
         self._method_work = self._trails = self._trails_min = 0
         self._count: Callable[[], int] | None = None
+        # The listing's output so far. It is None once it has been dropped.
         self._kept: list[Chunk] | None = []
         self._rows = 0
         self._kept_bytes = 0
@@ -68,12 +74,13 @@ class ListingRace:
     def spend(self, work: int) -> None:
         """Report work of the method. Raises ``MustListError`` if the listing ends sooner."""
         self._method_work += work
-        trails = (self._method_work - _FREE_WORK) // self._work_per_trail
-        if trails > self._trails_min and self._count is not None and self.rows_wanted == inf:
+        # The work that the listing must be known to need, to justify the method's work so far.
+        trails_due = (self._method_work - _FREE_WORK) // self._work_per_trail
+        if trails_due > self._trails_min and self._count is not None and self.rows_wanted == inf:
             self._trails_min = max(self._trails_min, self._count())
             self._count = None
-        if trails > self._trails_min:
-            self.advance(trails)
+        if trails_due > self._trails_min:
+            self.advance(trails_due)
 
     def advance(self, trails: int) -> None:
         """Let the listing reach this much work. Raises ``MustListError`` if it has won."""
@@ -87,6 +94,7 @@ class ListingRace:
                 raise MustListError
 
     def _next_stage(self, progress: Progress) -> bool:
+        """Advance the listing by a stage, and keep its rows if they fit. Return True if it won."""
         budget = self._budget
         used_bytes = self._budget.used_bytes
         stage = next(progress, None)

@@ -5,6 +5,18 @@ Rows can share a pass in three ways, and the operator takes the one with the few
 * Rows with the same source share its summary.
 * Rows that no later step tells apart are *pooled*: one pass starts from all their sources.
 * If the target is bound or unused, one pass *backwards* serves all sources.
+
+For ``MATCH p = (a)-[*]->(b) RETURN b, count(*), min(length(p))``, the operator outputs rows that
+each stand for many paths to one ``b``, with their number and their least length.
+
+* A *pass* is one run of ``traversal/summaries.py`` over the subgraph that a group of rows reaches.
+* A *fold* is a value that is accumulated along a path, such as its length or cost.
+* A *measure* is a fold with its aggregate (``plan.PathMeasure``), such as the least length.
+* A *penalty* is a multiple of the length that is added to a fold, as in ``cost + 2 * length(p)``.
+* To *list* paths is to enumerate them. Raising ``MustListError`` falls back to that.
+
+The main flow is ``rows_for``, ``_summarised`` and ``_rows``. Most other methods deal with floats: a
+pass may add them in another order than the statement does, and so round them differently.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -61,6 +73,8 @@ _EXACT_TOTAL_PATHS = 1 << 13  # randomized: 0..16
 
 
 class _Sharing(Enum):
+    """How the rows of a group share one pass. The module's docstring describes the three ways."""
+
     SOURCE = auto()
     POOLED = auto()
     BACKWARDS = auto()
@@ -72,6 +86,11 @@ class PathSummaryOperator(PathMethodOperator):
     plan: p.PathSummary
 
     def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        """Group the rows so that they need the fewest passes, and yield each group's output.
+
+        Below a LIMIT, a few paths are listed first, since they may be enough. The summary may then
+        cover those paths again, so this is not done if paths are counted or added up.
+        """
         if (
             execution.soon
             and not self._counts_paths
@@ -81,35 +100,42 @@ class PathSummaryOperator(PathMethodOperator):
         ways = self._ways_to_share(execution)
         groups = {way: groups_of(chunk, (*self.parts.context, *ways[way])) for way in ways}
         way = min(groups, key=lambda each: groups[each].max())
-        numbers = groups[way]
+        group_numbers = groups[way]
         if self.parts.expansion.reach:
-            is_few = np.bincount(numbers).take(numbers) < _SHARING_ROWS_MIN
-            if is_few.any():
-                yield from self.listed(execution, pick(chunk, is_few.nonzero()[0], {}))
-                chunk = pick(chunk, (~is_few).nonzero()[0], {})
-                numbers = numbered(numbers[~is_few])[1]
+            is_in_small_group = np.bincount(group_numbers).take(group_numbers) < _SHARING_ROWS_MIN
+            if is_in_small_group.any():
+                yield from self.listed(execution, pick(chunk, is_in_small_group.nonzero()[0], {}))
+                chunk = pick(chunk, (~is_in_small_group).nonzero()[0], {})
+                group_numbers = numbered(group_numbers[~is_in_small_group])[1]
         method = self._steps if self.plan.step_lists else self._summarised
-        yield from self.by_groups(execution, chunk, numbers, partial(method, way=way))
+        yield from self.by_groups(execution, chunk, group_numbers, partial(method, way=way))
 
     def _ways_to_share(self, execution: Execution) -> dict[_Sharing, Sequence[str]]:
         """The possible ways to share a pass, each with the columns on which a group must agree."""
         plan = self.plan
         step = self.parts.expansion
-        given = [step.target] if step.into else []
-        read = [*execution.carried, *given, *[name for name in plan.kept if name != step.target]]
+        bound_target = [step.target] if step.into else []
+        read_later = [
+            *execution.carried,
+            *bound_target,
+            *[name for name in plan.kept if name != step.target],
+        ]
         if plan.step_lists:
-            return {_Sharing.SOURCE: [step.source, *given], _Sharing.POOLED: read}
+            return {_Sharing.SOURCE: [step.source, *bound_target], _Sharing.POOLED: read_later}
         ways: dict[_Sharing, Sequence[str]] = {_Sharing.SOURCE: [step.source]}
         if step.direction is Direction.BOTH or step.mode is PathMode.ACYCLIC:
             return ways  # these searches treat paths back to their own source specially
-        ways[_Sharing.POOLED] = read
-        is_apart = plan.continued or any(each.wanted is p.Wanted.EACH for each in plan.measures)
-        if not is_apart and (step.into or step.target not in plan.kept):
-            ways[_Sharing.BACKWARDS] = given
+        ways[_Sharing.POOLED] = read_later
+        keeps_paths_apart = plan.continued or any(
+            each.wanted is p.Wanted.EACH for each in plan.measures
+        )
+        if not keeps_paths_apart and (step.into or step.target not in plan.kept):
+            ways[_Sharing.BACKWARDS] = bound_target
         return ways
 
     @property
     def _counts_paths(self) -> bool:
+        """Whether the result would change if a path were represented twice."""
         return bool(self.plan.count) or any(each.is_total for each in self.plan.measures)
 
     @property
@@ -126,23 +152,30 @@ class PathSummaryOperator(PathMethodOperator):
         return listed.with_columns(added)
 
     def _sources(self, group: Chunk, way: _Sharing) -> IntArray:
+        """The sources of a pass. A pooled count needs a source once for each row that has it."""
         sources = group.columns[self.parts.expansion.source].data
         return sources if way is _Sharing.POOLED and self._counts_paths else distinct(sources)
 
     def _summarised(
         self, execution: Execution, group: Chunk, race: ListingRace, way: _Sharing
     ) -> Iterable[Chunk]:
+        """Compute the output of one group by a pass over the subgraph that it reaches."""
         plan = self.plan
-        near = list[Chunk]()
+        # If no column is added, only the existence of a path matters. Try short paths first.
+        nearby_output = list[Chunk]()
         if way is _Sharing.BACKWARDS and not plan.added and group.length < _NEAR_ROWS_MAX:
-            near, group = self._decided_nearby(execution, group, race)
+            nearby_output, group = self._decided_nearby(execution, group, race)
             if not group.length:
-                return near
-        is_least = [each.wanted for each in plan.measures] == [p.Wanted.LEAST] and not plan.count
-        route = self.cheapest_route(execution, group) if is_least else None
+                return nearby_output
+        # Read the subgraph. For a least cost between two nodes, one cheapest path is enough.
+        wants_only_least = [each.wanted for each in plan.measures] == [
+            p.Wanted.LEAST
+        ] and not plan.count
+        route = self.cheapest_route(execution, group) if wants_only_least else None
         paths = self.path_set(execution, group, race, self._sources(group, way), route)
         if plan.added and not route and _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
+        # Evaluate each fold for all steps, and make sure that floats are rounded as required.
         folds = [self.fold_of(execution, group, paths, at) for at in range(len(plan.measures))]
         if (listed := self._listed_for_rounding(execution, group, folds, way)) is not None:
             return listed
@@ -152,21 +185,24 @@ class PathSummaryOperator(PathMethodOperator):
         request = SummaryRequest(
             measures, bool(plan.count), plan.continued, way is _Sharing.BACKWARDS
         )
-        found: list[tuple[Summary, IntArray | None]]
+        # Run the pass. Each summary is paired with the targets of its rows, or with None.
+        summaries: list[tuple[Summary, IntArray | None]]
         if any(map(self._needs_written_order, plan.measures, folds)):
-            found = self._in_written_order(row, paths, request)
+            summaries = self._in_written_order(row, paths, request)
             way = _Sharing.BACKWARDS if self.parts.expansion.reverse else way
         elif any(_mixes_starts(paths, fold, way) for fold in folds):
             sources = numbered(group.columns[self.parts.expansion.source].data)[1]
-            alone = partial(self._summarised, way=_Sharing.SOURCE)
-            return self.by_groups(execution, group, sources, alone)
+            by_single_source = partial(self._summarised, way=_Sharing.SOURCE)
+            return self.by_groups(execution, group, sources, by_single_source)
         else:
-            found = [(summary, None) for summary in summarise(paths, request)]
-        if _has_large_totals([summary for summary, _ in found], request):
+            summaries = [(summary, None) for summary in summarise(paths, request)]
+        if _has_large_totals([summary for summary, _ in summaries], request):
             listed = self.listed_if_few(execution, group, MANY_PATHS)
             if listed is not None:
                 return listed
-        return chain(near, *[self._rows(execution, group, way, paths, *each) for each in found])
+        return chain(
+            nearby_output, *[self._rows(execution, group, way, paths, *each) for each in summaries]
+        )
 
     def _has_formula(self, measure: p.PathMeasure) -> bool:
         """Whether a ``Formula`` can describe a measure: the first node gives its initial value."""
@@ -258,12 +294,12 @@ class PathSummaryOperator(PathMethodOperator):
             measures.append(Measure(self.parts.folds[at], wanted, is_exact))
         by_head = step.target in self.plan.kept if step.reverse else request.by_source
         passes = WrittenOrder(row, paths, measures, step.reverse)
-        found = passes.summaries(counts=request.counts, by_head=by_head)
+        summaries = passes.summaries(counts=request.counts, by_head=by_head)
         if step.reverse:
-            return [*found]
+            return [*summaries]
         return [
             (summary if heads is None else summary._replace(positions=heads), None)
-            for summary, heads in found
+            for summary, heads in summaries
         ]
 
     def _decided_nearby(
@@ -273,12 +309,12 @@ class PathSummaryOperator(PathMethodOperator):
         way = _Sharing.BACKWARDS
         sources = group.columns[self.parts.expansion.source].data
         paths = self.path_set(execution, group, race, distinct(sources), _NEAR_HOPS)
-        found = list[Chunk]()
-        is_open = np.ones(group.length, dtype=np.bool_)
+        output = list[Chunk]()
+        is_unmatched = np.ones(group.length, dtype=np.bool_)
         for summary in summarise(paths, SummaryRequest((), False, False, True)):
-            found += self._rows(execution, group, way, paths, summary)
-            is_open &= ~among(sources, distinct(paths.subgraph.nodes.take(summary.positions)))
-        return found, pick(group, is_open.nonzero()[0], {})
+            output += self._rows(execution, group, way, paths, summary)
+            is_unmatched &= ~among(sources, distinct(paths.subgraph.nodes.take(summary.positions)))
+        return output, pick(group, is_unmatched.nonzero()[0], {})
 
     def _rows(
         self,
@@ -304,19 +340,28 @@ class PathSummaryOperator(PathMethodOperator):
             columns[step.relationship] = ListVector.of_elements(
                 sizes, Vector(Kind.RELATIONSHIP, ids)
             )
-        key = step.source if way is _Sharing.BACKWARDS else step.target if step.into else None
-        found = Chunk(columns, len(positions))
-        targets = positions if key is None else targets
+        # ``summary.positions`` are sources after a backward pass, and targets otherwise. They are
+        # joined with the group's column of those nodes. Unbound targets become a new column
+        # instead.
+        join_column = (
+            step.source if way is _Sharing.BACKWARDS else step.target if step.into else None
+        )
+        summary_rows = Chunk(columns, len(positions))
+        targets = positions if join_column is None else targets
         if targets is not None:
             nodes = paths.subgraph.nodes.take(targets)
-            found = found.with_columns({step.target: Vector(Kind.NODE, nodes)})
-        is_ordered = found.length > 1 and not step.any_order
-        if is_ordered and (order := self._nearest_first(found, paths, targets)) is not None:
-            found = pick(found, order, {})
+            summary_rows = summary_rows.with_columns({step.target: Vector(Kind.NODE, nodes)})
+        is_ordered = summary_rows.length > 1 and not step.any_order
+        if is_ordered and (order := self._nearest_first(summary_rows, paths, targets)) is not None:
+            summary_rows = pick(summary_rows, order, {})
             positions = positions.take(order)
         group = group.slice(0, 1) if way is _Sharing.POOLED else group
-        on = None if key is None else (paths.subgraph.positions(group.columns[key].data), positions)
-        return self._joined(execution, group, paths, found, on)
+        on = (
+            None
+            if join_column is None
+            else (paths.subgraph.positions(group.columns[join_column].data), positions)
+        )
+        return self._joined(execution, group, paths, summary_rows, on)
 
     def _nearest_first(
         self, found: Chunk, paths: PathSet, targets: IntArray | None
@@ -327,8 +372,8 @@ class PathSummaryOperator(PathMethodOperator):
         """
         plan = self.plan
         subgraph = paths.subgraph
-        apart = [each for each in plan.measures if each.wanted is p.Wanted.EACH]
-        if lengths := [each.name for each in apart if each.fold == p.PATH_LENGTH]:
+        unaggregated = [each for each in plan.measures if each.wanted is p.Wanted.EACH]
+        if lengths := [each.name for each in unaggregated if each.fold == p.PATH_LENGTH]:
             distances = found.columns[lengths[0]].data
         elif self.parts.expansion.target in plan.kept and targets is not None:
             distances = least_hops(subgraph, paths.sources, paths.budget).take(targets)
@@ -342,6 +387,10 @@ class PathSummaryOperator(PathMethodOperator):
         """Output one row for each step that lies on a path, instead of one for each path.
 
         A row may also hold only the source node of a path.
+
+        This serves statements that only need the nodes or relationships on the paths, such as
+        ``UNWIND nodes(p) AS n RETURN DISTINCT n``. The two columns ``plan.step_lists`` stand for
+        the lists of a path's nodes and relationships.
         """
         plan = self.plan
         step = self.parts.expansion
@@ -351,28 +400,31 @@ class PathSummaryOperator(PathMethodOperator):
         subgraph = paths.subgraph
         columns = dict[str, Vector]()
         if plan.count is None:
-            alone = paths.sources[paths.ends.take(paths.sources) & (not paths.minimum)]
+            lone_sources = paths.sources[paths.ends.take(paths.sources) & (not paths.minimum)]
             entries = steps_on_paths(paths)[:: -1 if step.reverse else 1]
             sides = [subgraph.sources().take(entries), subgraph.targets.take(entries)]
         else:  # each node of a path is counted once: as the source, or where a step arrives
-            alone, entries, counts = counted_steps(paths)
+            lone_sources, entries, counts = counted_steps(paths)
             sides, columns[plan.count] = [subgraph.targets.take(entries)], Vector(Kind.INT, counts)
         if step.target in plan.kept and not step.into:
             # A step that arrives at an end node reports it as the target. Any other step reports an
             # arbitrary end node.
             heads = sides[-1]
             is_end = paths.ends.take(sides[-1])
-            ends = np.append(alone, np.where(is_end, heads, heads[is_end][:1]))
+            ends = np.append(lone_sources, np.where(is_end, heads, heads[is_end][:1]))
             columns[step.target] = Vector(Kind.NODE, subgraph.nodes.take(ends))
-        sizes = np.repeat((0, 1), (len(alone), len(entries)))
-        positions = np.append(alone, np.stack(sides[::-1] if step.reverse else sides, axis=1))
+        # The rows of the lone sources come first, with 0 relationships. Each other row has 1.
+        sizes = np.repeat((0, 1), (len(lone_sources), len(entries)))
+        positions = np.append(
+            lone_sources, np.stack(sides[::-1] if step.reverse else sides, axis=1)
+        )
         nodes = Vector(Kind.NODE, subgraph.nodes.take(positions))
         ids = Vector(Kind.RELATIONSHIP, subgraph.relationships.take(entries).astype(np.int64))
         columns[plan.step_lists[0]] = ListVector.of_elements(np.where(sizes, len(sides), 1), nodes)
         columns[plan.step_lists[1]] = ListVector.of_elements(sizes, ids)
-        found = Chunk(columns, len(sizes))
+        step_rows = Chunk(columns, len(sizes))
         group = group.slice(0, 1) if way is _Sharing.POOLED else group
-        return self._joined(execution, group, paths, found, None)
+        return self._joined(execution, group, paths, step_rows, None)
 
     def _joined(
         self,
@@ -398,6 +450,8 @@ class PathSummaryOperator(PathMethodOperator):
                     execution.budget.check()
                     yield pick(group, np.zeros(some.length, dtype=np.int64), some.columns)
             return
+        # A cross join is a join in which all keys are 0. Sort ``found`` by key, so that the matches
+        # of each row of ``group`` are one range of ``order``.
         left, right = on or (np.zeros(group.length, np.int64), np.zeros(found.length, np.int64))
         order = right.argsort(kind="stable")
         sizes = np.bincount(right, minlength=len(paths.ends) + 1)  # the position -1 has no rows
@@ -423,10 +477,12 @@ def _mixes_starts(paths: PathSet, fold: Fold, way: _Sharing) -> bool:
 
 
 def _has_known_order(measure: p.PathMeasure) -> bool:
+    """Whether it is known in which order the statement combines the measure's operands."""
     return measure.fold.in_order or measure.fold.penalty is not None
 
 
 def _wanted(measure: p.PathMeasure, fold: Fold) -> str:
+    """The aggregate that a pass computes for a measure. For a mean, that is the sum."""
     if measure.wanted is not p.Wanted.MEAN:
         return str(measure.wanted.value)
     if fold.has_nulls:
@@ -435,6 +491,7 @@ def _wanted(measure: p.PathMeasure, fold: Fold) -> str:
 
 
 def _has_large_totals(summaries: list[Summary], request: SummaryRequest) -> bool:
+    """Whether a sum that may consist of integers exceeds ``_LARGE_TOTAL`` in any row."""
     places = [
         at
         for at, (fold, wanted) in enumerate(request.measures)

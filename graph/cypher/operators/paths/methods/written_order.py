@@ -9,6 +9,11 @@ pass along these steps can begin at the heads:
 * What the statement adds after the last step is added to the results. For that, the pass keeps the
   paths of different heads or lengths apart. These operations are monotonic even after rounding, so
   they keep a least or greatest value.
+
+The order matters because ``(0.1 + 0.2) + 0.3`` and ``0.1 + (0.2 + 0.3)`` are different floats. A
+*fold* is the value that is accumulated along a path, and a *pass* is one call of ``summarise``. A
+measure is *exact* if its floats must be rounded as the statement rounds them. A *penalty* is a
+multiple of the path's length that the statement adds to the fold.
 """
 
 from __future__ import annotations
@@ -82,6 +87,7 @@ class WrittenOrder:
             yield from self._pass(replace(paths, ends=is_tail).trimmed(), ends, counts, by_head)
 
     def _ends_of(self, measure: Measure, paths: PathSet) -> _Ends:
+        """Evaluate a measure's operands at both ends, and assign them to the head and the tail."""
         compiled = _of_steps(measure)
         fold = evaluated(compiled, self.row, paths, reverse=self.reverse)
         at_source = np.zeros(len(paths.ends), dtype=fold.first.dtype)
@@ -108,9 +114,13 @@ class WrittenOrder:
     def _pass(
         self, paths: PathSet, ends: list[_Ends], counts: bool, by_head: bool
     ) -> Iterator[tuple[Summary, IntArray | None]]:
+        """Summarise the paths to one group of tails. The results are those of ``summaries``."""
         pairs = list(zip(self.measures, ends, strict=True))
         folds = [(self._fold(measure, each, paths), measure.wanted) for measure, each in pairs]
         zeros = np.zeros(len(paths.subgraph.targets), dtype=np.int64)
+        # A pass keeps paths apart if they differ in a fold that is wanted as "each". So the head
+        # and the length are expressed as two extra folds: the head's position plus 0 for each step,
+        # and 0 plus 1 for each step.
         keys: dict[str, Fold] = {}
         if by_head:
             keys["head"] = Fold("+", paths.sources.astype(np.int64), zeros)
@@ -119,13 +129,15 @@ class WrittenOrder:
         folds += [(fold, "each") for fold in keys.values()]
         for summary in summarise(paths, SummaryRequest(folds, counts, False, False)):
             columns = summary.values[len(pairs) :]
-            found = {key: each.astype(np.int64) for key, each in zip(keys, columns, strict=True)}
-            targets = found.get("head") if self.reverse else summary.positions
+            key_columns = {
+                key: each.astype(np.int64) for key, each in zip(keys, columns, strict=True)
+            }
+            targets = key_columns.get("head") if self.reverse else summary.positions
             values = [
-                _finished(measure, numbers, each.late, targets, found.get("length"))
+                _finished(measure, numbers, each.late, targets, key_columns.get("length"))
                 for (measure, each), numbers in zip(pairs, summary.values, strict=False)
             ]
-            yield summary._replace(values=values), found.get("head")
+            yield summary._replace(values=values), key_columns.get("head")
 
     def _fold(self, measure: Measure, ends: _Ends, paths: PathSet) -> Fold:
         """The fold of a pass from the heads. An exact one lacks what follows the last step."""
@@ -137,8 +149,10 @@ class WrittenOrder:
             first = fold.neutral(len(paths.sources)) if first is None else first
             return replace(fold, first=first, last=ends.at_tail)
         if ends.at_tail is not None:
-            given = ends.at_tail.take(np.full(len(paths.sources), paths.ends.argmax()))
-            first = given if first is None else combined(fold.operator, first, given)
+            tail_operands = ends.at_tail.take(np.full(len(paths.sources), paths.ends.argmax()))
+            first = (
+                tail_operands if first is None else combined(fold.operator, first, tail_operands)
+            )
         assert first is not None, "every fold has an operand at the expansion's source"
         fold = replace(fold, first=first)
         if not compiled.operations:
