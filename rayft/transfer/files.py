@@ -239,7 +239,9 @@ class Files:
             self.external.downloads.fetch(group)
         refuse_lake_files(filter(lake_format, group))
         self.paths += group
-        sizes = len(self.tables), len(self.graphs), len(self.scripts)
+        table_count = len(self.tables)
+        graph_count = len(self.graphs)
+        script_count = len(self.scripts)
         while True:
             try:
                 self._open_group(group, options, kind, names)
@@ -249,10 +251,9 @@ class Files:
                 if any(earlier.question == error.question for earlier in self.unclear):
                     raise
                 self.unclear.append(error)
-                for opened, size in zip(
-                    (self.tables, self.graphs, self.scripts), sizes, strict=True
-                ):
-                    del opened[size:]
+                del self.tables[table_count:]
+                del self.graphs[graph_count:]
+                del self.scripts[script_count:]
                 options = options.answered(for_one_table(error.question, error.path).choices[0])
 
     def _open_group(

@@ -50,6 +50,7 @@ from rayft.transfer.unfinished import unfinished
 # The number of a script's statements that are parsed before the first write. Longer scripts are
 # dumps, and parsing them whole would double their time.
 _CHECKED_STATEMENTS: Final = 500
+_SHOWN_FILES_CHARS: Final = 200  # the length of the list of files in a progress record
 
 # Takes the total number of rows (0 if unknown), and yields a function that counts finished rows.
 ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
@@ -333,39 +334,27 @@ def carried_out(
     meaning = plan.meaning
     plan = plan.fitted_to(cluster)
     plan.use_zones_of(cluster)
-    found = plan.files
-    encoding = plan.options.encoding_of
-    # Uploaded and downloaded scripts have a new temporary path in each run, so their progress
-    # records are found by file name.
-    copies = [path for path in found.scripts if is_upload or found.shown(str(path)) != str(path)]
-    scripts = [ScriptRunner(cluster, p, encoding(p), is_upload=p in copies) for p in found.scripts]
-    for path in found.scripts:
-        check_script(path, encoding(path), _CHECKED_STATEMENTS)
-    paths = [path for path in found.paths if path not in found.scripts]
-    digest = found.external.spool.digest.hexdigest() if found.external else ""
-    cut_off = unfinished(cluster)
-    name = name_of(paths, meaning + digest)
-    copied = [source for one in plan.tables if not one.table.paths for source in one.table.sources]
-    shown = found.shown(", ".join(map(str, [*paths, *dict.fromkeys(copied)])))[:200]
-    if any(key != name and files == shown for key, files in cut_off.items()):
-        raise OpenQuestions([_changed_import_question(shown)])
-    rows = KeyedRows(plan.sources)
-    if not goes_on(cluster, [name, *(script.name for script in scripts)]):
-        if questions := plan.duplicate_questions(cluster):
-            raise OpenQuestions(questions)
-        # A file may well add columns to the nodes of another. A SQL table has all of its own.
-        plan.refuse_renamed(cluster, [one for one in plan.tables if one.table.source_table])
-        rows = KeyedRows(plan.sources, found.spool)
-        plan.rehearse(rows, cluster, show_progress, skipped_max, skips_existing)
+    scripts = _checked_scripts(cluster, plan, is_upload=is_upload)
+    identity = _ImportIdentity.of(plan, meaning)
+
+    is_resumed = _is_resumed(cluster, identity, scripts)
+    if is_resumed:
+        rows = KeyedRows(plan.sources)
+    else:
+        rows = _checked_rows(cluster, plan, show_progress, skipped_max, skips_existing)
     confirm(plan)
-    named = shown or found.shown(", ".join(map(str, found.scripts)))
-    begin_load(cluster, named, [one.mapping for one in plan.tables], name if cut_off else "")
+
+    description = identity.files or plan.files.shown(", ".join(map(str, plan.files.scripts)))
+    mappings = [table.mapping for table in plan.tables]
+    begin_load(cluster, description, mappings, identity.name if is_resumed else "")
     constrain_keys(cluster, plan.tables)
     report = ImportReport()
     runs: list[Importer | ScriptRunner] = [*scripts]
     if plan.sources:
         with show_progress(plan.row_count) as progress:
-            importer = Importer(cluster, name, shown, skipped_max=skipped_max, progress=progress)
+            importer = Importer(
+                cluster, identity.name, identity.files, skipped_max=skipped_max, progress=progress
+            )
             report = import_rows(importer, rows)
         # Recorded any earlier, the tables could get another mapping when the import is resumed.
         remember(cluster, plan.tables)
@@ -378,6 +367,69 @@ def carried_out(
     finally:
         for run in runs:
             run.forget()
+
+
+@dataclass(frozen=True)
+class _ImportIdentity:
+    """How the progress record of an import's rows identifies that import."""
+
+    name: str  # a digest of the input and its mappings; only an import of this name can resume
+    files: str  # the input's paths or URLs, for messages
+
+    @classmethod
+    def of(cls, plan: ImportPlan, meaning: str) -> _ImportIdentity:
+        files = plan.files
+        paths = [path for path in files.paths if path not in files.scripts]
+        digest = files.external.spool.digest.hexdigest() if files.external else ""
+        tables_without_files = (one.table for one in plan.tables if not one.table.paths)
+        sources = dict.fromkeys(name for table in tables_without_files for name in table.sources)
+        shown = files.shown(", ".join(map(str, [*paths, *sources])))
+        return cls(name_of(paths, meaning + digest), shown[:_SHOWN_FILES_CHARS])
+
+
+def _checked_scripts(
+    cluster: JobHandle, plan: ImportPlan, *, is_upload: bool
+) -> list[ScriptRunner]:
+    """Return a runner for each Cypher script of a plan, after parsing its first statements."""
+    runners = []
+    for path in plan.files.scripts:
+        encoding = plan.options.encoding_of(path)
+        # Uploaded and downloaded scripts have a new temporary path in each run, so their progress
+        # records are found by file name.
+        is_copy = is_upload or plan.files.shown(str(path)) != str(path)
+        runners.append(ScriptRunner(cluster, path, encoding, is_upload=is_copy))
+        check_script(path, encoding, _CHECKED_STATEMENTS)
+    return runners
+
+
+def _is_resumed(
+    cluster: JobHandle, identity: _ImportIdentity, scripts: Sequence[ScriptRunner]
+) -> bool:
+    """Whether this import was interrupted. Raises ``FileProblem`` if another one was."""
+    for name, files in unfinished(cluster).items():
+        if files == identity.files and name != identity.name:
+            raise OpenQuestions([_changed_import_question(files)])
+    return goes_on(cluster, [identity.name, *(script.name for script in scripts)])
+
+
+def _checked_rows(
+    cluster: JobHandle,
+    plan: ImportPlan,
+    show_progress: ShowProgress,
+    skipped_max: int | None,
+    skips_existing: bool,
+) -> KeyedRows:
+    """Check a new import against the graph without writing, and return its rows.
+
+    Raises ``OpenQuestions`` about duplicates and bad rows, or another ``FileProblem``.
+    """
+    if questions := plan.duplicate_questions(cluster):
+        raise OpenQuestions(questions)
+    # A file may well add columns to the nodes of another. A SQL table has all of its own.
+    plan.refuse_renamed(cluster, [one for one in plan.tables if one.table.source_table])
+    rows = KeyedRows(plan.sources, plan.files.spool)
+    plan.rehearse(rows, cluster, show_progress, skipped_max, skips_existing)
+    return rows
 
 
 def _changed_import_question(files: str) -> Question:

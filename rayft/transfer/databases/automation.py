@@ -6,14 +6,18 @@ functions query the source, and tell the user what to set up in the target.
 """
 
 from collections.abc import Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-import neo4j
-
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.errors import RayftError
 from rayft.backup.remote_directory import listed
 from rayft.graph.cypher.syntax.literals import literal
 from rayft.transfer.databases.source_schema import Query, Row
+
+if TYPE_CHECKING:
+    import neo4j
+else:
+    neo4j = LazyModule("neo4j")  # an import of files does not need the driver
 
 type Denial = tuple[str, str, str, str]  # the role, action, resource and segment
 

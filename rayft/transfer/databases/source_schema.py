@@ -9,13 +9,17 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import Random
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-import neo4j
-
+from rayft._lazy_modules import LazyModule
 from rayft.client.errors import QueryError
 from rayft.graph.cypher.syntax.literals import CONTROLS, literal, quoted_name
 from rayft.graph.errors import GraphError
+
+if TYPE_CHECKING:
+    import neo4j
+else:
+    neo4j = LazyModule("neo4j")  # an import of files does not need the driver
 
 Row = Mapping[str, Any]
 Query = Callable[[str], Sequence[Row]]

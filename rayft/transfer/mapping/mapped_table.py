@@ -137,7 +137,7 @@ class MappedTable:
         numbers = self._row_numbers()
         if key and table.is_matched_by_key and not (table.has_guessed_key and {*key} <= numbers):
             return self._matched(batch, key)
-        paired_by = None
+        paired_by: tuple[str, ...] | None = None
         if table.is_aside:  # it describes its file, so its row of today replaces that of yesterday
             paired_by = ()
         elif key and not {*key} <= numbers:

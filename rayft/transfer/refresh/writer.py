@@ -139,8 +139,8 @@ class DifferenceWriter:
     def _update_all(self, groups: list[RefreshRows], handovers: Handovers, delete: str) -> None:
         """Update the stored entities, which releases the unique values that new entities need."""
         self._for_each(delete, np.array(sorted(handovers.deleted), np.int64))
-        for label, nodes in handovers.unlabelled.items():
-            unlabelled = np.array(sorted(nodes), np.int64)
+        for label, members in handovers.unlabelled.items():
+            unlabelled = np.array(sorted(members), np.int64)
             self._release(unlabelled, of_nodes=True)
             self._remove_label(label, unlabelled)
         ids, components = _components(handovers.exchanges)

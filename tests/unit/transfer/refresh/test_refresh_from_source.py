@@ -158,8 +158,9 @@ def test_a_refusal_writes_nothing(
 ) -> None:
     db.import_nodes(numbered(4), "A", key="id")
     before = content(db)
-    with pytest.raises(rayft.FrameError, match=f"(?s){message}.*Nothing was written"):
+    with pytest.raises(rayft.FrameError, match=f"(?s){message}") as refusal:
         db.refresh_nodes(frame, "A", **{"key": "id", **options})
+    assert "Nothing was written" in str(refusal.value)
     assert content(db) == before
 
 
@@ -300,8 +301,9 @@ def test_bad_files_change_nothing(db: rayft.Database) -> None:
         ("id,name 1,Pink 2,Blue", "players.csv:5: no node has .*skip_missing_nodes=True"),
     ):
         files(teams=teams)
-        with pytest.raises(rayft.FrameError, match=f"(?s){message}.*Nothing was written"):
+        with pytest.raises(rayft.FrameError, match=f"(?s){message}") as refusal:
             db.refresh_files(".", **options)
+        assert "Nothing was written" in str(refusal.value)
     db.export("graph.jsonl")
     with pytest.raises(rayft.FrameError, match="no stored keys"):
         db.refresh_files("graph.jsonl")
