@@ -329,9 +329,10 @@ class PrivilegeGuard:
         allowed = self._allowed(request, database)
         return None if allowed.sees_all or allowed.reads_past else allowed.restrictions
 
-    def reads_past(self, request: Request, database: DatabaseRecord) -> bool:
-        """Whether a request's user may read past states of a database."""
-        return _is_cluster(request) or self._allowed(request, database).reads_past
+    def acting_users(self, request: Request) -> list[User]:
+        """The user who has logged on, and the impersonated one; none for the cluster itself."""
+        found = _logged_in(request, self.users), self.user(request)
+        return [user for user in found if user is not None]
 
     def may(
         self,

@@ -109,7 +109,9 @@ class ReplicaRunner(QueryRunner):
         """Run a short read in the event loop's own thread, and any other statement in another."""
         options = options.started()
         shared = None if running_blocks() else self._shared_for(options)
-        result = shared and await self._read_in_loop(shared, text, parameters, options)
+        result = None
+        if shared is not None:
+            result = await self._read_in_loop(shared, text, parameters, options)
         return await super().arun(text, parameters, options) if result is None else result
 
     def _shared_for(self, options: QueryOptions) -> SharedCopy | None:

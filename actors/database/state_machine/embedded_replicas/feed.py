@@ -14,6 +14,7 @@ from msgspec import MsgspecError, msgpack, structs
 from rayft.actors.base import formats, limits
 from rayft.actors.base.confinement import MACHINE, confined_to
 from rayft.actors.base.errors import NotLeader
+from rayft.actors.database.auth.users import User
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.execution.binding import Binder
 from rayft.actors.database.execution.context import RequestContext
@@ -164,8 +165,8 @@ class ReplicaFeed:
             found = structs.replace(state, position=signer.signed(applied))
             self._responder.reply(context, _reply(context, found))
         else:
-            reads_past = self._guard.reads_past(context.request, record)
-            search = partial(_search, position, record, state, signer, reads_past)
+            users = self._guard.acting_users(context.request)
+            search = partial(_search, position, record, state, signer, users)
             self._read_log(context, position, lambda found: search(found) or without_position())
 
     def _read_log(
@@ -224,7 +225,7 @@ def _search(
     database: DatabaseRecord,
     state: CommitsFound,
     signer: PositionSigner,
-    reads_past: bool,
+    users: list[User],
     found: EntriesFound,
 ) -> CommitsFound | None:
     """Add the commits after a position to ``state``. Returns None if a new copy is needed."""
@@ -232,7 +233,7 @@ def _search(
     if found.entries is None or found.term_before != position.term:
         return None
     entries = found.entries[: state.index - position.search_after]
-    searched = commits_after(position, entries, database, reads_past=reads_past)
+    searched = commits_after(position, entries, database, users=users, newest_index=state.index)
     if searched is None:
         return None
     commits, after = searched

@@ -10,11 +10,16 @@ from typing import Final
 
 from msgspec import structs
 
+from rayft.actors.database.auth.roles import PUBLIC
+from rayft.actors.database.auth.users import User, UserChange
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.rpc.replica_messages import Commit, LogPosition
 from rayft.actors.database.state_machine import log_commands as c
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
 from rayft.actors.database.state_machine.committed_entries import CommandAssembler
+from rayft.actors.database.state_machine.embedded_replicas.final_values import (
+    blank_intermediate_values,
+)
 from rayft.actors.database.state_machine.failed_entry import databases_of
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.graph.storage.write_set import WriteSet
@@ -26,9 +31,7 @@ ANSWER_BYTES: Final = 2 * 2**20
 # A larger commit is not sent, since one message would hold up the others on its connections.
 COMMIT_BYTES_MAX: Final = 16 * 2**20
 
-_CHANGES_USERS: Final = (c.UsersChanged, c.StateCopied)
 _CHANGES_NO_GRAPH: Final = (
-    *_CHANGES_USERS,
     c.BlocksArrived,
     c.DigestAgreed,
     c.DigestAsked,
@@ -40,16 +43,24 @@ _CHANGES_NO_GRAPH: Final = (
     c.RestorePart,
     c.StagedPart,
     c.StandbyReported,
+    c.StateCopied,
+    c.UsersChanged,
 )
 
 
 def commits_after(
-    position: LogPosition, entries: Iterable[Entry], database: DatabaseRecord, *, reads_past: bool
+    position: LogPosition,
+    entries: Iterable[Entry],
+    database: DatabaseRecord,
+    *,
+    users: Sequence[User],
+    newest_index: int,
 ) -> tuple[list[Commit], LogPosition] | None:
     """Return a database's next commits and the position after them, or None if a copy is needed.
 
-    ``entries`` are consecutive, and follow ``position.search_after``. A user without ``reads_past``
-    gets no commits across a change of users, because the data may have been hidden meanwhile.
+    ``entries`` are consecutive, and follow ``position.search_after``. The request needs the
+    rights of ``users``, who have them at ``newest_index``. They get no commit from a time at which
+    they may have lacked them: after any change of users, and before one that concerns them.
     """
     commits: list[Commit] = []
     size = 0
@@ -57,6 +68,8 @@ def commits_after(
     staged = StagedBytes()
     last_end = position.search_after  # the last index that is not inside a fragmented command
     term = position.term
+    have_users_changed = False
+    has_commit_since_change = False
     for entry in entries:
         if entry.kind is EntryKind.NOOP:
             staged.clear()
@@ -65,22 +78,43 @@ def commits_after(
             if entry.index <= position.index:
                 continue
             write_sets = _write_sets_of(command, database)
-            if write_sets is None or (isinstance(command, _CHANGES_USERS) and not reads_past):
+            if write_sets is None or sum(map(len, write_sets)) > COMMIT_BYTES_MAX:
                 return None
-            if sum(map(len, write_sets)) > COMMIT_BYTES_MAX:
-                return None
+            if users and (change := _user_change_of(command)):
+                if has_commit_since_change and any(_concerns(change, user) for user in users):
+                    return None
+                have_users_changed = True
             if changes := list(filter(None, map(_graph_changes_of, write_sets))):
                 commits.append(Commit(entry.index, changes))
                 size += sum(map(len, changes))
+                has_commit_since_change = have_users_changed
         if entry.kind is not EntryKind.FRAGMENT:
             last_end = entry.index
             term = entry.term
         if size >= ANSWER_BYTES:
             break
+    if have_users_changed and last_end < newest_index:
+        return None  # the rights may have returned only in an entry that was not searched
     if last_end <= position.index:
         return [], position
     search_after = staged.after if staged.size else last_end
     return commits, structs.replace(position, index=last_end, term=term, search_after=search_after)
+
+
+def _user_change_of(command: c.Command) -> UserChange | None:
+    if isinstance(command, c.StateCopied) and command.copy.users:
+        return UserChange.decode(command.copy.users)
+    return command.change if isinstance(command, c.UsersChanged) else None
+
+
+def _concerns(change: UserChange, user: User) -> bool:
+    """Whether a change may have given a user the rights that the user has now."""
+    return (
+        bool(change.dropped_roles)
+        or user.name in change.dropped
+        or any(one.name == user.name or one.identity == user.identity for one in change.users)
+        or any(role.name in (PUBLIC, *user.roles) for role in change.roles)
+    )
 
 
 def _with_staged_bytes(command: c.Command, staged: StagedBytes, after: int) -> c.Command:
@@ -122,13 +156,15 @@ def _write_sets_of(command: c.Command, database: DatabaseRecord) -> Sequence[byt
 def _graph_changes_of(encoded: bytes) -> bytes:
     """Reduce a logged write set to its changes of data and schema; empty if it has none.
 
-    The rest is not for every reader: before-images, authors, projections and runs of triggers.
+    The rest is not for every reader: before-images, authors, projections, runs of triggers, and
+    values that the transaction itself has overwritten or deleted.
     """
     logged = decode_logged(encoded)
     if not logged.steps:
         return b""
+    has_blanked = blank_intermediate_values(logged.steps)
     changes = WriteSet(logged.steps, restores_relationships=logged.restores_relationships)
     # Both have the same list of steps, so the comparison looks only at the other fields.
-    if changes == logged:
+    if changes == logged and not has_blanked:
         return encoded
     return pack(changes) or encode(changes, matrices=True)

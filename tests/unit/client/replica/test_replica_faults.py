@@ -439,10 +439,44 @@ def test_only_a_signed_position_is_followed(admin, reader) -> None:
         assert answer.position is None and not answer.commits
 
 
-def test_a_user_without_the_past_gets_no_commits_from_a_time_without_rights(
-    admin, reader, name: str
-) -> None:
-    admin.query(f"DENY READ PAST ON DATABASE {name} TO {name}")
+@pytest.mark.parametrize("rows", [1, 300])
+def test_commits_lack_what_their_transaction_has_overwritten(admin, reader, rows: int) -> None:
+    each = f"UNWIND range(1, {rows}) AS i"
+    transactions = [
+        [f"{each} CREATE (n:N {{b: 'hidden', a: i}}) SET n.b = 'shown'"],
+        [
+            f"{each} CREATE (:M {{key: -i, c: ['hidden']}})",
+            "MATCH (n:M) SET n.key = n.key * -1, n.c = 1",
+        ],
+        ["MATCH (n:N) SET n.d = 'hidden'", "MATCH (n:N) REMOVE n.d SET n.e = date('2020-01-01')"],
+        ["MATCH (n:N) UNWIND ['hidden', 'shown'] AS text SET n.d = text"],
+        ["MATCH (n:N) CREATE (n)-[:R {f: 'hidden'}]->(n)", "MATCH ()-[r]->() SET r.f = 'shown'"],
+        [
+            "MATCH (n:N) CREATE (n)-[:S {f: 'hidden'}]->(:O {f: 'hidden'})",
+            "MATCH (o:O) DETACH DELETE o",
+        ],
+        [
+            "MATCH (n:N) SET n.b = CASE n.a % 2 WHEN 1 THEN 'hidden' ELSE 'kept' END",
+            "MATCH (n:N {b: 'hidden'}) DETACH DELETE n",
+        ],
+    ]
+    admin.query("CREATE CONSTRAINT FOR (n:M) REQUIRE n.key IS NODE KEY")
+    source = source_of(reader)
+    copy = new_copy(source)
+    for statements in transactions:
+        with admin.transaction() as transaction:
+            for text in statements:
+                transaction.query(text).consume()
+        answer = source.commits(copy.position, 0, 0)
+        (commit,) = answer.commits
+        assert b"hidden" not in b"".join(commit.write_sets), statements
+        copy = copy.advanced(answer, 0)
+        fresh = new_copy(source).root
+        assert digest(copy.root) == digest(fresh), statements
+        assert copy.root.key_names.names == fresh.key_names.names
+
+
+def test_a_user_gets_no_commits_from_a_time_without_rights(admin, reader, name: str) -> None:
     source = source_of(reader)
     position = new_copy(source).position
     admin.query("CREATE (:N)")

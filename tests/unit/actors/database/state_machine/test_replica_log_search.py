@@ -1,15 +1,20 @@
 """Finding one database's commits among log entries, for an embedded replica."""
 
+import numpy as np
 import pytest
 
+from rayft.actors.database.auth.passwords import hash_password
+from rayft.actors.database.auth.roles import PUBLIC, RoleChange
+from rayft.actors.database.auth.users import User, UserChange
 from rayft.actors.database.databases.directory import FIRST
 from rayft.actors.database.rpc.replica_messages import Commit, LogPosition
 from rayft.actors.database.state_machine import log_commands as c
 from rayft.actors.database.state_machine.embedded_replicas import log_search
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.graph.storage.entity_changes import NewNode
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.values.vector import Vector
 
 START = LogPosition("log", FIRST.number, 0, 1, 0)
 NEW_LEADER = ((EntryKind.NOOP, b""),)
@@ -42,7 +47,9 @@ def follow(entries: list[Entry], ends: list[int]) -> list[Commit]:
     position = START
     for end in ends:
         known = entries[position.search_after : end]
-        commits, position = log_search.commits_after(position, known, FIRST, reads_past=True)
+        commits, position = log_search.commits_after(
+            position, known, FIRST, users=[], newest_index=end
+        )
         found += commits
         assert position.term == entries[position.index - 1].term
     assert position.index == position.search_after == len(entries)
@@ -90,4 +97,53 @@ def test_each_commit_comes_once_wherever_the_answers_end() -> None:
 )
 def test_which_commands_need_a_new_copy(command: c.Command, needs_copy: bool) -> None:
     entries = log_of(c.split(c.encode(command)))
-    assert (log_search.commits_after(START, entries, FIRST, reads_past=True) is None) == needs_copy
+    found = log_search.commits_after(START, entries, FIRST, users=[], newest_index=len(entries))
+    assert (found is None) == needs_copy
+
+
+PASSWORD = hash_password("secret")
+ANN = User("ann", PASSWORD, roles=("staff",))
+LOG_COMMANDS = {
+    "commit": transaction(write_set(1)),
+    **{
+        name: c.split(c.encode(c.UsersChanged(change, c.NOBODY)))
+        for name, change in {
+            "ann": UserChange(users=(ANN,)),
+            "bob": UserChange(users=(User("bob", PASSWORD),)),
+            "staff": UserChange(roles=(RoleChange("staff"),)),
+            "public": UserChange(roles=(RoleChange(PUBLIC),)),
+            "guests": UserChange(roles=(RoleChange("guests"),)),
+        }.items()
+    },
+}
+
+
+@pytest.mark.parametrize(
+    ("names", "unsearched", "needs_copy"),
+    [
+        ("ann commit ann", 0, True),
+        ("staff commit staff", 0, True),
+        ("public commit public", 0, True),
+        ("guests commit ann", 0, True),
+        ("guests commit", 1, True),
+        ("commit", 1, False),
+        ("commit ann staff commit", 0, False),
+        ("bob commit bob guests commit guests", 0, False),
+    ],
+)
+def test_no_commit_comes_from_a_time_at_which_rights_may_have_lacked(
+    names: str, unsearched: int, needs_copy: bool
+) -> None:
+    entries = log_of(*(LOG_COMMANDS[name] for name in names.split()))
+    newest = len(entries) + unsearched
+    found = log_search.commits_after(START, entries, FIRST, users=[ANN], newest_index=newest)
+    assert (found is None) == needs_copy
+
+
+def test_a_number_under_a_null_is_not_sent() -> None:
+    secret = np.float64(1234.5678)
+    column = Vector.from_values([1.0, float(secret)]).with_nulls(np.array([True, False]))
+    logged = encode(WriteSet([CreateNodes(np.arange(2), (), {"x": column})]))
+    assert secret.tobytes() in logged
+    (commit,) = follow(log_of(transaction(logged)), [1])
+    assert secret.tobytes() not in commit.write_sets[0]
