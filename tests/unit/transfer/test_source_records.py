@@ -55,6 +55,27 @@ def test_statements_list_and_drop_records(db: rayft.Database) -> None:
     assert listed(db) == []
 
 
+def test_an_erasure_leaves_no_deleted_row_and_no_dropped_record(tmp_path: Path) -> None:
+    def is_on_disk(text: bytes) -> bool:
+        files = (path for path in (tmp_path / "graph").rglob("*") if path.is_file())
+        return any(text in path.read_bytes() for path in files)
+
+    table = tmp_path / "secret_table.csv"
+    table.write_text("id,name\nsecret_id,secret_name\nother,Bo\n")
+    with rayft.open(tmp_path / "graph") as db:
+        db.import_files(nodes={"Person": str(table)})
+        assert is_on_disk(b"secret_name")
+        db.query("MATCH (p:Person {id: 'secret_id'}) DELETE p")
+        assert not db.query("ERASE DELETED DATA").all()
+        assert not is_on_disk(b"secret_id")
+        assert not is_on_disk(b"secret_name")
+        assert listed(db) == [("", "secret_table", "(:Person {id})")]
+        assert is_on_disk(b"secret_table")
+        db.query("DROP SOURCE ''")
+        assert not db.query("ERASE DELETED DATA").all()
+        assert not is_on_disk(b"secret_table")
+
+
 def test_a_malformed_record_is_refused(db: rayft.Database) -> None:
     with pytest.raises(rayft.QueryError, match="cannot read these records"):
         db.query("CALL rayft.import.remember([['crm', 1]])")

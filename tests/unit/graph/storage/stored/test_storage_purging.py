@@ -134,7 +134,7 @@ def test_purging_knows_each_piece_of_a_root() -> None:
     """A new piece that is stored needs a step in ``purge_root``, or an erasure must name it."""
     cells = {"alive", "table", "labels_members", "node_columns", "relationship_columns"}
     named = {"changes", "projections", "triggers"}
-    names = {"label_names", "type_names", "key_names", "database"}
+    names = {"label_names", "type_names", "key_names", "database", "sources"}
     without_values = {"next_node_id", "next_relationship_id", "dangling", "epoch", *names}
     without_values.add("has_duplicates")
     known = {*cells, "topology", "ranges", "searches", "schema", *named, *without_values}
