@@ -1,8 +1,8 @@
 """Removes the values that a transaction has written and then overwritten or deleted.
 
-The log has every step of a transaction, but a reader of the database sees only the outcome. Such a
-value becomes null, and its step stays. So a replica numbers the property keys in the same order as
-the servers do, which decides the order of ``keys(n)``.
+The log has every step of a transaction, but a reader sees only the state after a whole log entry.
+Such a value becomes null, and its step stays. So a replica numbers the property keys in the same
+order as the servers do, which decides the order of ``keys(n)``.
 """
 
 from collections import defaultdict
@@ -13,7 +13,7 @@ import numpy as np
 
 from rayft.graph.storage import entity_changes as single
 from rayft.graph.storage import write_set as bulk
-from rayft.graph.storage.base.distinct import among, distinct, is_ascending
+from rayft.graph.storage.base.distinct import is_ascending
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 _OF_NODES: Final = (
@@ -32,42 +32,63 @@ _DELETIONS: Final = (
 )
 
 
-def blank_intermediate_values(steps: Sequence[bulk.Step]) -> bool:
-    """Set each value that is not in the outcome to null, in place. Return whether there was one."""
+# A step, after the number of its write set within the commit.
+type _NumberedStep = tuple[int, bulk.Step]
+
+
+def blank_intermediate_values(write_sets: Sequence[bulk.WriteSet]) -> set[int]:
+    """Set each value that is not in a commit's outcome to null, in place.
+
+    Returns the numbers of the write sets that had such a value.
+    """
     # Both are keyed by whether the steps concern nodes, and ``writes`` also by the property key.
-    writes: dict[tuple[bool, str], list[bulk.Step]] = defaultdict(list)
-    deletions: dict[bool, list[bulk.Step]] = defaultdict(list)
-    for step in steps:
-        of_nodes = isinstance(step, _OF_NODES)
-        if isinstance(step, bulk.CREATIONS):
-            for key in step.properties:
-                writes[of_nodes, key].append(step)
-        elif isinstance(step, bulk.PROPERTY_STEPS):
-            writes[of_nodes, step.key].append(step)
-        elif isinstance(step, _DELETIONS):
-            deletions[of_nodes].append(step)
-    deleted = {of_nodes: distinct(_ids(some)) for of_nodes, some in deletions.items()}
-    has_blanked = False
-    for (of_nodes, key), writers in writes.items():
-        ids = _ids(writers)
+    writes: dict[tuple[bool, str], list[_NumberedStep]] = defaultdict(list)
+    deletions: dict[bool, list[_NumberedStep]] = defaultdict(list)
+    for number, write_set in enumerate(write_sets):
+        for step in write_set.steps:
+            of_nodes = isinstance(step, _OF_NODES)
+            if isinstance(step, bulk.CREATIONS):
+                for key in step.properties:
+                    writes[of_nodes, key].append((number, step))
+            elif isinstance(step, bulk.PROPERTY_STEPS):
+                writes[of_nodes, step.key].append((number, step))
+            elif isinstance(step, _DELETIONS):
+                deletions[of_nodes].append((number, step))
+    deleted = {of_nodes: _last_deletions(steps) for of_nodes, steps in deletions.items()}
+    changed = set()
+    for (of_nodes, key), steps in writes.items():
+        ids, numbers = _rows(steps)
         is_final = _is_last(ids)
-        # A write set cannot create an id again, and a write after the deletion has no effect.
         if of_nodes in deleted:
-            is_final &= ~among(ids, deleted[of_nodes])
+            # A write after the deletion has no effect. Only a later write set can restore the id.
+            deleted_ids, deleted_in = deleted[of_nodes]
+            places = deleted_ids.searchsorted(ids).clip(max=len(deleted_ids) - 1)
+            is_final &= (deleted_ids[places] != ids) | (deleted_in[places] < numbers)
         start = 0
-        for step in writers:
+        for number, step in steps:
             stop = start + len(_ids_of(step))
-            has_blanked |= _blank(step, key, is_final[start:stop])
+            if _blank(step, key, is_final[start:stop]):
+                changed.add(number)
             start = stop
-    return has_blanked
+    return changed
+
+
+def _last_deletions(steps: Sequence[_NumberedStep]) -> tuple[IntArray, IntArray]:
+    """The sorted deleted ids, and the number of the last write set that deletes each."""
+    ids, numbers = _rows(steps)
+    deleted_ids, from_end = np.unique(ids[::-1], return_index=True)
+    return deleted_ids, numbers[::-1][from_end]
 
 
 def _ids_of(step: Any) -> Sequence[int] | IntArray:
     return [step.id] if type(step) in single.ENTITY_CHANGES else step.ids
 
 
-def _ids(steps: Sequence[bulk.Step]) -> IntArray:
-    return np.concatenate([_ids_of(step) for step in steps], dtype=np.int64)
+def _rows(steps: Sequence[_NumberedStep]) -> tuple[IntArray, IntArray]:
+    """The id in each row of the steps, and the number of that row's write set."""
+    ids = [_ids_of(step) for _, step in steps]
+    numbers = np.array([number for number, _ in steps], np.int64)
+    return np.concatenate(ids, dtype=np.int64), numbers.repeat([*map(len, ids)])
 
 
 def _is_last(ids: IntArray) -> BoolArray:

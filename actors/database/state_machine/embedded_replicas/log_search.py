@@ -84,7 +84,7 @@ def commits_after(
                 if has_commit_since_change and any(_concerns(change, user) for user in users):
                     return None
                 have_users_changed = True
-            if changes := list(filter(None, map(_graph_changes_of, write_sets))):
+            if changes := _graph_changes_of(write_sets):
                 commits.append(Commit(entry.index, changes))
                 size += sum(map(len, changes))
                 has_commit_since_change = have_users_changed
@@ -153,18 +153,22 @@ def _write_sets_of(command: c.Command, database: DatabaseRecord) -> Sequence[byt
     return None if may_replace else ()
 
 
-def _graph_changes_of(encoded: bytes) -> bytes:
-    """Reduce a logged write set to its changes of data and schema; empty if it has none.
+def _graph_changes_of(write_sets: Sequence[bytes]) -> list[bytes]:
+    """Reduce the logged write sets of one commit to their changes of data and schema.
 
     The rest is not for every reader: before-images, authors, projections, runs of triggers, and
-    values that the transaction itself has overwritten or deleted.
+    values that the commit itself has overwritten or deleted.
     """
-    logged = decode_logged(encoded)
-    if not logged.steps:
-        return b""
-    has_blanked = blank_intermediate_values(logged.steps)
-    changes = WriteSet(logged.steps, restores_relationships=logged.restores_relationships)
-    # Both have the same list of steps, so the comparison looks only at the other fields.
-    if changes == logged and not has_blanked:
-        return encoded
-    return pack(changes) or encode(changes, matrices=True)
+    decoded = [decode_logged(encoded) for encoded in write_sets]
+    blanked = blank_intermediate_values(decoded)
+    reduced = []
+    for number, logged in enumerate(decoded):
+        if not logged.steps:
+            continue
+        changes = WriteSet(logged.steps, restores_relationships=logged.restores_relationships)
+        # Both have the same list of steps, so the comparison looks only at the other fields.
+        if changes == logged and number not in blanked:
+            reduced.append(write_sets[number])
+        else:
+            reduced.append(pack(changes) or encode(changes, matrices=True))
+    return reduced

@@ -11,9 +11,10 @@ from rayft.actors.database.rpc.replica_messages import Commit, LogPosition
 from rayft.actors.database.state_machine import log_commands as c
 from rayft.actors.database.state_machine.embedded_replicas import log_search
 from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.graph.storage.entity_changes import NewNode
+from rayft.graph.storage.entity_changes import NewNode, NodeDeleted, NodeValue
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.writes.packed_changes import decode_logged
 from rayft.graph.values.vector import Vector
 
 START = LogPosition("log", FIRST.number, 0, 1, 0)
@@ -147,3 +148,17 @@ def test_a_number_under_a_null_is_not_sent() -> None:
     assert secret.tobytes() in logged
     (commit,) = follow(log_of(transaction(logged)), [1])
     assert secret.tobytes() not in commit.write_sets[0]
+
+
+def test_only_the_outcome_of_all_write_sets_of_an_entry_is_sent() -> None:
+    def logged(hidden: str | None) -> list[list]:
+        return [
+            [NewNode(1, (), {"a": hidden, "b": "kept"}), NewNode(2, (), {"a": hidden})],
+            [NodeValue(1, "a", "last"), NodeDeleted(2), NodeValue(2, "b", hidden)],
+            [NewNode(2, (), {"c": "restored"})],
+        ]
+
+    write_sets = [encode(WriteSet(steps)) for steps in logged("hidden")]
+    entries = log_of(c.split(c.encode_transactions([], write_sets, (), [0, 0, 0])))
+    (commit,) = follow(entries, [1])
+    assert [decode_logged(sent).steps for sent in commit.write_sets] == logged(None)
