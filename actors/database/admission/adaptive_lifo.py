@@ -15,6 +15,9 @@ short pause of the server, and serving the newest first would only make their lo
 Whatever the order and the priorities, some turns go to the oldest job, so no patient client waits
 for ever. It gets more of them where they are not wasted: in a steady queue, and once it has waited
 far longer than any client that gave up.
+
+A *tenant* is a user of a database. A job is *abandoned* if its client has gone or timed out. A
+*turn* is one call of ``take``.
 """
 
 from bisect import insort
@@ -106,19 +109,22 @@ class AdaptiveLifoQueue[Work]:
         is the number of taken jobs that still run, which count towards the queue's length.
         """
         priorities = self._priorities
-        oldest = min(priorities.values(), key=_first_queued_at)
-        jobs = priorities[max(priorities)]
-        if oldest[0].is_abandoned(now):
-            self._note_abandoned(oldest[0], now)
-            return self._pop(oldest)
-        if now - oldest[0].queued_at < STANDING_SECONDS:
-            return self._pop(jobs if jobs[0].priority >= FINISHING else oldest)
+        # Two of the queues in ``priorities``: that with the oldest job, and that of top priority.
+        with_oldest = min(priorities.values(), key=_first_queued_at)
+        highest = priorities[max(priorities)]
+        if with_oldest[0].is_abandoned(now):
+            self._note_abandoned(with_oldest[0], now)
+            return self._pop(with_oldest)
+        # The queue does not stand: first come, first served, except that a COMMIT goes first.
+        if now - with_oldest[0].queued_at < STANDING_SECONDS:
+            return self._pop(highest if highest[0].priority >= FINISHING else with_oldest)
+        # The queue stands: top priority goes first, but every few turns go to the oldest job.
         self._count_service(now, self._count + in_service)
         self._turns += 1
-        if self._turns >= self._oldest_turns(now - oldest[0].queued_at, jobs[0].priority):
+        if self._turns >= self._oldest_turns(now - with_oldest[0].queued_at, highest[0].priority):
             self._turns = 0
-            return self._pop(oldest)
-        return self._pop(jobs, newest=self._is_steady is False)
+            return self._pop(with_oldest)
+        return self._pop(highest, newest=self._is_steady is False)
 
     def _oldest_turns(self, wait_seconds: float, highest_priority: int) -> int:
         """One of how many turns goes to the oldest job, which has waited for ``wait_seconds``."""
@@ -156,12 +162,17 @@ class AdaptiveLifoQueue[Work]:
         return job
 
     def _note_abandoned(self, job: Job[Work], now: float) -> None:
+        """Record how long a client waited before it gave up. The queue is then not steady."""
         self._patience = max(self._patience, now - job.queued_at)
         self._is_steady = False
         self._window = (now, self._count)
         self._window_served = 0
 
     def _count_service(self, now: float, count: int) -> None:
+        """Count one served job, and at the end of a window decide whether the queue is steady.
+
+        ``count`` is the present number of jobs, including those that still run.
+        """
         (began, length) = self._window
         served = self._window_served + 1
         self._window_served = served

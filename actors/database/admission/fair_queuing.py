@@ -7,6 +7,9 @@ user that has used the least. So a lone tenant gets everything.
 Time that a flow leaves unused is not saved up. A flow that gets work again starts just ahead of
 the one that was served last, as a thread that wakes up does in Linux's scheduler. So a quiet
 tenant's job is the next to run, and a tenant that becomes loud is soon level with the others.
+
+A *tenant* is a user of a database. It is *quiet* if it uses little time, and *loud* if it uses
+much. A flow's ``leaf`` is the queue that holds its jobs.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
@@ -106,10 +109,11 @@ class FlowTree[Leaf]:
 
     def with_work(self) -> list[Flow[Leaf]]:
         """The flows of all leaves that have work."""
-        found = list(self._root.active)
-        while found and found[0].active:
-            found = [child for flow in found for child in flow.active]
-        return found
+        flows = list(self._root.active)
+        # Descend level by level. All leaves have the same depth, so one flow speaks for its level.
+        while flows and flows[0].active:
+            flows = [child for flow in flows for child in flow.active]
+        return flows
 
 
 def _drop_idle[Leaf](flow: Flow[Leaf]) -> None:

@@ -14,6 +14,11 @@ while clients give up, it gets little time. Both limits lapse by themselves.
 
 *Admission by memory.* Jobs that advance together also reach the step that needs memory together.
 So during a ``MemoryShortage``, LAS serves only jobs that are much shorter than the holders.
+
+A job is a long statement, and a *level* holds the jobs of similar processor time
+(``predictions.py``). A job has *begun* once it has a thread. A *surge* is a time in which jobs
+arrive faster than they end, or clients give up. ``MultilevelQueue`` calls ``take_for_slot``,
+``next`` and ``charge``.
 """
 
 from __future__ import annotations
@@ -165,9 +170,16 @@ class Level[Work]:
     def _least_served(
         self, may_begin: bool, shortage: MemoryShortage | None
     ) -> LongJob[Work] | None:
+        """Choose the job for a slice of LAS; None if no job is short enough to deserve one.
+
+        That is the begun job which has used the least time. But once that job has used
+        ``begin_seconds``, the oldest job that has not begun is chosen, and counts as begun from now
+        on.
+        """
         candidates = [job for job in self._begun if not (shortage and shortage.holds_back(job))]
         job = min([*self.running, *candidates], key=_USED)
-        # The more the waiting jobs hold, the further all must have come before another one begins.
+        # The more threads and memory the begun jobs hold (``weight``), the more time each of them
+        # must have used before another job begins.
         may_begin = may_begin and len(self._begun) < len(self.queue)
         # In a shortage all holders count, since a job may take its memory in its first slices.
         weight = max(self.weight, MEMORY_WEIGHT * shortage.part if shortage else 0.0)
@@ -190,13 +202,14 @@ class Level[Work]:
             if ends_slice:
                 self._las_job = None
         elif job in self.running:
-            part = SURGE_LAS_FRACTION if self._used < self._surges_until else 1.0
-            self._las_seconds = min(self._las_seconds + part * seconds, LEAD_SECONDS_MAX)
+            las_share = SURGE_LAS_FRACTION if self._used < self._surges_until else 1.0
+            self._las_seconds = min(self._las_seconds + las_share * seconds, LEAD_SECONDS_MAX)
             if ends_slice and job is self.running[0]:
                 self.running.rotate(-1)
 
     def note_end(self, seconds: float, level: int) -> None:
         """Learn from a job that was here, on ``level``, and has taken ``seconds`` in all."""
+        # The job has ended as predicted if its time was within a factor of two of this level.
         if level_of(2 * seconds) >= level >= level_of(seconds / 2):
             self._alike_until = self._used + ALIKE_RUNS * seconds
             self._shorter_seconds = SHORTER_FRACTION * seconds
@@ -204,6 +217,7 @@ class Level[Work]:
                 self._note_surge(seconds)
 
     def _note_surge(self, job_seconds: float = 0.0) -> None:
+        """Assume a surge until the jobs here have used SURGE_SECONDS plus ``job_seconds`` more."""
         self._surges_until = max(self._surges_until, self._used + SURGE_SECONDS + job_seconds)
 
     def discard(self, job: LongJob[Work]) -> None:

@@ -16,6 +16,11 @@ on the predicted level (``predictions.py``).
 
 A job is *urgent* if other work waits for it, or if it is the server's own. Urgent jobs have levels
 of their own, in which each has a slot, and nothing is predicted about them.
+
+A *tenant* is a user of a database. A *level* holds the jobs of similar processor time, and its
+*slots* are the few places whose jobs take slices round robin. A *probe* is one slice on level 0 for
+a job that is predicted to be long. A job is *abandoned* if its client has gone or timed out. *LAS*
+is least attained service (``level.py``).
 """
 
 from collections import Counter
@@ -84,6 +89,7 @@ class MultilevelQueue[Work]:
 
     def next(self, now: float) -> LongJob[Work] | None:
         """The job that should run now. Asking again gives the same one until something changes."""
+        # Fill the free slots of the flow whose turn it is, and then let its level choose a job.
         while not self._abandoned:
             if (flow := self._flows.next()) is None:
                 return None
@@ -150,6 +156,7 @@ class MultilevelQueue[Work]:
         self._threads[job.tenant] -= 1
         if not self._threads[job.tenant]:
             del self._threads[job.tenant]
+        # A thread has become free, so jobs that wait for one try again.
         for other in self._threadless.take(now, 2):
             assert isinstance(other, LongJob), "``add`` takes no others"
             self._enqueue(other, other.level)
@@ -216,6 +223,7 @@ class MultilevelQueue[Work]:
         if not job.statement:
             return True
         history = self._predictions.history(job.tenant, job.statement)
+        # A job that is predicted to be longer moves to that level, unless it is due a probe.
         if (level := history.level) > job.level:
             if job.level or now < history.probe_at or not self._has_room_for_probe(job, level):
                 self._enqueue(job, level)
@@ -238,6 +246,7 @@ class MultilevelQueue[Work]:
             self._threads[job.tenant] += 1
 
     def _demote(self, job: LongJob[Work], now: float) -> None:
+        """Move a job that has outgrown its level to the queue of a later level."""
         self._leave(job)
         if not job.is_probe:
             job.priority = priority_under_way(job.priority)
@@ -246,6 +255,7 @@ class MultilevelQueue[Work]:
         self._enqueue(job, job.run.level)
 
     def _leave(self, job: LongJob[Work]) -> None:
+        """Take a job out of its slot or queue. It keeps its thread."""
         flow = job.flow
         job.flow = None
         self._abandoned.pop(job, None)

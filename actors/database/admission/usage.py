@@ -2,6 +2,9 @@
 
 The schedulers use these figures to favour a tenant that needs little time over one that keeps the
 process busy. A report of an overload names the statement that takes the most time.
+
+A *tenant* is a user of a database. *Short* jobs run outside of the query threads, and *long* jobs
+in them. A *look* is one call of ``Usage.look``.
 """
 
 from math import inf
@@ -89,17 +92,24 @@ class Usage:
             self._late_from = inf
 
     def _compare_tenants(self, table: _Table, window_seconds: float, now: float) -> None:
-        short: dict[Tenant, float] = {NOBODY: 0.0}
-        total: dict[Tenant, float] = {}
+        """Decide from one window's times which tenants are loud, busy and present."""
+        short_seconds: dict[Tenant, float] = {NOBODY: 0.0}
+        total_seconds: dict[Tenant, float] = {}
         for (tenant, _, is_short), seconds in table.items():
-            total[tenant] = total.get(tenant, 0.0) + seconds
-            short[tenant] = short.get(tenant, 0.0) + seconds * is_short
-        loudest = max(short, key=short.__getitem__)
-        self._as_loud = {tenant for tenant in total if total[tenant] >= short[loudest]}
-        self._loud = loudest if short[loudest] >= LOUD_FRACTION * window_seconds else None
-        self._busy = {tenant for tenant in short if short[tenant] >= BUSY_FRACTION * window_seconds}
+            total_seconds[tenant] = total_seconds.get(tenant, 0.0) + seconds
+            short_seconds[tenant] = short_seconds.get(tenant, 0.0) + seconds * is_short
+        loudest = max(short_seconds, key=short_seconds.__getitem__)
+        self._as_loud = {
+            tenant for tenant in total_seconds if total_seconds[tenant] >= short_seconds[loudest]
+        }
+        self._loud = loudest if short_seconds[loudest] >= LOUD_FRACTION * window_seconds else None
+        self._busy = {
+            tenant
+            for tenant in short_seconds
+            if short_seconds[tenant] >= BUSY_FRACTION * window_seconds
+        }
         seen = {one: at for one, at in self._seen_at.items() if now - at < PRESENT_SECONDS}
-        self._seen_at = seen | {tenant: now for tenant in total if tenant is not NOBODY}
+        self._seen_at = seen | {tenant: now for tenant in total_seconds if tenant is not NOBODY}
         self.is_shared = len(self._seen_at) > 1
 
 

@@ -29,6 +29,8 @@ class ProcessLost(Exception):
 
 
 class _Process:
+    """One child process, with the socket to it and the thread that talks to it."""
+
     def __init__(self) -> None:
         # Linux ends the process with the thread that has started it, so it has a thread of its own.
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="algorithm")
@@ -50,6 +52,7 @@ class _Process:
 
     def _exchange(self, job: Job, budget: Budget) -> Outcome:
         send(self._stream, (job, budget.left_bytes))
+        # The child sends floats (progress), and then the outcome or the text of a traceback.
         while True:
             message: float | str | Outcome = pickle.load(self._stream)  # noqa: S301  # our child's
             if isinstance(message, str):
@@ -71,6 +74,7 @@ class AlgorithmProcesses:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
+        # The process that waits for a job, and the timer that will end it.
         self._idle: tuple[_Process, threading.Timer] | None = None
 
     def run(self, job: Job, budget: Budget) -> Outcome:
@@ -92,6 +96,7 @@ class AlgorithmProcesses:
 
     @contextmanager
     def _process(self) -> Iterator[_Process]:
+        """Lend the idle process, or a new one. It is killed if the ``with`` block raises."""
         process = self._exchange_idle(None)
         if process and not process.is_alive:
             process.end()

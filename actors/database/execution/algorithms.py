@@ -73,6 +73,7 @@ class TaskRunner:
             self._free.release()
 
     def _run_away(self, job: Job, budget: Budget) -> dict[str, Any]:
+        """Run a job in a child process, and charge the memory that it used to the budget."""
         try:
             outcome = self._processes.run(job, budget)
         except ProcessLost as error:

@@ -95,6 +95,7 @@ def _with_dialect(records: Iterable[DatabaseRecord]) -> tuple[DatabaseRecord, ..
 
 
 def _graph_to_save(graphs: Mapping[int, Root | StoredRoot | None], record: DatabaseRecord) -> Root:
+    """Open a private copy of a database's graph, without its captured transactions."""
     stored = graphs[record.number]
     own = stored.fork() if isinstance(stored, Root) else stored
     root = open_graph(record, own, unfilled_index)
@@ -162,8 +163,12 @@ class Backups:
         ``past`` replaces the graph if a past state of one database is backed up.
 
         This runs in the state machine's thread, at the log position ``place``.
+
+        It selects the databases and takes their committed graphs. The inner function ``file`` later
+        chooses the file's form from the statement's parameters, in the query thread.
         """
         directory = databases.directory.without_branches()
+        # The name of the one database to save; empty if all are saved.
         only = ""
         parent = None
         if context.request.database and context.database is not databases.system:
@@ -191,6 +196,7 @@ class Backups:
         selection = _BackupSelection(
             place.cluster_id, directory, branches, parent, users, functions, not only
         )
+        # ``~number`` is the number of a branch's base, the graph from which it was forked.
         numbers.update(number for one in branches for number in (one.number, ~one.number))
         found = map(databases.get, numbers)
         graphs = {one.record.number: past or one.committed() for one in found if one is not None}
@@ -247,8 +253,8 @@ class Backups:
     ) -> BackupRequest | None:
         """The requested contents; None if the backup gets no manifest. Raises ``GraphError``."""
         try:
-            given = parameters_of(context).get("contents")
-            wanted = None if given is None else convert(given, BackupRequest)
+            contents = parameters_of(context).get("contents")
+            wanted = None if contents is None else convert(contents, BackupRequest)
         except ValidationError as error:
             text = f"$contents is not valid: {error}. Nothing was done."
             raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR) from None
@@ -276,6 +282,10 @@ class Backups:
         place: files.LogPlace,
         context: RequestContext,
     ) -> Reply:
+        """Check the privileges and the limit on backups, and begin to stream the file.
+
+        ``is_chosen`` says that one named database is saved, instead of all.
+        """
         if not is_chosen:
             self._guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
             for record in directory:  # the user must be allowed to see all data in every database

@@ -4,6 +4,9 @@ A ``Bound`` is valid for one state of the users and the directory (``PrivilegeGu
 one record of its database. Registering functions creates new engines, whose statements have new
 ``Shape`` objects and are bound again. A ``Bound`` does not depend on the schema, because a shape
 has a plan for each schema (``statements/prepared.py``).
+
+A *shape* is a statement with its literals replaced by parameters. The *directory* is the replicated
+list of databases, in which each database has a *record*.
 """
 
 from collections.abc import Mapping
@@ -112,9 +115,13 @@ class Binder:
         """The context of a request's user in a database, without a transaction or a deadline."""
         key = record.number, request.login, request.token_user, request.impersonated
         version = self.guard.version
-        found = self._contexts.get(key)
-        if found is not None and found.version == version and found.database is record:
-            return found
+        user_context = self._contexts.get(key)
+        if (
+            user_context is not None
+            and user_context.version == version
+            and user_context.database is record
+        ):
+            return user_context
         user = Request(login=key[1], token_user=key[2], impersonated=key[3])
         limits = structs.replace(
             self.unbound.limits,
@@ -124,9 +131,11 @@ class Binder:
         )
         if len(self._contexts) >= BINDINGS_MAX:
             self._contexts = {}  # cachetools would need a lock between threads
-        found = StatementContext(version, user, record, self.engine(record), self._runtime, limits)
-        self._contexts[key] = found
-        return found
+        user_context = StatementContext(
+            version, user, record, self.engine(record), self._runtime, limits
+        )
+        self._contexts[key] = user_context
+        return user_context
 
     def bind(self, context: StatementContext, prepared: Prepared) -> Bound:
         """Check that a context's user may run a statement.

@@ -3,6 +3,10 @@
 A ``RequestContext`` accompanies one request from its arrival to its reply. An ``OpenTransaction``
 lasts over all requests of one transaction. The executor (``executor.py``) and the state machine
 pass both around, and fill in their fields as a statement advances.
+
+A *view* is an immutable snapshot of a database. A transaction *moves* when its statements are
+replayed on a newer view. A statement is *bound* once its database is found and its privileges are
+checked.
 """
 
 from __future__ import annotations
@@ -48,6 +52,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys
 
 Reason = Callable[[], GraphError]  # makes the error that tells a client why its transaction ended
+# The value of ``RequestContext.bound_in`` while the request's database is not found yet.
 UNBOUND = -1
 # The gateway number of a write that the leader has started itself
 # (``state_machine/own_writes.py``).
@@ -89,7 +94,8 @@ class OpenTransaction(Struct, eq=False):
     parent_view: View | None = None  # ``View.parent`` of the view with which it began
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # set if the transaction may write
-    # What it has found to be right, if a past is kept.
+    # The data on which its writes rely, such as a node that MERGE has matched. It is recorded only
+    # if a time-travel history is kept, so that a revert can keep that data.
     read_dependencies: ReadDependencies = field(default_factory=lambda: ReadDependencies(RLock()))
     statements: int = 0  # the number of statements answered so far
     # The transaction has read a file, or called a user's function.
@@ -120,6 +126,7 @@ class OpenTransaction(Struct, eq=False):
 
     @property
     def idle_since(self) -> float:
+        """When the transaction was last used; ``inf`` while a request of it is running."""
         return self.used_at if self.running is None else inf
 
     @property
@@ -153,6 +160,7 @@ class OpenTransaction(Struct, eq=False):
             if (after := MOVES[before].get(event)) is None:
                 return None
             self.stage = after
+            # The first reason for an abort stays, unless the writes were executed all the same.
             if reason or self.aborted:
                 self.aborted = None if after in PAST_ABORT else self.aborted or reason
         return before

@@ -12,6 +12,10 @@ are shared with other graphs.
 
 A database is *suspended* on a server that could not apply an entry to it, because a block is
 damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/``) or restored.
+
+The *directory* is the replicated list of databases, and ``record`` is this one's entry in it. A
+graph is *open* while it is in memory, and *closed* while only a checkpoint has it. The *past* is
+its time-travel history. A *move* transfers a database to another Raft group.
 """
 
 from collections.abc import Callable, Sequence
@@ -122,6 +126,7 @@ def owner_of(graph: int) -> int:
     """
     if graph <= FIRST_NUMBER:
         return database_of(graph)
+    # A branch's base has the number ``~branch``, which is negative. ``max`` gives the branch's.
     return UPLOAD if graph in (UPLOAD, ARRIVAL) else max(graph, ~graph)
 
 
@@ -243,6 +248,7 @@ class ServerDatabase:
     @property
     def is_open(self) -> bool:
         """Whether the graph is in memory, so that ``head`` costs nothing."""
+        # ``cached_property`` stores the head there.
         return "head" in self.__dict__
 
     def view(self) -> Root:
@@ -256,6 +262,7 @@ class ServerDatabase:
 
         The result must not be searched, because its indexes may not be filled.
         """
+        # The state machine's thread may open or close the graph meanwhile, hence the second lookup.
         stored = None if self.is_open else self._stored()
         return self.__dict__.get("head") or opened(
             stored or self._stored() or Root.empty(), unfilled_index
@@ -343,15 +350,17 @@ class ServerDatabase:
 
         The parent must never use these ids.
         """
-        ids = Root.empty()
+        id_bounds = Root.empty()
         for created in write_set:
             if isinstance(created, CreateNodes):
-                ids.next_node_id = max(ids.next_node_id, int(created.ids.max(initial=-1)) + 1)
+                id_bounds.next_node_id = max(
+                    id_bounds.next_node_id, int(created.ids.max(initial=-1)) + 1
+                )
             elif isinstance(created, CreateRelationships):
                 last = int(created.ids.max(initial=-1))
-                ids.next_relationship_id = max(ids.next_relationship_id, last + 1)
+                id_bounds.next_relationship_id = max(id_bounds.next_relationship_id, last + 1)
         assert self.parent is not None
-        self.parent.note_branch_ids(ids)
+        self.parent.note_branch_ids(id_bounds)
 
     def drop(self) -> None:
         """Remove the graph from later checkpoints. Transactions that have it may still read it."""
@@ -519,11 +528,11 @@ class ServerDatabase:
         is idle.
         """
         head = self.head
-        new = _used_ids(head) - self._opened_ids
-        least = max(limits.REOPENED_IDS_MIN, (head.node_count + head.relationship_count) // 2)
-        if new < least or self.record.is_branch:
+        new_ids = _used_ids(head) - self._opened_ids
+        new_ids_min = max(limits.REOPENED_IDS_MIN, (head.node_count + head.relationship_count) // 2)
+        if new_ids < new_ids_min or self.record.is_branch:
             return False
-        self._opened_ids += new
+        self._opened_ids += new_ids
         return True
 
     def _show_head(self) -> None:
@@ -581,6 +590,7 @@ class ServerDatabase:
         ids = (self.parent or self)._term_ids or IdAllocator(*self.branch_ids)
         ids.skip_to(self.head.next_node_id, self.head.next_relationship_id)
         self._term_ids = ids
+        # Replace the empty placeholders of the class by objects of this database.
         if self.locks is ServerDatabase.locks:
             self.locks = WriteLocks()
         if self.conflicts is ServerDatabase.conflicts:

@@ -6,6 +6,10 @@ many are open, small ones that are not in use are closed again once a checkpoint
 
 A database of another group has no ``ServerDatabase`` here, so no local graph can be mistaken for
 its graph. Only ``Databases.find`` returns it, as a ``RemoteDatabase``.
+
+A graph is *open* while it is in memory. A branch's *base* is the state from which it was forked,
+and has the number ``~number``. A database is *suspended* if this server could not apply the log to
+it because of damage. A *past* is a time-travel history.
 """
 
 from bisect import bisect
@@ -137,15 +141,15 @@ class Databases:
 
     def find(self, name: str) -> ServerDatabase | RemoteDatabase:
         """The database with a name or alias. Raises ``GraphError`` if there is none."""
-        found = self._by_name
-        if (database := found.get(name)) is not None:
+        cache = self._by_name
+        if (database := cache.get(name)) is not None:
             return database
         while (record := self.directory.named(name)) is not None:
             if not self.directory.holds(record):
                 return RemoteDatabase(record)
             if (database := self._by_number.get(record.number)) is not None:
                 if name in record.names:
-                    found[name] = database
+                    cache[name] = database
                 # If the lookup by number fails, the database was just dropped, and the loop retries
                 # with the newer directory.
                 return database
@@ -235,9 +239,12 @@ class Databases:
             if own is not None and theirs is not None:
                 own.take_graph_of(theirs)
         if database.parent is not None and other.parent is not None:
-            a, b = database.parent.branch_ids
-            c, d = other.parent.branch_ids
-            database.parent.branch_ids = max(a, c), max(b, d)
+            own_nodes, own_relationships = database.parent.branch_ids
+            other_nodes, other_relationships = other.parent.branch_ids
+            database.parent.branch_ids = (
+                max(own_nodes, other_nodes),
+                max(own_relationships, other_relationships),
+            )
             self.branched[database.parent] = None
         self.pasts.take_over(database.record.number, pasts)
         self.uncompared[database] = None
@@ -273,10 +280,12 @@ class Databases:
         They are up to ``count`` of those written since their last comparison, the default one, and
         a few other open ones in turn, so that damaged memory is found where nobody writes.
         """
+        # Take the next open databases in turn, continuing after the last one of the previous call.
         others = sorted(one.record.number for one in self.open if one.record.number >= 0)
         start = bisect(others, self._last_compared)
         others = (others[start:] + others[:start])[:_IDLE_COMPARED]
         self._last_compared = others[-1] if others else 0
+        # Of the written databases, take the longest waiting first, but only a few closed ones.
         waiting = (one for one in self.open if one in self.uncompared)
         oldest = list(islice(self.uncompared, count))
         closed = [one for one in oldest if not one.is_open][:_CLOSED_COMPARED]
@@ -316,8 +325,8 @@ class Databases:
                     self.suspend(database)
             # Keep the current graph fields: a write may have changed them since the leader decided
             # this change.
-            now = database.record
-            database.record = record.with_graph_fields_of(now)
+            current_record = database.record
+            database.record = record.with_graph_fields_of(current_record)
             database._quota = None  # the quota did not count writes while there was no limit
             stored.append(database.record)
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
@@ -375,6 +384,7 @@ class Databases:
             branch.record = structs.replace(branch.record, closed_schema=root.schema.is_closed)
 
     def _set_directory(self, directory: DatabaseDirectory, dropped: Iterable[int]) -> None:
+        """Switch to a new directory, and drop the databases with the numbers ``dropped``."""
         self.directory = directory
         self._by_name = {}
         for number in dropped:

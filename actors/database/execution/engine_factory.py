@@ -127,15 +127,17 @@ def library_engine(
     downloads = CsvDownloads(settings.import_hosts, settings.download_bytes_max)
     load = load_csv(CsvFiles(settings.import_directory, downloads).lines)
     engine = new_engine(procedures | writing, functions, load)
+    # Read-only transactions get a second engine, in which no user's procedure writes.
     if writing:
         engine.read_only_engine = new_engine(procedures, functions, load)
     return engine
 
 
 def _function(registration: Registration, code: _Code, new_queries: _NewQueries) -> Function:
+    """Wrap a registered Python function as a Cypher function."""
     name = registration.name
     names = [name for name, _ in registration.inputs]
-    most = None if registration.more_inputs else len(names)
+    arguments_max = None if registration.more_inputs else len(names)
     required = len(names) - len(registration.defaults)
     has_graph = names[:1] == [READER]
 
@@ -144,7 +146,7 @@ def _function(registration: Registration, code: _Code, new_queries: _NewQueries)
         count = len(arguments)
         # Supply a ``GraphReader`` only if the call omits the ``graph`` argument. Up to 0.6.0 that
         # was an ordinary argument, and calls that pass it must keep working.
-        if has_graph and count != most and (count < required or registration.reads):
+        if has_graph and count != arguments_max and (count < required or registration.reads):
             queries = new_queries(cast(Root, context.root), cast(Budget, context.budget), None)
             try:
                 with_graph = partial(function, GraphReader(queries), *arguments)
@@ -153,13 +155,17 @@ def _function(registration: Registration, code: _Code, new_queries: _NewQueries)
                 queries.settle()
         return code.run(context.deadline_check, lambda: function(*arguments))
 
+    # The signature omits a leading ``graph`` argument. The flags count as 0 or 1 here.
     shown = names[registration.reads :]
     described = describe_function(name, shown, len(registration.defaults), registration.description)
-    least = max(required - has_graph, 0)
-    return user_function(described, least, most, call, registration.right, reads_graph=has_graph)
+    arguments_min = max(required - has_graph, 0)
+    return user_function(
+        described, arguments_min, arguments_max, call, registration.right, reads_graph=has_graph
+    )
 
 
 def _procedure(registration: Registration, code: _Code, new_queries: _NewQueries) -> Procedure:
+    """Wrap a registered Python function, which yields rows, as a Cypher procedure."""
     name = registration.name
     outputs = registration.outputs
 

@@ -10,6 +10,12 @@ restarts in a query thread if it is not small.
 
 A statement that has written is answered once it has locked the entities that it wrote, and may have
 to run again on a newer view (``isolation/refreshing.py``).
+
+In the code, the phases are ``set_up``, ``_run_read`` or ``_run_recorded``, ``_lock`` and
+``_answer``, and their flag ``short`` says that they run in the short lane. A *view* is an immutable
+snapshot. A transaction that may write keeps a ``Recording`` of its statements, so that it can
+*move*: replay them on a newer view. That replay may be *deferred* until COMMIT. An *outside
+effect*, such as LOAD CSV, must not be repeated.
 """
 
 from collections.abc import Callable, Mapping
@@ -207,6 +213,7 @@ class Executor:
         version = self.names_version
         context.bound_in = UNBOUND
         name = request.database
+        # The name may end in a position for time travel, which is split off here.
         if SEPARATOR in name:
             name, context.position = split_position(name, self.databases.directory)
             if context.position and type(request) in (Restore, ChangeLog, SetLanguage):
@@ -241,6 +248,7 @@ class Executor:
         transaction.database = database
         if (bound := context.bound) is None:
             return
+        # The statement was prepared before. Check its rights again, or bind it to the new record.
         if bound.record is database.record:
             self.guard.check_rights(request, bound.record, bound.rights)
         else:
@@ -278,13 +286,18 @@ class Executor:
         work.plan(context.prepared, context.parameters)
 
     def _parse(self, context: RequestContext) -> Prepared:
+        """Prepare a request's statement and check its rights, without decoding its parameters."""
         statement = context.statement
         transaction = context.transaction
         assert statement is not None and transaction is not None, "the dispatcher has opened it"
-        own = self.context_of(transaction)
-        read_only = own.engine.read_only_engine is not None and _only_reads(transaction)
-        prepared = own.engine.prepare(statement.query, read_only, limits=own.limits)
-        bound = self.binder.bind(own, prepared)
+        statement_context = self.context_of(transaction)
+        read_only = statement_context.engine.read_only_engine is not None and _only_reads(
+            transaction
+        )
+        prepared = statement_context.engine.prepare(
+            statement.query, read_only, limits=statement_context.limits
+        )
+        bound = self.binder.bind(statement_context, prepared)
         context.prepared = prepared
         context.bound = bound
         transaction.rights |= bound.rights
@@ -381,6 +394,7 @@ class Executor:
             transaction, partial(self.run, context)
         ):
             return None
+        # Without a statement, this is a plain BEGIN, or a COMMIT that must move its transaction.
         if context.statement is None:
             if type(request) is not Commit:
                 return context.reply(Status.DONE, self._start(transaction).index)
@@ -396,6 +410,7 @@ class Executor:
                 turns.wait(context, partial(self.run, context))
                 return None
             self._decode(context)
+        # The statement has run already, and is resumed after a wait.
         if context.unanswered is not None:
             return self._lock
         common = None if short or transaction.statements else self._common_view(context)
@@ -446,6 +461,7 @@ class Executor:
             if short:
                 return self._leave_short_lane(context)
             replay_deferred(context, recording)
+        # This is a COMMIT. It locks the keys of all statements.
         if statement is None or prepared is None or context.bound is None:
             keys = recording.written.joined()
             context.unanswered = Unanswered(*keys, must_move=not context.has_replayed)
@@ -454,6 +470,7 @@ class Executor:
             _forget_start(context)
             self.refresher.turns.wait(context, partial(self.run, context))
             return None
+        # A large write, or a statement that cannot run twice, moves to a newer state beforehand.
         if transaction.statements and prepared.kind == "write" and not context.moves:
             view = transaction.view
             newest = transaction.database.leader_view
@@ -520,6 +537,7 @@ class Executor:
         return self._take_step(context, step)
 
     def _take_step(self, context: RequestContext, step: Next) -> Outcome:
+        """Translate the refresher's decision into the next phase."""
         if step is Next.ANSWER:
             return self._answer
         if step is Next.RUN_AGAIN:
@@ -560,21 +578,24 @@ class Executor:
         assert view is not None, "the transaction has begun"
         if transaction.work is None and not transaction.autocommit:
             self.transactions.check_room(transaction)
-        own = self.context_of(transaction)
+        statement_context = self.context_of(transaction)
         if not transaction.may_write:
             clock = None if transaction.autocommit else self.runtime.now
-            transaction.work = own.new_transaction(view.root, clock=clock)
+            transaction.work = statement_context.new_transaction(view.root, clock=clock)
             return view
         newest = database.leader_view
         begin = transaction.request
         if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
         assert view.ids is not None and type(begin) is Begin, "a leader's view"
-        recording = transaction.recording = Recording(own, view.root, view.ids, begin.serializable)
+        recording = transaction.recording = Recording(
+            statement_context, view.root, view.ids, begin.serializable
+        )
         transaction.work = recording.work
         return view
 
     def _run_row_by_row(self, context: RequestContext) -> Result:
+        """Run a failed read again in chunks of one row, to get the rows before its error."""
         transaction = context.transaction
         prepared = context.prepared
         assert transaction is not None and transaction.view is not None and prepared is not None
@@ -605,14 +626,18 @@ class Executor:
 
     def context_of(self, transaction: OpenTransaction) -> StatementContext:
         """Return the transaction's cached ``StatementContext``, rebuilding it if it is outdated."""
-        found = transaction.context
+        statement_context = transaction.context
         record = transaction.database.record
-        if found is not None and found.version == self.guard.version and found.database is record:
-            return found
-        found = self.binder.context(transaction.request, record)
+        if (
+            statement_context is not None
+            and statement_context.version == self.guard.version
+            and statement_context.database is record
+        ):
+            return statement_context
+        statement_context = self.binder.context(transaction.request, record)
         keeps_dependencies = transaction.database.keeps_read_dependencies
-        own = replace(
-            found.limits,
+        query_limits = replace(
+            statement_context.limits,
             deadline_s=transaction.deadline,
             cancelled=transaction.should_stop,
             authorize=partial(self._authorize, transaction),
@@ -622,14 +647,22 @@ class Executor:
             caller=self._caller,
             workers=self.runtime.workers,
         )
-        found = replace(found, limits=own, staleness_seconds=self._staleness_seconds(transaction))
-        if record.is_branch and (hiding := self.guard.past_restrictions(found.user, record)):
-            found = replace(found, check_start=partial(check_branch, transaction, hiding))
+        statement_context = replace(
+            statement_context,
+            limits=query_limits,
+            staleness_seconds=self._staleness_seconds(transaction),
+        )
+        if record.is_branch and (
+            hiding := self.guard.past_restrictions(statement_context.user, record)
+        ):
+            statement_context = replace(
+                statement_context, check_start=partial(check_branch, transaction, hiding)
+            )
         # Cache the context only while the transaction is alive. The two refer to each other, and
         # nothing would break that cycle after the transaction has closed.
         if transaction.aborted is None:
-            transaction.context = found
-        return found
+            transaction.context = statement_context
+        return statement_context
 
     def morsel_context(self) -> StatementContext:
         """The context for a morsel of another process's parallel read, which has no user."""
@@ -645,6 +678,7 @@ class Executor:
         return replace(self.binder.unbound, staleness_seconds=self._staleness_seconds(waiting))
 
     def _staleness_seconds(self, asking: RequestContext | OpenTransaction) -> float:
+        """How old the state that a request reads may be: 0 for the newest, ``inf`` for any."""
         request = asking.request
         if not isinstance(request, Backup):
             if not (isinstance(request, StateRequest) and request.read_only):
@@ -653,6 +687,7 @@ class Executor:
             # A backup accepts any staleness, because it is needed most when the majority is lost.
             return inf
         allowed = request.staleness_ms_max
+        # A negative value means that the client has set no bound, so the server's applies.
         if allowed < 0:
             return self.settings.staleness_seconds_max or inf
         return inf if allowed == ANY_STALENESS else allowed / 1000
@@ -673,6 +708,7 @@ class Executor:
         return RetentionWindow(database.record, past, now_ms, group, earliest_ms, time_after)
 
     def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
+        """Check a right that a running statement needs, and record it in the transaction."""
         self.guard.authorize(transaction.request, transaction.database.record, right, name)
         transaction.rights.add((right, name))
         if self._is_outside(right, name):
@@ -731,8 +767,8 @@ class Executor:
 
     def pull(self, context: RequestContext, cursor: ResultCursor) -> None:
         """Schedule the reply to a Pull or Discard request on an open cursor."""
-        at_hand = cursor.result.held is not None or type(context.request) is Discard
-        self.scheduler.run(partial(self._pull, cursor), context, short=at_hand)
+        is_quick = cursor.result.held is not None or type(context.request) is Discard
+        self.scheduler.run(partial(self._pull, cursor), context, short=is_quick)
 
     def _pull(self, cursor: ResultCursor, context: RequestContext, short: bool) -> Reply:
         request = context.request
@@ -820,4 +856,5 @@ def _closed(transaction: OpenTransaction) -> NoReturn:
 
 
 def _partition(request: object) -> tuple[int, int]:
+    """The part of the data that a request reads, and the number of parts."""
     return (request.part, request.parts) if isinstance(request, ReadPart) else (0, 1)

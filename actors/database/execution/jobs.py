@@ -44,6 +44,7 @@ def job_of[SomeJob: Job[Any]](
         return kind(work, tenant_of(context), FINISHING)
     # A statement that has waited for locks may hold some, and its transaction has done work.
     has_run = context.has_queued or context.has_started or context.unanswered is not None
+    # A transaction that has moved here (``first_id``) counts as having run one statement.
     statements = transaction.statements or int(type(request) is Begin and request.first_id > 0)
     priority = priority_after(statements) + (context.prepared is not None) + has_run
     # The rows of an autocommit statement may be fetched after its deadline.
@@ -58,14 +59,19 @@ def refusal(context: RequestContext, now: float, seconds_max: float) -> GraphErr
     """The error for a request that was abandoned while it waited for its turn.
 
     ``seconds_max`` is the server's limit on the time of a transaction.
+
+    The error says "overloaded", so that drivers retry, only if a first statement has used up the
+    server's limit by waiting. Otherwise it is the transaction's abort or timeout.
     """
     transaction = context.transaction
     assert transaction is not None, "only transactions are abandoned"
     has_run = transaction.is_batched or transaction.has_outside_effects or context.has_started
     has_run |= 2 * context.run_seconds > seconds_max
     is_first = context.request is transaction.request and not has_run
-    is_limit = transaction.deadline - transaction.began_at > _SERVERS_TIMEOUT_FRACTION * seconds_max
-    if not (is_first and is_limit and now > transaction.deadline):
+    has_server_timeout = (
+        transaction.deadline - transaction.began_at > _SERVERS_TIMEOUT_FRACTION * seconds_max
+    )
+    if not (is_first and has_server_timeout and now > transaction.deadline):
         return (transaction.aborted or timed_out)()
     return GraphError(
         ErrorText(

@@ -142,13 +142,13 @@ class PoolReservation:
 
     def resize(self, size_bytes: int, /) -> None:
         """Set the size of the reservation. Raises ``GraphError`` if the statement must stop."""
-        more = size_bytes - self.size_bytes
+        growth_bytes = size_bytes - self.size_bytes
         self.size_bytes = size_bytes
         if self.transaction is not None and size_bytes > self.transaction.peak_bytes:
             self.transaction.peak_bytes = size_bytes
             self.transaction.memory_fraction = size_bytes / self._pool.queries_bytes()
-        if more >= 0:
-            self._pool.make_room(self, more)
+        if growth_bytes >= 0:
+            self._pool.make_room(self, growth_bytes)
 
     def reserve(self, size_bytes: int, /) -> None:
         """Reserve ``size_bytes`` more for a short-lived allocation; 0 ends the reservation.
@@ -171,6 +171,7 @@ class _Chore:
         self.due = False
 
     def run(self, rest_times: float) -> None:
+        """Do the work if it is ``due``, and has rested ``rest_times`` its last duration."""
         started = self._clock()
         least = min(rest_times, _REST_TIMES_WHEN_SHORT) * self._seconds
         rest = max(min(rest_times * self._seconds, _REST_SECONDS_MAX), least)
@@ -298,6 +299,10 @@ class MemoryPool:
         necessary.
 
         Raises ``GraphError`` if the asking statement itself must stop.
+
+        If memory is short, it returns freed pages first, then stops idle readers, then stops larger
+        transactions, and only then stops the asking statement. While a stopped statement is still
+        releasing its memory, usage may rise to ``LAST_FRACTION``.
         """
         if asking.stopped_bytes is not None:
             raise self._error(asking.stopped_bytes)
@@ -372,15 +377,17 @@ class MemoryPool:
         result is negative if there is room.
         """
         reservations = self._all_reservations()
-        promised = self.measured.data_bytes + sum(
+        estimated_bytes = self.measured.data_bytes + sum(
             reservation.total_bytes for reservation in reservations
         )
-        if steps := [
+        # A temporary reservation may be partly allocated already. So it is added to the resident
+        # size from when it was made, and not to the present one.
+        if temporary := [
             reservation.reserved for reservation in reservations if reservation.reserved[0]
         ]:
-            sizes, residents = zip(*steps, strict=True)
-            promised = max(promised, min(residents) + sum(sizes))
-        return max(self.resident_bytes() + more_bytes, promised) - self._queries_bytes_max()
+            sizes, residents = zip(*temporary, strict=True)
+            estimated_bytes = max(estimated_bytes, min(residents) + sum(sizes))
+        return max(self.resident_bytes() + more_bytes, estimated_bytes) - self._queries_bytes_max()
 
     def _queries_bytes_max(self) -> float:
         """The resident memory of this process above which transactions are stopped."""
@@ -394,8 +401,8 @@ class MemoryPool:
         for reservation in self._all_reservations():
             if reservation.transaction in sizes:
                 sizes[reservation.transaction] += reservation.total_bytes
-        found = [(t, size) for t, size in sizes.items() if Event.ABORT in MOVES[t.stage]]
-        return sorted(found, key=lambda item: (-item[1], item[0].began_at))
+        abortable = [(t, size) for t, size in sizes.items() if Event.ABORT in MOVES[t.stage]]
+        return sorted(abortable, key=lambda item: (-item[1], item[0].began_at))
 
     def _stop(self, transaction: OpenTransaction, size_bytes: int) -> None:
         self._note_stop(size_bytes)
@@ -515,9 +522,9 @@ class MemoryPool:
         """Estimate the data's size without query memory. The applied log bounds its growth."""
         if not self._reservations or resident < self._quiet[0]:
             self._quiet = resident, log_bytes
-        before, log_before = self._quiet
-        explained = before + _DATA_PER_LOG_BYTE * (log_bytes - log_before)
-        return min(max(resident - self.lent_bytes(), before), explained)
+        quiet_bytes, quiet_log_bytes = self._quiet
+        upper_bound = quiet_bytes + _DATA_PER_LOG_BYTE * (log_bytes - quiet_log_bytes)
+        return min(max(resident - self.lent_bytes(), quiet_bytes), upper_bound)
 
     def _evict(self, excess: float) -> None:
         """Free ``excess`` bytes by stopping large or old transactions, even idle ones.

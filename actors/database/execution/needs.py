@@ -1,6 +1,11 @@
 """Lists the privileges that each kind of request, statement and procedure call requires.
 
 This module only says what is required. ``rights.PrivilegeGuard`` checks whether a user has it.
+
+A ``Right`` is a coarse class of operations, such as READ. A ``PrivilegeAction`` is what GRANT
+names, such as CREATE INDEX. ``OpenTo`` marks a request that needs no privilege, only a certain kind
+of sender. A name that begins with ``@`` is the internal procedure behind a clause or a SHOW
+command.
 """
 
 from collections.abc import Mapping
@@ -167,6 +172,7 @@ def privileges_for_databases(change: changes.Change) -> list[PrivilegeAction]:
                 _P.SET_DATABASE_ACCESS: change.read_only is not None,
                 _P.SET_DATABASE_LANGUAGE: change.language is not None,
             }
+            # ALTER DATABASE is needed if anything else is changed, or if nothing at all is.
             finer = dict.fromkeys(("online", "read_only", "language"))
             rest = replace(change, **finer)
             needed[_P.ALTER_DATABASE] = rest != type(change)(change.name) or not any(

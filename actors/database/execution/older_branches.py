@@ -7,6 +7,10 @@ the entity may have been hidden, and the branch's record keeps that name in ``hi
 holds when such a label or key changes again, if the entity has lost any data of the base by then.
 
 A branch from before format 14 has no such record, so all that its parent has lost counts as hidden.
+
+For example, a user may not see nodes with the label ``Secret``. The parent gives a node that label
+after a branch was made. The branch still has the node without it, so the user needs READ PAST to
+use that branch. The *base* is the state from which a branch was forked.
 """
 
 from collections.abc import Callable
@@ -54,19 +58,19 @@ def check_branch(transaction: OpenTransaction, restrictions: Restrictions) -> No
     base = branch.base
     assert parent is not None and base is not None, "it is a branch"
     view = parent.leader_view or transaction.parent_view
-    index, passed = branch.checked_users
+    index, checked_restrictions = branch.checked_users
     if view is None or view.index != index:
-        passed = frozenset()
-    if restrictions in passed:
+        checked_restrictions = frozenset()
+    if restrictions in checked_restrictions:
         return
-    now = parent.recent_root() if view is None else view.root
-    roots = base.recent_root(), now
+    parent_root = parent.recent_root() if view is None else view.root
+    roots = base.recent_root(), parent_root
     if _has_lost_hidden(branch.record, *roots, restrictions) or hidden_since.has_hidden_since(
         *roots, restrictions
     ):
         raise _needs_past(branch.record)
     if view is not None:
-        branch.checked_users = view.index, passed | {restrictions}
+        branch.checked_users = view.index, checked_restrictions | {restrictions}
 
 
 def check_merge(
@@ -129,15 +133,16 @@ def note_deletions(
     count = 1 if step is None else step.entity_count
     if not count:
         return
+    # ``age`` is 0 for the newest branch. Without a comparison, all tested names are recorded.
     for age, branch in enumerate(reversed(databases.with_branches(parent)[1:])):
         assert branch.base is not None, "it is a branch"
-        if (known := branch.record.hidden_by) is None:
+        if (recorded_names := branch.record.hidden_by) is None:
             continue
-        found = names.difference(known)
+        hiding_names = names.difference(recorded_names)
         has_time = age < _COMPARED_BRANCHES_MAX and age * count < _COMPARED_ENTITIES_MAX
-        if found and step and has_time:
+        if hiding_names and step and has_time:
             with suppress(DamageError):
-                found = frozenset(step.hiding_names(branch.base.view(), found))
-        if found:
-            hidden_by = tuple(sorted(found.union(known)))
+                hiding_names = frozenset(step.hiding_names(branch.base.view(), hiding_names))
+        if hiding_names:
+            hidden_by = tuple(sorted(hiding_names.union(recorded_names)))
             databases.update_record(branch, structs.replace(branch.record, hidden_by=hidden_by))

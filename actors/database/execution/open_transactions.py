@@ -79,18 +79,19 @@ class OpenTransactions:
         Those that wait for their first turn do not count. A database with few open transactions may
         go up to twice the limit.
         """
-        most = limits.TRANSACTIONS_MAX
+        limit = limits.TRANSACTIONS_MAX
         self._room -= 1
         if self._room >= 0:
             return
         started = [
             one.database for one in self.all() if one.work is not None and not one.autocommit
         ]
-        self._room = most - len(started) - 1
-        is_busy = self._room < 0 and started.count(new.database) * limits.RESERVE_PARTS >= most
-        if len(started) >= (most if is_busy else 2 * most):
+        self._room = limit - len(started) - 1
+        # A database is busy if it has a large share of the transactions, and then gets no reserve.
+        is_busy = self._room < 0 and started.count(new.database) * limits.RESERVE_PARTS >= limit
+        if len(started) >= (limit if is_busy else 2 * limit):
             raise no_room(
-                f"This server has {most} open transactions, which is the limit. Commit or roll "
+                f"This server has {limit} open transactions, which is the limit. Commit or roll "
                 "back some."
             )
 
@@ -178,6 +179,7 @@ class OpenTransactions:
             self.close(transaction)
 
     def _remember(self, transaction: OpenTransaction, reason: Reason) -> None:
+        """Keep the reason why a transaction has ended, for its client's next request."""
         with self._mutex:
             for identity in {transaction.request.id, *transaction.cursors}:
                 self._reasons.append(((transaction.gateway, identity), reason))
@@ -204,10 +206,10 @@ class OpenTransactions:
     def close_clients(self, gateway: int, connection: int | None = None) -> None:
         """Close the transactions of a connection that is gone, or those of a whole gateway."""
         if connection is None:
-            found = [one for one in self.all() if one.gateway == gateway]
+            to_close = [one for one in self.all() if one.gateway == gateway]
         else:
-            found = list(self._of_client.get((gateway, connection), ()))
-        for transaction in found:
+            to_close = list(self._of_client.get((gateway, connection), ()))
+        for transaction in to_close:
             self.close(transaction, terminated)
 
     def close_writers(self) -> None:
@@ -227,6 +229,8 @@ class OpenTransactions:
                 idle_max = limits.TRANSACTION_IDLE_SECONDS_MAX
                 late = transaction.deadline < now and transaction.stage is not Stage.EXECUTED
             idle_since = transaction.used_at
+            # A request is still unanswered. Give it until some time after the transaction's
+            # deadline.
             if transaction.running is not None:
                 idle_since = max(idle_since, transaction.deadline)
                 idle_max = FORGET_SECONDS

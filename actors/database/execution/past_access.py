@@ -3,6 +3,8 @@
 Metadata can hold anything that a client knows, also data that is hidden. So the commits of another
 user are shown only to somebody from whom nothing is hidden, and who could also have seen them in
 SHOW TRANSACTIONS or in the captured changes.
+
+A *load* is an import or a refresh. Its many commits are listed as one row.
 """
 
 from collections import Counter
@@ -30,6 +32,7 @@ from rayft.graph.cypher.syntax.literals import shown
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.storage.store import Root
 
+# The columns user, operation, metadata, connection and commits, if no author may be shown.
 _UNKNOWN: Final = (None,) * 5
 _CLIENTS_NAMED_MAX: Final = 10
 _METADATA_CHARS_MAX: Final = 200
@@ -38,18 +41,21 @@ _METADATA_CHARS_MAX: Final = 200
 class _Listed(NamedTuple):
     """A state, or the consecutive states of one load."""
 
-    row: tuple[Any, ...]  # as ``listed_states`` gives it
+    # The fields are: 0 time, 1 bookmark, 2 previous bookmark (None for the oldest state), 3 nodes,
+    # 4 relationships, and 5 and 6 the changes of those two numbers.
+    row: tuple[Any, ...]
     authors: list[tuple[Author, int]]
     reverted_by: str | None
 
     @property
     def load(self) -> object:
         """A value that is equal for the states which only one import or refresh has written."""
-        found = {_load_of(author) for author, _ in self.authors}
-        is_load = len(found) == 1 and None not in found and self.row[2] is not None
-        return (found, self.reverted_by) if is_load else self.row[1]
+        loads = {_load_of(author) for author, _ in self.authors}
+        is_load = len(loads) == 1 and None not in loads and self.row[2] is not None
+        return (loads, self.reverted_by) if is_load else self.row[1]
 
     def joined(self, earlier: _Listed) -> _Listed:
+        """Combine this state with the ``earlier`` one of the same load into one row."""
         changes = map(sum, zip(self.row[5:], earlier.row[5:], strict=True))
         row = *self.row[:2], earlier.row[2], *self.row[3:5], *changes
         commits = sum(count for _, count in (*self.authors, *earlier.authors))
@@ -160,6 +166,7 @@ class PastAccess(NamedTuple):
 
 
 def _client_of(author: Author) -> tuple[str, str, str]:
+    """A value that is equal for all commits of one client."""
     metadata = client_metadata(author.metadata)
     keys = metadata.keys() - {OPERATION, JOB, LOAD} or metadata.keys() & {JOB}
     own = sorted((key, shown(metadata[key])) for key in keys)
@@ -167,6 +174,7 @@ def _client_of(author: Author) -> tuple[str, str, str]:
 
 
 def _load_of(author: Author) -> tuple[str, str] | None:
+    """The user and job that identify a commit's load; None if it is not of a load."""
     metadata = client_metadata(author.metadata) if LOAD.encode() in author.metadata else {}
     return (author.identity, shown(metadata.get(JOB))) if LOAD in metadata else None
 

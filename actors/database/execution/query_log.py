@@ -183,7 +183,7 @@ class QueryLog:
         """Return the ``Totals`` in the databases that a user ``may_see``, as dictionaries."""
         with self._lock:
             entries = list(self._entries.items())
-        found = []
+        rows = []
         for (number, _), entry in entries:
             database = databases.system if number == SYSTEM.number else databases.get(number)
             if database is None or not may_see(database.record):
@@ -195,8 +195,8 @@ class QueryLog:
                     missing = [index for index in entry.indexes if not index.exists(root)]
             fields = structs.asdict(entry)
             fields |= {"database": database.name, "advice": "; ".join(map(str, missing))}
-            found.append({name: fields[name] for name in Totals.__struct_fields__})
-        return found
+            rows.append({name: fields[name] for name in Totals.__struct_fields__})
+        return rows
 
     def drain(self) -> tuple[float, list[tuple[int, TextTotals]]]:
         """Return the totals and reset them. A reader process reports these to its server."""
@@ -219,15 +219,15 @@ class QueryLog:
         """Add the totals that a reader process has collected with ``drain``."""
         with self._lock:
             self.read_seconds += read_seconds
-            for number, more in totals:
-                entry = self._entry(number, more.query)
+            for number, reported in totals:
+                entry = self._entry(number, reported.query)
                 for name in ("calls", "failures", "slow_calls", "rows", "seconds", "wait_seconds"):
-                    setattr(entry, name, getattr(entry, name) + getattr(more, name))
-                entry.max_seconds = max(entry.max_seconds, more.max_seconds)
-                entry.max_memory_bytes = max(entry.max_memory_bytes, more.max_memory_bytes)
-                if more.plan:
-                    entry.plan = more.plan
-                    entry.indexes = more.indexes
+                    setattr(entry, name, getattr(entry, name) + getattr(reported, name))
+                entry.max_seconds = max(entry.max_seconds, reported.max_seconds)
+                entry.max_memory_bytes = max(entry.max_memory_bytes, reported.max_memory_bytes)
+                if reported.plan:
+                    entry.plan = reported.plan
+                    entry.indexes = reported.indexes
                     entry.plan_identity = entry.advice_identity = 0
 
     def reset(self) -> None:
@@ -269,6 +269,7 @@ class QueryLog:
             self._log(call, entry, code)
 
     def _entry(self, number: int, query: str) -> TextTotals:
+        """Get or create the totals of a text, evicting the cheapest ones. The lock is held."""
         entries = self._entries
         key = (number, query)
         if key not in entries and len(entries) >= TEXTS_MAX:
@@ -280,6 +281,7 @@ class QueryLog:
         return entries.get(key) or entries.setdefault(key, TextTotals(query))
 
     def _log(self, call: _LoggedCall, entry: TextTotals, code: str) -> None:
+        """Write one line for a slow or failed statement, unless the rate limit is reached."""
         context = call.context
         transaction = call.context.transaction
         terminated = code == codes.TRANSACTION_TERMINATED

@@ -13,6 +13,9 @@ in a long call, the watcher counts the time for it, and the turn passes on as us
 The server loop goes first. Beside a thread that computes, it waits for the interpreter after each
 system call and each step of NumPy, and so answers only a fraction of its usual requests. Therefore
 a task that has used up its first slice *gives way*: it sleeps until the loop has caught up.
+
+A *slice* is the few milliseconds of processor time that a task gets with one turn. A *checkpoint*
+here is only such a call, and has nothing to do with checkpoints on disk.
 """
 
 from __future__ import annotations
@@ -67,6 +70,7 @@ class _QueryThread(Struct, eq=False):
 
     pool: QueryThreads
     job: LongJob[Task] | None = None
+    # Is released when the thread has been given a job.
     called: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(0))
     has_turn: threading.Event = field(default_factory=threading.Event)
     clock_id: int | None = None  # lets other threads read its processor time; macOS has none
@@ -77,6 +81,7 @@ class _QueryThread(Struct, eq=False):
     looked_at: float = 0.0
     charged_cpu: float = 0.0  # up to where ``MultilevelQueue`` has been told
     slice_cpu: float = 0.0  # where the slice ends
+    # The seconds that the task has waited for turns, or has given way.
     waited: float = 0.0
     counted_cpu: float = 0.0  # up to where ``owed`` accounts for it
     owed: float = 0.0  # the seconds for which the task may still give way
@@ -230,6 +235,7 @@ class QueryThreads:
         return bool(self._unstarted) or (self._holder is not None and self._queue.contenders > 1)
 
     def _begin(self, job: LongJob[Task]) -> _QueryThread | None:
+        """Hand a job to an idle or new thread. Without one, the job is put aside to retry."""
         thread = self._idle.pop() if self._idle else self._new_thread()
         if thread is None:
             self._queue.sleep(job)
@@ -249,6 +255,7 @@ class QueryThreads:
         return thread
 
     def _charge(self, thread: _QueryThread, job: LongJob[Task], cpu: float, now: float) -> None:
+        """Tell the queue the time that a task has used, and begin a new slice if one ended."""
         seconds = self._uncharged(thread, job, cpu)
         ends_slice = cpu >= thread.slice_cpu
         self._queue.charge(job, seconds, now, ends_slice=ends_slice)
@@ -310,6 +317,7 @@ class QueryThreads:
     # ----------------------------------------------------------------- in a query thread
 
     def _serve(self, thread: _QueryThread) -> None:
+        """The main loop of a query thread: run the jobs that it is given, and exit when idle."""
         _current.thread, thread.native_id = thread, threading.get_native_id()
         if hasattr(time, "pthread_getcpuclockid"):
             thread.clock_id = time.pthread_getcpuclockid(threading.get_ident())
@@ -351,6 +359,7 @@ class QueryThreads:
             self._assign(now)
 
     def _look(self, thread: _QueryThread, job: LongJob[Task]) -> None:
+        """Charge the calling task's time, and wait if the turn has passed to another task."""
         now = server_clock()
         cpu = time.thread_time()
         if job.is_asleep and cpu - thread.charged_cpu < SLICE_SECONDS:
@@ -374,6 +383,7 @@ class QueryThreads:
         thread.is_active = True
 
     def _give_way(self, thread: _QueryThread, job: LongJob[Task]) -> None:
+        """Sleep while the server loop is busy, for at most the time that the task has earned."""
         if not (self._is_loop_busy() and self.usage.gives_way(job.tenant)):
             return
         cpu = time.thread_time()
@@ -393,6 +403,7 @@ def _is_long(thread: _QueryThread, now: float) -> bool:
 
 
 def _look_at(thread: _QueryThread, job: LongJob[Task]) -> _Look:
+    """Read the processor time of a task and of the whole process."""
     process_cpu = time.process_time()
     clock_id = thread.clock_id
     cpu = process_cpu if clock_id is None else time.clock_gettime(clock_id)

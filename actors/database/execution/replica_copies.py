@@ -83,8 +83,8 @@ def copy_for_replica(
         check_has_graph(record)
         # The graph may be newer than the state in which the request was checked.
         guard.check_access(request, record)
-        own = committed.fork() if isinstance(committed, Root) else committed
-        whole = open_graph(record, own, unfilled_index)
+        private_graph = committed.fork() if isinstance(committed, Root) else committed
+        whole = open_graph(record, private_graph, unfilled_index)
         root = Root.empty()
         root.go_back_to(whole)  # takes the graph, but neither its change log nor its catalogs
         head = CopyHead(position, request.group, whole.database)

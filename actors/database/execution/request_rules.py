@@ -77,10 +77,12 @@ def proceed(executor: Executor, context: RequestContext) -> bool:
     if cursor is not None:
         executor.pull(context, cursor)
         return False
+    # From here on the request is a Commit. Its metadata replaces that of BEGIN.
     if request.metadata and isinstance(transaction.request, Begin):
         transaction.request.metadata = request.metadata
     bound = transaction.bound
     record = transaction.database.record
+    # Privileges may have changed since the first statement, so check all that were used.
     if bound is not None and not executor.binder.is_valid(bound, record):
         executor.guard.check_rights(request, record, tuple(transaction.rights))
     if transaction.view is None or transaction.needs_log():

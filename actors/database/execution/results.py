@@ -2,6 +2,10 @@
 
 A *cursor* is a result that its client has not read to the end. It holds the root that it was made
 from, so it shows one state of the graph however late it is read.
+
+A reply's ``head`` is the answer to RUN, its ``body`` has the rows, and its ``tail`` is the summary.
+Its status is DONE after the last row, MORE if it has all the rows that were asked for and others
+may follow, and PARTIAL if it was cut short by its size or by an error.
 """
 
 from collections.abc import Callable, Sequence
@@ -111,23 +115,25 @@ class ResultCursor:
         sent.
         """
         parts: list[bytes] = []
-        given = self._given
+        sent_before = self._given
         size = 0
         sent = self._sent
+        # The transaction was replayed on a newer snapshot, so continue with the new result.
         if sent is not None and sent.successor is not None:
             self.result = sent.successor
             sent.successor = None
             self._failure = None
             self._count = self._position = 0
         while rows and not self.finished:
-            taken = self._given - given
+            taken = self._given - sent_before
             if size >= bytes_max and taken != rows:
                 break
+            # Fetch the next chunk even if the reply is full, to learn whether the result has ended.
             if (self._position == self._count and not self._advance(taken)) or taken == rows:
                 break
             parts.append(self._encode(rows - taken if rows > 0 else COLUMNS_ROWS_MAX, bytes_max))
             size += len(parts[-1])
-        taken = self._given - given
+        taken = self._given - sent_before
         if sent is not None:
             sent.is_open = not self.finished
             if rows:
@@ -163,6 +169,7 @@ class ResultCursor:
             self.finished = True
             return False
         except GraphError as error:
+            # An error in the first chunk would hide the rows before it, so run again row by row.
             if self._by_row is not None and not self._given and isinstance(error, _ROW_ERRORS):
                 self.result = self._by_row()
                 self._by_row = None
@@ -175,6 +182,7 @@ class ResultCursor:
         return True
 
     def _encode(self, rows: int, reply_bytes: int) -> bytes:
+        """Encode up to ``rows`` rows of the current chunk, and advance past them."""
         start = self._position
         dialect = self._dialect
         rows = min(rows, self._count - start)
@@ -261,6 +269,7 @@ def _ms(seconds: float) -> bytes:
 
 @lru_cache(maxsize=_CACHED_MESSAGES_MAX)
 def _head(fields: tuple[str, ...], qid: int, database: str, dialect: int) -> bytes:
+    """Encode a result's header, except the final duration, which the caller appends."""
     metadata: dict[str, Any] = {"fields": list(fields)}
     if qid >= 0:
         metadata["qid"] = qid

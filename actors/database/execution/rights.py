@@ -13,6 +13,10 @@ counts from the next request on.
 The refusals are those that drivers know. ``AuthorizationExpired`` makes a driver throw the
 connection away and log on again; it is returned for a login whose password was changed, or whose
 user was removed or suspended since.
+
+A request with the login ``CLUSTER`` comes from the cluster itself, and passes all checks unless it
+impersonates a user. An *agent* is a client of ``rayft mcp``, whose *confinement* narrows its user's
+rights to one database.
 """
 
 from collections.abc import Callable, Iterable
@@ -228,6 +232,7 @@ class PrivilegeGuard:
         admitted.add(key, database)
 
     def _check_user_code(self, request: Request, name: str) -> None:
+        """Raise ``GraphError`` if an agent calls a registered function without permission."""
         called = name.removesuffix(FUNCTION_SUFFIX)
         confinement = confinement_of(request.impersonated)
         if confinement and not confinement.functions and called.lower() in self.user_code:
@@ -283,6 +288,11 @@ class PrivilegeGuard:
         database: DatabaseRecord | None,
         called: str = "",
     ) -> None:
+        """Raise ``GraphError`` unless ``allowed`` permits ``action``, and explain what is missing.
+
+        ``about`` is the procedure or function to which the privilege applies, if any. ``called`` is
+        the name of the call that needs it, for the message.
+        """
         if database is not None and not _is_open_to(user, database):
             raise _not_for_agents(f"The database '{database.name}'", user)
         if action is _P.READ_PAST:
@@ -408,9 +418,9 @@ class PrivilegeGuard:
             return None
         except GraphError:
             return terminated if self._allowed(request, None) is _NOTHING else None
-        now = _allowed(users.permissions(user), user, database)
-        had = _allowed(before.permissions(earlier), earlier, database)
-        return _privilege_lost if now.is_narrower_than(had) else None
+        allowed_now = _allowed(users.permissions(user), user, database)
+        allowed_before = _allowed(before.permissions(earlier), earlier, database)
+        return _privilege_lost if allowed_now.is_narrower_than(allowed_before) else None
 
     # ----------------------------------------------------------------- users
 
@@ -444,6 +454,10 @@ class PrivilegeGuard:
         return user
 
     def _invalid(self, login: int, user: User | None) -> Exception:
+        """The error for a login without a valid user.
+
+        A login is a log index. If it is newer than this server's state, another server may know it.
+        """
         if login == NOBODY:
             return GraphError(
                 ErrorText("No user is logged on over this connection."),
@@ -516,6 +530,7 @@ def _allowed(permissions: Permissions, user: User, database: DatabaseRecord | No
 
 
 def _granted(permissions: Permissions, user: User, database: DatabaseRecord | None) -> Allowed:
+    """A user's permissions in a database. Those in a branch derive from its parent's."""
     if database is None:
         return permissions.general
     is_home = permissions.has_home_privileges and _is_home(user, database)

@@ -45,13 +45,13 @@ def terminate(
     executor: Executor, asker: Request, names: Iterable[str]
 ) -> dict[str, OpenTransaction | None]:
     """Abort the named transactions that ``asker`` may end; map names to transactions or None."""
-    found: dict[str, OpenTransaction | None] = dict.fromkeys(names)
+    by_name: dict[str, OpenTransaction | None] = dict.fromkeys(names)
     for transaction in _visible(executor, asker, _P.TERMINATE_TRANSACTION):
         name = transaction.name
-        if name in found:
+        if name in by_name:
             executor.transactions.abort(transaction, terminated)
-            found[name] = transaction
-    return found
+            by_name[name] = transaction
+    return by_name
 
 
 def outcome(transaction: OpenTransaction | None) -> str:
@@ -64,13 +64,14 @@ def outcome(transaction: OpenTransaction | None) -> str:
 def _visible(executor: Executor, asker: Request, action: PrivilegeAction) -> list[OpenTransaction]:
     """A user's own transactions, and those for which the user has the privilege ``action``."""
     guard = executor.guard
-    found = []
+    visible = []
     own_name = guard.name(asker)
     for transaction in executor.transactions.all():
         name = guard.name(transaction.request)
+        # An empty name means that there is no user, which makes no transaction one's own.
         if name == own_name != "" or guard.may(asker, action, transaction.database.record, name):
-            found.append(transaction)
-    return found
+            visible.append(transaction)
+    return visible
 
 
 def _status_details(transaction: OpenTransaction) -> str | None:

@@ -50,6 +50,8 @@ def _now_in_whole_microseconds() -> int:
 
 @dataclass(frozen=True, kw_only=True, eq=False, repr=False)
 class Runtime:
+    """The effects that statements need. Only ``run_reads`` has no default."""
+
     run_reads: Callable[[Task], None]  # runs a task in a query thread
     query_load: Callable[[], Load] = Load
     usage: Usage = field(default_factory=Usage)  # the query threads add their time to it

@@ -42,6 +42,7 @@ PHASE_REQUESTS_MIN = 4
 COHORT_MAX = 16
 SLOW_COHORT_MAX = 2
 COHORT_SECONDS = 0.005
+# The delay that asks for another step right away, since 0 asks for none.
 _AT_ONCE = 1e-9
 _NO_MUTEX = nullcontext()
 
@@ -106,6 +107,7 @@ class Scheduler:
             self._waiting.append((phase, context))
         if not self._is_due:
             self._is_due = True
+            # The empty task makes the lane take a step, which ends with ``flush``.
             self._run_short(lambda: None)
 
     def long(
@@ -144,9 +146,12 @@ class Scheduler:
         if self.has_backlog and 2 * len(waiting) < self._cohort_max:
             self._admit(began, replies)
         if waiting:
+            # The whole step's time is charged to its first request, as a statistical sample.
             sample = waiting[0][1]
             cohort = self._advance(waiting, replies)
             while cohort:
+                # ``_advance`` leaves in its argument the requests that it had no time for. They go
+                # first in the next step.
                 late = cohort
                 cohort = self._advance(cohort, replies)
                 waiting.extendleft(reversed(late))
@@ -164,6 +169,7 @@ class Scheduler:
             self.has_backlog = bool(self._backlog)
         for job in jobs:
             _, context = job.work
+            # The queue charges nothing for an abandoned job, which is refused.
             if job.prepaid:
                 self._admitted[context] = job, context.run_seconds
                 self._waiting.append(job.work)
@@ -192,6 +198,7 @@ class Scheduler:
         return following
 
     def _take(self, phase: Phase, context: RequestContext, short: bool) -> Outcome:
+        """Run one phase under the transaction's mutex, and turn an exception into its reply."""
         transaction = context.transaction
         started = self._clock()
         try:
@@ -203,6 +210,7 @@ class Scheduler:
             context.run_seconds += self._clock() - started
 
     def _take_all(self, deadline: float, outcome: Outcome, context: RequestContext) -> Reply | None:
+        """Run all remaining phases of a request in this query thread, unless it is overdue."""
         if (now := self._clock()) > deadline:
             return self._refusal(context, now)
         context.has_started = True
@@ -213,6 +221,7 @@ class Scheduler:
     def _long(
         self, work: Callable[[RequestContext], Reply | None], context: RequestContext
     ) -> None:
+        """Run a request's work in a query thread, and send its reply."""
         try:
             reply = work(context)
         except Exception as error:
@@ -270,6 +279,7 @@ class InlineTrial:
             )
 
     def _is_over(self) -> bool:
+        """Whether the write has used up its trial, in elapsed time or in processor time."""
         now = self._runtime.clock()
         # The first call only starts the clock. Most small statements make no second call.
         if not self._since:

@@ -41,6 +41,7 @@ class Event(IntEnum):
     CLOSE = auto()
 
 
+# The transitions of every open transaction. ``_ASKED`` adds those during a request.
 _OPEN: Final = {
     Event.RUN: Stage.RUNNING,
     Event.EXECUTE: Stage.EXECUTED,
@@ -53,6 +54,7 @@ _ASKED: Final = {
     Event.ANSWER: Stage.IDLE,
     Event.ANSWER_UNWRITTEN: Stage.UNWRITTEN,
 }
+# For each stage, the stage to which each accepted event leads.
 MOVES: Final[dict[Stage, dict[Event, Stage]]] = {
     Stage.BLOCKED: _ASKED,
     Stage.RUNNING: _ASKED,
@@ -63,5 +65,6 @@ MOVES: Final[dict[Stage, dict[Event, Stage]]] = {
     Stage.EXECUTED: {Event.CLOSE: Stage.FINISHED},
     Stage.FINISHED: {},
 }
+# The stages in which it is too late for an abort.
 PAST_ABORT: Final = frozenset((Stage.EXECUTED, Stage.FINISHED))
 ENDED: Final = frozenset((Stage.ABORTED, Stage.CLOSED, Stage.FINISHED))

@@ -5,6 +5,11 @@ of the graph, is a further worker. A morsel goes to the worker with the fewest m
 While it waits, the coordinator keeps resending its ``Hold`` message, and each helper answers with
 the morsels that it is running. The coordinator thus notices both lost messages and lost helpers,
 and reassigns their morsels.
+
+A *morsel* is a range of ids that one worker scans. A worker's *slots* are the threads that it
+offers. A helper is *near* if it belongs to the same server. ``is_asked`` says that the statement
+has asked for ``runtime=parallel``, so that other servers help, too. A morsel is *handed back* when
+``take`` returns it to the statement, which runs it itself if it has no result.
 """
 
 import threading
@@ -105,6 +110,9 @@ class Poll:
                     self.answers[message.sender] = message.body
 
     def _is_complete(self) -> bool:
+        """Whether every process of every server has accepted or declined."""
+        # ``slots`` is None while a helper still looks for the snapshot. Each answer repeats the
+        # ``Hold``, into which the relays have written the numbers of servers and of processes.
         settled = {who: one.hold for who, one in self.answers.items() if one.slots is not None}
         processes = {who.server: hold.processes for who, hold in settled.items()}
         servers = max((hold.servers for hold in settled.values()), default=inf)
@@ -112,12 +120,16 @@ class Poll:
 
 
 class _Sent(Struct):
+    """A morsel that waits or runs at a helper, and how often it was lost."""
+
     morsel: Morsel
     losses: int = 0
     age_seconds: float = 0.0  # the age of the read when the morsel was sent
 
 
 class _Worker(Struct):
+    """The coordinator's record of one helper, with the morsels sent to it by their numbers."""
+
     slots: int = 0
     is_near: bool = False
     # The age of the read when the oldest unanswered ``Hold`` was sent.
@@ -156,6 +168,7 @@ class Coordinator:
         self._inbox: Inbox = SimpleQueue() if poll is None else poll.inbox
         self._numbers = count()
         self._waiting: deque[_Sent] = deque()
+        # The morsels, finished or not, that the next ``take`` returns.
         self._back: list[Morsel] = []
         self._running_here = 0
         self._helpers: dict[Address, _Worker] = {}
@@ -165,6 +178,7 @@ class Coordinator:
 
     @property
     def size(self) -> int:
+        """The number of threads that work for this read, here and in all helpers."""
         return self._slots_here() + sum(helper.slots for helper in self._helpers.values())
 
     def _slots_here(self) -> int:
@@ -178,6 +192,7 @@ class Coordinator:
         self._assign()
 
     def take(self, timeout_seconds: float) -> list[Morsel]:
+        """Wait up to the timeout for results, and return the morsels that are handed back."""
         with suppress(Empty):
             self._receive(self._inbox.get(timeout=0 if self._back else timeout_seconds))
             while True:
@@ -208,14 +223,18 @@ class Coordinator:
         morsels.
         """
         while self._waiting:
-            here = self._slots_here()
+            local_slots = self._slots_here()
+            # For each worker with room: its morsels per thread if it got one more, and its address.
             loads = [
                 ((len(helper.morsels) + 1) / helper.slots, address)
                 for address, helper in self._helpers.items()
                 if 0 < helper.slots >= len(helper.morsels)
             ]
-            if here and self._running_here < here + (here == self._threads.count):
-                loads.append(((self._running_here + 1) / here, HERE))
+            if local_slots and self._running_here < local_slots + (
+                local_slots == self._threads.count
+            ):
+                loads.append(((self._running_here + 1) / local_slots, HERE))
+            # Without any worker, the statement runs the morsel itself.
             if not self.size:
                 self._back.append(self._waiting.popleft().morsel)
             elif not loads:
@@ -256,6 +275,7 @@ class Coordinator:
     # --- collecting results ----------------------------------------------------------
 
     def _receive(self, message: MorselMessage | tuple[Morsel, float, float]) -> None:
+        # A local thread reports (morsel, processor seconds, elapsed seconds).
         if not isinstance(message, MorselMessage):
             self._running_here -= 1
             self._back.append(message[0])
@@ -270,10 +290,12 @@ class Coordinator:
                 self._back.append(sent.morsel)
 
     def _on_holding(self, sender: Address, holding: Holding) -> None:
+        """Take a helper's answer, and reassign the morsels that it should have but has not."""
         helper = self._helpers.setdefault(sender, _Worker())
         helper.slots = (holding.slots or 0) * self._can_send
         helper.is_near = holding.hold.is_near
         helper.unanswered_since = None
+        # Only morsels sent well before the answered ``Hold`` must have arrived by then.
         before = holding.hold.age_seconds - OVERTAKEN_SECONDS
         old = {number for number, sent in helper.morsels.items() if sent.age_seconds < before}
         self._lose(helper, old.difference(holding.running))
@@ -291,6 +313,7 @@ class Coordinator:
                 self._lose(helper, set(helper.morsels))
 
     def _lose(self, helper: _Worker, numbers: set[int]) -> None:
+        """Take morsels from a helper, and queue them again or hand them back."""
         for sent in map(helper.morsels.pop, sorted(numbers, reverse=True)):
             sent.losses += 1
             if sent.losses < LOSSES_MAX:

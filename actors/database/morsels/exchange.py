@@ -1,6 +1,10 @@
 """The endpoint of a process for parallel reads, both its own and those of other processes.
 
 It is the engine's ``Workers`` (``graph/cypher/runtime/workers.py``), in a server and in a reader.
+
+A parallel read is split into *morsels*, ranges of ids. The process that has the statement is its
+*coordinator*, and other processes with the same snapshot are its *helpers*. ``is_asked`` says that
+the statement has asked for ``runtime=parallel``, so that other servers help, too.
 """
 
 from collections.abc import Callable
@@ -72,6 +76,7 @@ class Exchange:
         return self._runtime.thread_time()
 
     def open(self, owner: OpenTransaction, root: object, *, is_asked: bool) -> Coordinator:
+        """Find helpers for a parallel read of ``root``, and return its coordinator."""
         # The graph is not the transaction's snapshot (as in a trigger), so nothing runs in
         # parallel.
         if owner.view is None or owner.view.root is not root:
@@ -98,25 +103,30 @@ class Exchange:
         return self._newer_view(transaction) or transaction.view
 
     def _newer_view(self, transaction: OpenTransaction) -> View | None:
+        """The view at the highest log index that any helper has applied; None to keep one's own."""
         view = self._shared_view(transaction, True)
         views = self.helper.views
         if view is None:
             return None
         number = transaction.database.record.number
         in_lane = self.helper.in_lane
-        own: SimpleQueue[Any] = SimpleQueue()
-        in_lane(lambda: own.put(views.watch(number)))
+        local_answers: SimpleQueue[Any] = SimpleQueue()
+        in_lane(lambda: local_answers.put(views.watch(number)))
+        # Index 0 asks each helper only to watch the database, and to report its applied index.
         poll = self._poll(transaction, 0, True)
         poll.wait(FAR_SECONDS)
         self._forget(poll)
         with suppress(Empty):
-            applied = [own.get(timeout=FAR_SECONDS), *(a.applied for a in poll.answers.values())]
+            applied = [
+                local_answers.get(timeout=FAR_SECONDS),
+                *(a.applied for a in poll.answers.values()),
+            ]
             if (index := max(applied)) <= view.index:
                 return None
-            in_lane(partial(views.find, number, index, own.put))
+            in_lane(partial(views.find, number, index, local_answers.put))
             for _ in range(int(FAR_SECONDS / _LOOK_SECONDS)):
                 with suppress(Empty):
-                    found = own.get(timeout=_LOOK_SECONDS)
+                    found = local_answers.get(timeout=_LOOK_SECONDS)
                     return None if found is None else View(found.root, index)
                 # Queue another task to wake a follower, which otherwise defers applying entries.
                 in_lane(views.serve)
@@ -131,6 +141,7 @@ class Exchange:
         return transaction.view if is_shared else None
 
     def _poll(self, transaction: OpenTransaction, index: int, is_asked: bool) -> Poll:
+        """Register a new parallel read, and return the poll that asks helpers for its snapshot."""
         clock = self._runtime.clock
         read = self._runtime.rng.getrandbits(63)
         number = transaction.database.record.number

@@ -4,6 +4,9 @@ The helper retains the snapshot at the coordinator's log index, runs each morsel
 that snapshot, and sends the rows back.
 
 A helper's context has no user. Each task carries its statement's restrictions and budget.
+
+A *morsel* is a range of ids to scan. The coordinator repeats a ``Hold`` message, and the helper
+answers each with ``Holding``: its *slots* (the threads that it offers) and its running morsels.
 """
 
 import threading
@@ -86,6 +89,7 @@ class Helper:
         """
         views = self.views
         now = self._runtime.clock()
+        # Index 0 asks only for the applied index, so that the coordinator can choose a snapshot.
         if self._threads.count and not hold.index:
             self.in_lane(lambda: self._tell(sender, hold, views.watch(hold.database), 0))
             return
@@ -108,11 +112,17 @@ class Helper:
         self._answer(read)
 
     def _settle(self, read: _Read, view: View | None) -> None:
+        """Store the result of the search for a read's snapshot, and tell the coordinator."""
         read.root = None if view is None else view.root
         read.is_settled = True
         self._answer(read)
 
     def _answer(self, read: _Read) -> None:
+        """Tell the coordinator how many threads this process offers, and which morsels it runs.
+
+        The offer is None while the snapshot is being looked for. It is 0 without the snapshot, or
+        if this process is busy and the statement has not asked for ``runtime=parallel``.
+        """
         with self._lock:
             running = sorted(read.running)
             has_others = any(other.running for other in self._reads.values() if other is not read)
@@ -142,13 +152,18 @@ class Helper:
 
     def _run(self, read: _Read, root: Root, morsel: RunMorsel) -> None:
         outcome = b""
-        own = self._context().limited(
+        statement_context = self._context().limited(
             deadline_s=read.heard_at + read.hold.seconds_left,
             cancelled=lambda: read.is_dropped,
         )
         try:
             if not read.is_dropped:
-                outcome = run_task(morsel.task, root, own.limits, own.runtime.thread_time)
+                outcome = run_task(
+                    morsel.task,
+                    root,
+                    statement_context.limits,
+                    statement_context.runtime.thread_time,
+                )
         except GraphError, OverflowError, UnicodeError:
             pass  # the coordinator runs the morsel itself, and reports any error
         except Exception as error:

@@ -1,6 +1,9 @@
 """Relays the messages of parallel reads between a server, its readers and other servers.
 
 A message for all processes of a server goes to its readers, or to the server if it has none.
+
+An ``Address`` is a pair (server, reader). ``EVERY`` in either field means all of them, and ``OWN``
+means this server, or the server's own process.
 """
 
 import threading
@@ -101,6 +104,7 @@ class Relay:
             receive(structs.replace(message, body=body))
 
     def _may_send(self, size_bytes: int) -> bool:
+        """Take ``size_bytes`` from the token bucket; return False if it has too few."""
         with self._lock:
             now = self._clock()
             spare = self._spare_bytes + (now - self._counted_at) * BYTES_PER_SECOND

@@ -74,5 +74,6 @@ class ThreadGain:
         Call it in the statement's thread.
         """
         is_judged = self._elapsed > JUDGED_SECONDS
+        # ``_seconds / _elapsed`` is the share of a core that one thread has got on average.
         is_vain = is_judged and self._count * self._seconds < CORES_MIN * self._elapsed
         return self._count > 1 and not is_vain and not has_other_long_tasks()

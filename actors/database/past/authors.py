@@ -107,8 +107,12 @@ def is_followed(encoded: bytes) -> bool:
 
 def without_load_commits(encoded: bytes) -> bytes:
     """Count no commit for the loads among the authors of a state that only confirms rows."""
-    found = decode_authors(encoded) if LOAD.encode() in encoded else []
-    counts = [(one, count * (LOAD not in client_metadata(one.metadata))) for one, count in found]
+    authors = decode_authors(encoded) if LOAD.encode() in encoded else []
+    # Multiplying by the condition sets the count to 0 for the authors that are loads.
+    counts = [
+        (author, count * (LOAD not in client_metadata(author.metadata)))
+        for author, count in authors
+    ]
     return msgpack.encode(counts) if counts else encoded
 
 

@@ -6,6 +6,10 @@ every server collects them. Each checkpoint appends the new ones to a journal of
 
 A branch has a record here only if that is complete. It need not reach back before the parent's
 past, because no earlier commit can be reverted.
+
+For example, a branch runs ``SET n.x = 1`` where ``x`` is 1 already, and is merged. If the parent
+then reverts the earlier commit that set ``x``, the value must stay. A *cell* is one property or
+label of one entity, and a branch's *record* is the ``Assignments`` object with its cells.
 """
 
 from collections.abc import Iterable, Sequence

@@ -2,6 +2,10 @@
 
 A step changes no state's age. So every time is first converted to the *last clock*, the one that
 the leader had after its last step, by adding the steps that came later.
+
+A *step* is a measured jump of the leader's wall clock, by ``step_ms``. For example, a state was
+written at 10:00, and the clock then jumped forward by an hour. By the last clock, the state was
+written at 11:00. A ``Mark`` is the log index and time of a state.
 """
 
 from collections.abc import Callable
@@ -48,8 +52,8 @@ def cutoff_of(
 ) -> Cutoff:
     """Compute the cutoff. The last two arguments are from this server's ``WallClock``."""
     steps = past.clock_steps
-    for one, later in pairwise(past.periods):
-        if _by_last_clock(one.end, steps) > _by_last_clock(later.start, steps) + SKEW_MS:
+    for period, next_period in pairwise(past.periods):
+        if _by_last_clock(period.end, steps) > _by_last_clock(next_period.start, steps) + SKEW_MS:
             return Cutoff()  # a setback that nobody has measured hides the ages
     if not steps:
         return Cutoff(earliest_ms - retention_ms)
@@ -68,4 +72,5 @@ def cutoff_of(
 
 
 def _by_last_clock(mark: Mark, steps: tuple[Reading, ...]) -> int:
+    """The time of ``mark`` in milliseconds, plus all steps of the clock since then."""
     return mark.time_ms + sum(step.step_ms for step in steps if step.log_index >= mark.log_index)

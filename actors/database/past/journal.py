@@ -14,6 +14,9 @@ byte 0xC1, which MessagePack never uses. The record of the authors always follow
 
 The records are kept in a ``ChangeLog``, which compresses them in segments. Checkpoints store that
 as a part of an otherwise empty root, and so write only the new segments.
+
+A *period* is a section of a database's history: one snapshot and the journal that follows it. A
+*cell* is one property or label of one entity.
 """
 
 import struct
@@ -75,12 +78,12 @@ def assignments_in(journal: ChangeLog, shift: int) -> Iterator[tuple[Mark, bytes
 
 def authors_in(journal: ChangeLog, shift: int) -> dict[Mark, bytes]:
     """Each state in a journal, oldest first, with its authors. Raises ``CorruptionError``."""
-    found = {}
+    authors_by_mark = {}
     for _, record in journal.transactions(0):
         has_authors = record.startswith(_AUTHORS, _MARK.size)
         authors = record[_MARK.size + _LENGTH.size :] if has_authors else b""
-        found[Mark(*_MARK.unpack_from(record)).shifted(shift)] = authors
-    return found
+        authors_by_mark[Mark(*_MARK.unpack_from(record)).shifted(shift)] = authors
+    return authors_by_mark
 
 
 def records(journal: ChangeLog, shift: int) -> Iterator[tuple[Mark, bytes]]:

@@ -32,6 +32,7 @@ def assigned_after(
     assigned = Assignments()
     others = Assignments()
     unread: set[int] = set()
+    # First find the commits that count: those that neither undo others nor were undone.
     undoings = Undoings(window, reverted)
     for mark, authors in past.history():
         if mark.log_index <= index:
@@ -42,6 +43,8 @@ def assigned_after(
             unread.add(mark.log_index)
     # The state with which a database has arrived in a group has no commit.
     unread -= {past.arrived, *(stay.first + stay.shift for stay in past.stays)}
+    # Then read their records, and tick them off in ``unread``. The other commits go to ``others``,
+    # of which only the identities are used.
     for period in reversed(past.periods):
         if period.end.log_index < first:
             break
@@ -49,17 +52,18 @@ def assigned_after(
         for mark, record in records(journal, period.shift):
             if mark.log_index > first:
                 check()
-                counts = mark.log_index in unread
+                is_counted = mark.log_index in unread
                 unread.discard(mark.log_index)
                 with reading_by(Verbatim.AS_STORED):
                     for write_set in write_sets_of(record):
-                        if counts or write_set.confirmed:
-                            (assigned if counts else others).add(write_set)
+                        if is_counted or write_set.confirmed:
+                            (assigned if is_counted else others).add(write_set)
         for mark, cells in assignments_in(journal, period.shift):
             if mark.log_index > first:
                 (assigned if mark.log_index in unread else others).add_encoded(cells)
                 unread.discard(mark.log_index)
     assigned.identities |= others.identities
-    # This check comes last, because states may be forgotten meanwhile.
+    # A commit that is still in ``unread`` has no record in any journal. This check comes last,
+    # because old states may be discarded meanwhile.
     assigned.is_incomplete |= bool(unread) or past.oldest.log_index > index
     return assigned

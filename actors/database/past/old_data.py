@@ -16,6 +16,8 @@ from rayft.graph.storage.store import Root
 
 
 class OldData(Protocol):
+    """The corrections that a server applies when it reads data of earlier releases."""
+
     @property
     def unmigrated(self) -> Collection[int]:
         """The numbers of the graphs in which servers may still differ."""

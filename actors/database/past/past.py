@@ -13,6 +13,10 @@ entries move, and all of them have every state from there on.
 The states that a database had in other groups have negative indexes, in the same order. A ``Stay``
 records the database's time in one such group, and translates between these indexes and the
 bookmarks that clients got there.
+
+A ``Mark`` is the log index and time of a state. ``mark[:2]`` is that pair, and
+``position.includes(*mark[:2])`` asks whether the state began at or before a requested position. A
+*step* of the clock is a jump of the leader's wall clock, and a *setback* is a step backwards.
 """
 
 from bisect import bisect_left
@@ -217,6 +221,7 @@ class Past:
         self._begin_period(mark, root, with_triggers)
 
     def _note_authors(self, mark: Mark, authors: bytes) -> None:
+        """Append the authors of the state at ``mark`` to the last period's journal."""
         serial, journal = self._open
         self._open = serial, with_authors(journal, mark, authors)
 
@@ -230,42 +235,53 @@ class Past:
         with_triggers: bool,
         authors: bytes = b"",
     ) -> None:
-        """Record the write sets of log entry ``index``, which have produced the graph ``root``."""
+        """Record the write sets of log entry ``index``, which have produced the graph ``root``.
+
+        Usually they are appended to the last period's journal, without what time travel does not
+        need: captured changes, projections and the errors of triggers. A new period begins instead
+        if the entry is too costly to replay, if it is the first to include triggers, or if the
+        clock was set back. The journal then gets only the cells that the entry names.
+        """
         period = self.periods[-1]
-        kept = []
+        to_journal = []
         size_bytes = sum(map(len, write_sets), len(authors))
         work = size_bytes // _BYTES_PER_WORK
         with reading_by(Verbatim.AS_STORED):  # they may be encoded again
             decoded = [*map(decode_logged, write_sets)] if size_bytes <= DECODED_BYTES_MAX else []
+        # The loop is skipped if the entry's size alone makes it too costly for the journal.
         for encoded, write_set in zip(
             write_sets, decoded if work <= WORK_MAX else (), strict=False
         ):
-            changes = write_set.triggers if with_triggers else ()
-            changes = changes and tuple(change for change in changes if type(change) is not Fail)
-            if write_set.steps or changes or write_set.sources or write_set.confirmed:
+            trigger_changes = write_set.triggers if with_triggers else ()
+            trigger_changes = trigger_changes and tuple(
+                change for change in trigger_changes if type(change) is not Fail
+            )
+            if write_set.steps or trigger_changes or write_set.sources or write_set.confirmed:
                 work += _work(write_set, root)
-                has_more = write_set.capture or write_set.projections or write_set.triggers
+                has_extras = write_set.capture or write_set.projections or write_set.triggers
                 # Re-encode write sets with matrices too: the journal may move to a group whose
                 # servers cannot read that encoding yet.
-                is_reencoded = has_more or has_matrices(encoded)
-                journaled = WriteSet(write_set.steps, triggers=changes, sources=write_set.sources)
-                kept.append(encode(journaled) if is_reencoded else encoded)
-        if decoded and not any(one.steps or one.triggers or one.sources for one in decoded):
+                is_reencoded = has_extras or has_matrices(encoded)
+                journaled = WriteSet(
+                    write_set.steps, triggers=trigger_changes, sources=write_set.sources
+                )
+                to_journal.append(encode(journaled) if is_reencoded else encoded)
+        if decoded and not any(each.steps or each.triggers or each.sources for each in decoded):
             authors = without_load_commits(authors)
         # All servers must agree on the first state that includes triggers. So that state starts a
         # new period, even if this entry adds nothing to the journal.
         begins_triggers = with_triggers and not period.has_triggers
         is_large = work > WORK_MAX or not decoded
-        if is_large or begins_triggers or (kept and self._is_set_back(time_ms)):
+        if is_large or begins_triggers or (to_journal and self._is_set_back(time_ms)):
             if decoded:
                 serial, journal = self._open
                 cells = assignments.Assignments(decoded).encode()
                 mark = self._mark(index, time_ms, root)
                 self._open = serial, with_assignments(journal, mark, cells)
             self.retain(index, time_ms, root, with_triggers=with_triggers, authors=authors)
-        elif kept:
+        elif to_journal:
             mark = self._mark(index, time_ms, root)
-            journal = appended(self._open[1], mark, kept)
+            journal = appended(self._open[1], mark, to_journal)
             self._open = period.serial, with_authors(journal, mark, authors)
             period.end = mark
             period.work += work
@@ -328,6 +344,7 @@ class Past:
         The history ends at index ``last`` of that group's log, and continues at ``index`` of this
         group's log.
         """
+        # After this shift, the other group's last index is -1, so its states precede all of ours.
         by = -last - 1
         if self.old_until is not None and self.old_until != UNMIGRATED:
             self.old_until += by
@@ -388,18 +405,21 @@ class Past:
         """
         oldest = self.oldest
         steps = self.clock_steps
-        found = [Reading(*oldest[:2])]
+        state_readings = [Reading(*oldest[:2])]
         for period in self.periods:
             start = period.start
             end = period.end
             marks = [end]
+            # Read a journal only if a requested time or a step of the clock lies in its period.
             if any(start.time_ms <= time_ms <= end.time_ms for time_ms in times_ms) or any(
                 start.log_index <= step.log_index < end.log_index for step in steps
             ):
                 journal = journal_in(self.journal_of(period))
                 marks = [mark for mark, _ in records(journal, period.shift)]
-            found += (Reading(*m[:2]) for m in (start, *marks) if m.log_index > oldest.log_index)
-        return merge(found, steps, key=lambda reading: reading.log_index)
+            state_readings += (
+                Reading(*m[:2]) for m in (start, *marks) if m.log_index > oldest.log_index
+            )
+        return merge(state_readings, steps, key=lambda reading: reading.log_index)
 
     def period_at(self, position: PastPosition) -> tuple[Period, Mark] | None:
         """The period that contains ``position``, or None if it precedes all periods.
@@ -431,6 +451,8 @@ class Past:
         later: list[Mark] = []  # the start of the next period
         for period in reversed(periods):
             states = authors_in(journal_in(self.journal_of(period)), period.shift)
+            # The authors of a period's first state are in the previous period's journal. So that
+            # state is yielded with the previous period, even if its authors are unknown.
             states |= {mark: b"" for mark in later if mark not in states}
             first_authors = states.pop(period.start, b"")
             later = [period.start]
@@ -449,6 +471,7 @@ class Past:
 
         Serial 0 is reserved for the list of periods.
         """
+        # Serial 0 has place 0. The others wrap around within the database's range of numbers.
         place = serial and 1 + serial % (_NUMBERS_PER_DATABASE // 2 - 1)
         number = FIRST_NUMBER - self.number * _NUMBERS_PER_DATABASE - 2 * place
         return number, number - 1
@@ -525,6 +548,7 @@ class Past:
 
 def _place(periods: Sequence[Period], position: PastPosition) -> int:
     """The index of the period that contains a position; -1 if it precedes all periods."""
+    # The key is False for periods that start at or before the position, and True for later ones.
     return bisect_left(periods, True, key=lambda one: not position.includes(*one.start[:2])) - 1
 
 

@@ -2,6 +2,9 @@
 
 It begins and erases histories, saves the changed ones with each checkpoint, and keeps a small cache
 of the past states that queries have rebuilt.
+
+A history is *damaged* if it could not be loaded, and *lost* once it has been given up. A
+``ReplayPlan`` (``states.py``) is the recipe from which a state can be rebuilt.
 """
 
 import threading
@@ -61,11 +64,11 @@ class Pasts:
 
     def in_turn(self, count: int) -> list[Past]:
         """Return up to ``count`` histories, round-robin across calls."""
-        found = list(islice(self._by_number.values(), count))
+        chosen = list(islice(self._by_number.values(), count))
         # Rotate by building a new dictionary, so that other threads never miss an entry.
-        if len(found) < len(self._by_number):
+        if len(chosen) < len(self._by_number):
             self._by_number = dict(islice(self._by_number.items(), count, None)) | self._by_number
-        return found
+        return chosen
 
     def begin(
         self,
@@ -156,9 +159,9 @@ class Pasts:
         if position.includes(*past.latest[:2]):
             fork = retained(present, with_triggers=past.periods[-1].has_triggers)
             return PastState(past, fork, past.latest, Mark(index + 1, END_OF_TIME))
-        found = self._cached_or_recipe(past, position, present)
-        assert found is not None, "a period has its root until it is forgotten"
-        return found
+        state_or_plan = self._cached_or_recipe(past, position, present)
+        assert state_or_plan is not None, "a period has its root until it is forgotten"
+        return state_or_plan
 
     def build(
         self, past: Past, position: PastPosition, present: Root, check: Callable[[], None]
@@ -167,10 +170,10 @@ class Pasts:
 
         It is built in the caller's thread, unless it is cached. ``check`` may raise.
         """
-        found = self._cached_or_recipe(past, position, present)
-        if not isinstance(found, ReplayPlan):
-            return found
-        state = found.build(check)
+        state_or_plan = self._cached_or_recipe(past, position, present)
+        if not isinstance(state_or_plan, ReplayPlan):
+            return state_or_plan
+        state = state_or_plan.build(check)
         if state.start.log_index < state.end.log_index:  # else it is the newest, and has no end
             self.remember(state)
             return state
@@ -179,6 +182,7 @@ class Pasts:
     def _cached_or_recipe(
         self, past: Past, position: PastPosition, present: Root
     ) -> PastState | ReplayPlan | None:
+        """Return the cached state at ``position`` or a plan to build it; None if it is gone."""
         if (place := past.period_at(position)) is None:
             return None
         period, end = place
@@ -188,6 +192,7 @@ class Pasts:
             if state.past is past and state.is_at(position):
                 self.remember(state)
                 return state
+            # A cached state between the snapshot and the position shortens the replay.
             if state.past is past and state.start > start and position.includes(*state.start[:2]):
                 root = state.root
                 start = state.start
@@ -222,8 +227,10 @@ class Pasts:
                 f"log index {index}, which is earlier than the state that was loaded. Replay the "
                 "log from an older backup"
             )
-        found = self.find(past, PastPosition.at_index(index), present, index)
-        return (found.build() if isinstance(found, ReplayPlan) else found).root.fork()
+        state_or_plan = self.find(past, PastPosition.at_index(index), present, index)
+        return (
+            state_or_plan.build() if isinstance(state_or_plan, ReplayPlan) else state_or_plan
+        ).root.fork()
 
     def remember(self, state: PastState) -> None:
         """Cache a rebuilt state. If the cache is full, evict the least recently used one."""
@@ -233,6 +240,7 @@ class Pasts:
                 self._built = dict([*others, (state, True)][-BUILT_STATES_MAX:])
 
     def _evict(self, past: Past) -> None:
+        """Remove all cached states of one history."""
         with _CACHING:
             self._built = {state: used for state, used in self._built.items() if state.past != past}
 

@@ -2,6 +2,8 @@
 
 Space is measured in the newest checkpoint. A block counts for the newest period that has it, and
 for none if the present graph has it. So forgetting the oldest period frees just its bytes.
+
+A *period* is a section of a history: one snapshot and the journal of the writes after it.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -41,6 +43,8 @@ def measure(
             size += 0 if row is None else row.size
         return size
 
+    # Visit the present graph first, and then the periods from the newest to the oldest. Each call
+    # adds its blocks to ``seen``, so that no later one counts them.
     new_bytes(present)
     return {serial: sum(map(new_bytes, periods[serial])) for serial in sorted(periods)[::-1]}
 
@@ -62,13 +66,14 @@ def oldest_to_keep(record: DatabaseRecord, past: Past, elapsed_ms: int) -> Mark:
     ``elapsed_ms`` is the time since the history was last aged. History is discarded only in whole
     periods.
     """
-    excess = used_bytes(past) - limit_of(record, past)
+    excess_bytes = used_bytes(past) - limit_of(record, past)
+    # For each period: the mark at which it ends, and the age of that mark (None if unknown).
     ends = [*((period.start, period.age_ms) for period in past.periods[1:]), (past.latest, None)]
     oldest = past.oldest
     for period, (end, age_ms) in zip(past.periods, ends, strict=True):
         is_expired = age_ms is not None and age_ms + elapsed_ms >= 1000 * record.past_seconds
-        if excess <= 0 and not is_expired:
+        if excess_bytes <= 0 and not is_expired:
             break
-        excess -= past.sizes.get(period.serial, 0)
+        excess_bytes -= past.sizes.get(period.serial, 0)
         oldest = max(oldest, end)
     return oldest

@@ -2,6 +2,10 @@
 
 A ``RetentionWindow`` checks that a position may still be read. A ``ReplayPlan`` then names the
 retained snapshot and the journal whose replay gives the graph at that position (``past.py``).
+
+A *position* is a bookmark (a log index) or a *moment* (a timestamp).
+``position.includes(*mark[:2])`` says that the state with that log index and time began at or before
+the position.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -110,6 +114,7 @@ class RetentionWindow(NamedTuple):
 
     @property
     def oldest_ms(self) -> int:
+        """The earliest moment that a query may read, in milliseconds since 1970."""
         cutoff = self.cutoff
         oldest = self.past.oldest
         return cutoff.shown_ms if cutoff.is_after(oldest) else oldest.time_ms
@@ -131,6 +136,7 @@ class RetentionWindow(NamedTuple):
         found = states_at(moment.value, read, _IDLE_MS_MAX)
         bookmarks = [past.bookmark(index, self.group) for index in found.indexes]
         if found.is_ambiguous:
+            # Name only the first few found and the last one.
             del bookmarks[_NAMED_STATES_MAX - 1 : -1]
             raise _unavailable(
                 f"The moment {moment.text.upper()} is ambiguous, because a leader's clock was "
@@ -194,7 +200,12 @@ class RetentionWindow(NamedTuple):
 
 
 def listed_states(window: RetentionWindow) -> Iterator[tuple[Mark, tuple[Any, ...], bytes]]:
-    """Yield each state that can be read, the newest first: its mark, its row and its authors."""
+    """Yield each state that can be read, the newest first: its mark, its row and its authors.
+
+    A row has the time, the bookmark, the previous state's bookmark, the numbers of nodes and
+    relationships, and the changes of those two numbers. The oldest row has None for the previous
+    bookmark and the changes.
+    """
     bookmark = partial(window.past.bookmark, own_group=window.group)
     cutoff = window.cutoff
     for state, before in pairwise(chain(window.past.history(), [None])):

@@ -2,6 +2,10 @@
 
 The states are visited from the newest to the oldest. A revert that is itself undone undoes nothing,
 so its range counts again after a redo.
+
+A *range* is a pair of positions (before, after), and contains the commits after the first up to and
+including the second. For example, if commit 9 reverts the range (4, 6), commits 5 and 6 are undone.
+If commit 12 then reverts commit 9, commits 5 and 6 are *in force* again.
 """
 
 from bisect import bisect_right
@@ -31,22 +35,26 @@ class Undoings:
 
     def __init__(self, window: RetentionWindow, planned: Iterable[Sequence[str]] = ()) -> None:
         self._window = window
+        # The undone ranges, as (before, after, log index of the commit that undid the range).
         self._ranges: list[tuple[PastPosition, PastPosition, int]] = []
         self._add(planned, window.past.latest.log_index)
 
     def visit(self, mark: Mark, authors: bytes) -> VisitedState:
         """Take the next older state, with its encoded authors. Raises ``CorruptionError``."""
         metadata = [client_metadata(author.metadata) for author, _ in decode_authors(authors)]
+        # Drop the ranges that lie wholly after this state, since only older states follow.
         self._ranges = [one for one in self._ranges if not one[0].includes(*mark[:2])]
         undoers = (index for _, after, index in self._ranges if after.includes(*mark[:2]))
-        undone_by = min(undoers, default=None)  # a later one has found nothing left to undo
-        own = self._window.past.bookmark(mark.log_index, self._window.group)
-        ranges = [found for one in metadata for found in _ranges_in(one, own)]
+        # If several commits undo this one, the first counts: later ones found nothing left to undo.
+        undone_by = min(undoers, default=None)
+        own_bookmark = self._window.past.bookmark(mark.log_index, self._window.group)
+        ranges = [found for one in metadata for found in _ranges_in(one, own_bookmark)]
         if undone_by is None:
             self._add(ranges, mark.log_index)
         return VisitedState(undone_by, bool(ranges))
 
     def _add(self, ranges: Iterable[Sequence[str]], index: int) -> None:
+        """Record that the commit at log index ``index`` has undone these ranges of bookmarks."""
         window = self._window
         for ends in ranges:
             before, after = (window.past.translated(position_of(one), window.group) for one in ends)
@@ -88,6 +96,7 @@ def not_undone[Ends: Sequence[str]](
         if undoings.visit(mark, authors).undone_by is None:
             in_force.append(mark.log_index)
     in_force.reverse()
+    # A range is undone if no commit in force lies between its two ends.
     undone = {
         place
         for place, (before, after) in bounds.items()
@@ -107,6 +116,7 @@ def has_undone(window: RetentionWindow, check: Callable[[], None]) -> bool:
 
 
 def _ranges_in(metadata: dict[str, Any], own_state: str) -> Sequence[Sequence[str]]:
+    """The ranges that a commit has undone, by its metadata. ``own_state`` is its bookmark."""
     match metadata.get(OPERATION):
         case "revert":
             return [(metadata["rayft.before"], metadata["rayft.after"])]

@@ -3,6 +3,10 @@
 A *reader* is a process that answers read queries from its own copy of the server's state, so that
 reads can use several cores (``DESIGN.md``). This module runs in the server. ``sizing.py`` says how
 many readers are wanted, and ``link.py`` has the record of each.
+
+A *sweep* is the periodic call of ``Fleet.sweep``. A *morsel* is one worker's part of a parallel
+read. A *view* is a snapshot of a database, which the server keeps for a reader's open transaction
+in case that moves here. A reader is *borrowing* while it may use its whole memory allowance.
 """
 
 import threading
@@ -209,6 +213,7 @@ class Fleet:
 
     @staticmethod
     def _end_calls(link: ReaderLink, now: float) -> None:
+        """Fail a reader's pending requests that are overdue at ``now``; ``inf`` fails all."""
         for number, call in link.calls.copy().items():
             if call.deadline <= now and link.calls.pop(number, None) is not None:
                 call.then(None)
@@ -217,21 +222,23 @@ class Fleet:
 
     def sweep(self, servers: int) -> None:
         """Adjust the number of readers and their memory; ``servers`` share this machine."""
-        given = self._executor.settings.readers
-        most = readers_max(self._cores, servers) if given is None else given
-        if self._launcher is None or not (most or self.links) or not self._has_files():
+        configured = self._executor.settings.readers
+        count_max = readers_max(self._cores, servers) if configured is None else configured
+        if self._launcher is None or not (count_max or self.links) or not self._has_files():
             return
         now = self._clock()
         read_seconds = self._executor.query_log.read_seconds
-        wanted = self._demand.wanted(self._long_reads(), read_seconds, most, now)
+        wanted = self._demand.wanted(self._long_reads(), read_seconds, count_max, now)
+        # Limit the demand by memory, but allow one reader. Parallel reads may ask for more.
         wanted = min(wanted, max(self._affordable(READS_SHARE), 1))
-        wanted = max(wanted, min(self._wanted_for_morsels(), most))
-        self._resize(wanted if given is None else given, now)
+        wanted = max(wanted, min(self._wanted_for_morsels(), count_max))
+        self._resize(wanted if configured is None else configured, now)
         if not (links := self.links):
             return
-        share = self._free_bytes() // (2 * len(links))
+        # Half of the free memory is divided among the readers as room to grow.
+        spare_bytes = self._free_bytes() // (2 * len(links))
         for link in links:
-            link.allowed_bytes = max(link.report.memory_bytes + share, 0)
+            link.allowed_bytes = max(link.report.memory_bytes + spare_bytes, 0)
             link.send(messages.Tick(self._core.commit_index, link.allowed_bytes))
             self._end_calls(link, now)
         self._count_memory()
@@ -259,6 +266,7 @@ class Fleet:
         return here + sum(link.report.running for link in self.links)
 
     def _want_views(self, views: Sequence[tuple[int, int]]) -> None:
+        """Ask the state machine to keep these snapshots, each (database number, log index)."""
         wanted = ViewsWanted(tuple(sorted(set(views))[: limits.TRANSACTIONS_MAX]))
         self._machine.host.submit(partial(self._machine.want_views, wanted))
 
@@ -291,9 +299,14 @@ class Fleet:
                 self._remove(link)
 
     def _resize(self, wanted: int, now: float) -> None:
+        """Stop silent and surplus readers, and start missing ones as memory allows.
+
+        A reader is surplus if it is beyond the first ``wanted``, or while memory is short. It then
+        gets no new transactions, and is stopped once its open ones have ended.
+        """
         for place, link in enumerate(self.links):
-            is_short = self._free_bytes() < 0
-            link.leaving_sweeps = link.leaving_sweeps + 1 if place >= wanted or is_short else 0
+            lacks_memory = self._free_bytes() < 0
+            link.leaving_sweeps = link.leaving_sweeps + 1 if place >= wanted or lacks_memory else 0
             if now - link.heard_at > limits.STALL_SECONDS_MAX:
                 log.error("a reader does not answer, and is ended")
                 self._lose(link)
@@ -331,6 +344,7 @@ class Fleet:
         return True
 
     def _lose(self, link: ReaderLink) -> None:
+        """Remove a reader that has died or hangs, and back off if it has died young."""
         if self._remove(link):
             now = self._clock()
             is_young = link.heard_at - link.started_at < YOUNG_SECONDS
@@ -365,6 +379,7 @@ class Fleet:
             self._executor.runtime.run_reads(partial(self._look_at_block, message.name))
 
     def _look_at_block(self, name: bytes) -> None:
+        """Read a block that a reader has reported as damaged."""
         with suppress(CorruptionError):  # this begins the block's repair
             self._snapshots.blocks.base.read(name)
 
@@ -387,16 +402,16 @@ class Fleet:
 
     def _on_report(self, link: ReaderLink, report: messages.Report) -> None:
         now = self._clock()
-        before = link.report
+        previous_report = link.report
         was_ready = link.is_ready(now)
         link.heard_at = now
         link.report = report
         self._executor.query_log.merge(report.read_seconds, report.totals)
         self.answered_count += sum(totals.calls for _, totals in report.totals)
-        self.answered_count += max(report.backups - before.backups, 0)
+        self.answered_count += max(report.backups - previous_report.backups, 0)
         report.totals = []
         self._count_memory()
-        if views := set(report.held).difference(before.held):
+        if views := set(report.held).difference(previous_report.held):
             self._want_views(list(views))
         if link.is_ready(now) != was_ready:
             self._want_views([])

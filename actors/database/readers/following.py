@@ -4,6 +4,10 @@ A request first learns which log index it needs, from the server's shared memory
 or else by asking the server. One answer serves all requests that arrived before the question was
 sent. The request then waits until that index is applied. Entries come from the shared memory, or
 else in a message.
+
+A *read index* is a log index that includes every write acknowledged before the request. A request
+passes through these lists: ``_arrived``; ``_unasked`` and ``_asked``, if it needs a read index from
+the server; and ``_unapplied``, until the reader has applied its index.
 """
 
 from collections.abc import Callable, Sequence
@@ -106,6 +110,7 @@ class Following:
                 waiting.then(waiting.context, True)
 
     def _catch_up(self) -> None:
+        """Apply committed entries from the shared memory, and ask the server for any missing."""
         if self._is_fetching or self._lacks_checkpoint:
             return
         replica = self._follower.replica
@@ -135,6 +140,7 @@ class Following:
                 self._unapplied.append(waiting)
 
     def on_entries(self, message: Entries) -> None:
+        """Handle the server's answer to a request for log entries."""
         self._is_fetching = False
         self.committed = max(self.committed, message.committed)
         # The answer is stale: a checkpoint was opened after the entries were requested.
@@ -173,6 +179,7 @@ def _is_enough(posting: PostedState | None, waiting: Waiting, now: float) -> boo
     staleness = waiting.staleness_seconds
     if posting is None:
         return False
+    # During the leader's lease, the posted commit index includes every acknowledged write.
     if staleness is None or now < posting.lease_until:
         return True
     is_known = staleness > 0 and posting.fresh_at > -inf

@@ -3,6 +3,8 @@
 A large search index that has just been built is not in a checkpoint's files yet, and each reader
 would build its own copy. So a reader has an empty stand-in for such an index, and leaves the
 statements that may search it to its server.
+
+A *heap index* is such an index that exists only in the server's memory.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -88,11 +90,15 @@ def _drop(root: Root, indexes: Sequence[Index]) -> None:
 
 def may_search_heap_index(prepared: Prepared, root: Root) -> bool:
     """Whether a statement may use an in-memory index that readers lack, by plan or procedure."""
-    absent = {index.info.kind for index in root.schema.stand_ins}
-    harmless = ("gds.",) if FULLTEXT in absent else ("gds.", "db.index.fulltext.")
-    if not all(name.startswith(harmless) for name in prepared.shape.analysed.calls - _ALGORITHMS):
+    absent_kinds = {index.info.kind for index in root.schema.stand_ins}
+    # Assume that any procedure may search an index, except the graph algorithms, and the full-text
+    # procedures if no full-text index is absent.
+    safe_prefixes = ("gds.",) if FULLTEXT in absent_kinds else ("gds.", "db.index.fulltext.")
+    if not all(
+        name.startswith(safe_prefixes) for name in prepared.shape.analysed.calls - _ALGORITHMS
+    ):
         return True
-    if absent.issubset(SEARCHED):
+    if absent_kinds.issubset(SEARCHED):
         return False
     plan = prepared.shape.executable(root).plan
     return any(isinstance(node, IndexSearch | IndexArea) for node in walk(plan))

@@ -90,6 +90,7 @@ def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: 
 def _adopt_read(
     executor: Executor, moved: _Moved, context: RequestContext, kept: View | None
 ) -> None:
+    """Continue a read-mode transaction on its snapshot ``kept``, or decline if that is gone."""
     transaction = context.transaction
     assert transaction is not None, "the dispatcher has opened it"
     if kept is None or context.database.record.number != moved.database:
@@ -97,8 +98,10 @@ def _adopt_read(
         return
     transaction.view = View(kept.root, moved.index)
     transaction.statements = 1
-    own = executor.context_of(transaction)
-    transaction.work = own.new_transaction(kept.root, began=moved.began_ns, clock=own.runtime.now)
+    statement_context = executor.context_of(transaction)
+    transaction.work = statement_context.new_transaction(
+        kept.root, began=moved.began_ns, clock=statement_context.runtime.now
+    )
     transaction.began_at -= moved.seconds
     executor.run(context)
 
@@ -123,13 +126,15 @@ def _adopt(
     assert view.ids is not None, "a leader's view"
     if record.number != moved.database or (kept is None and moved.obstacle):
         raise ConflictError(_STATE_GONE)
-    own = executor.context_of(transaction)
-    prepared = [own.engine.prepare(statement.request.query) for statement in moved.statements]
-    for one in prepared:
-        bound = binder.bind(own, one)
+    statement_context = executor.context_of(transaction)
+    prepared = [
+        statement_context.engine.prepare(statement.request.query) for statement in moved.statements
+    ]
+    for prepared_statement in prepared:
+        bound = binder.bind(statement_context, prepared_statement)
         transaction.rights |= bound.rights
         transaction.bound = transaction.bound or bound
-    recording = Recording(own, view.root, view.ids, False, moved.began_ns)
+    recording = Recording(statement_context, view.root, view.ids, False, moved.began_ns)
     transaction.view = view
     transaction.recording = recording
     recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)

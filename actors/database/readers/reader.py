@@ -7,6 +7,11 @@ them, so a reader stays responsive while it applies a slow entry.
 A first statement is refused with DECLINED if no reader can run it, and with NOT_LEADER if this one
 is not up to date. A later statement is refused by ``moving.describe``. In each case nothing was
 done.
+
+A request goes from ``submit`` to ``Following``, which holds it until the graph is fresh enough. It
+continues in ``_begin`` if it starts a transaction, and in ``_go_on`` otherwise. A *tick* is the
+server's periodic message, which the reader answers with a report. A reader is *current* while it
+keeps up with the log, and *borrowing* while it may use its whole memory allowance.
 """
 
 from collections import deque
@@ -246,6 +251,7 @@ class Reader(Keeper):
         if type(request) is Begin or type(request) is Backup:
             self._transactions.open(context)
             seconds = self.executor.context_before_view(context).staleness_seconds
+            # The product is the bookmark in read mode, and 0 (no minimum index) otherwise.
             return Waiting(context, self._begin, seconds, request.bookmark * request.read_only)
         if type(request) is ReadPart:
             self._transactions.open(context)
@@ -271,6 +277,10 @@ class Reader(Keeper):
     # ----------------------------------------------------------------- statements
 
     def _begin(self, context: RequestContext, has_state: bool) -> None:
+        """Start a transaction or a backup on this reader's graph, or refuse it.
+
+        ``has_state`` is False if the reader has not caught up with the log in time.
+        """
         executor = self.executor
         request = context.request
         transaction = context.transaction
@@ -313,6 +323,11 @@ class Reader(Keeper):
         return context.reply(Status.DECLINED)
 
     def _may_begin(self, context: RequestContext, transaction: OpenTransaction) -> bool:
+        """Whether a reader can serve this transaction, whatever its statement is.
+
+        It cannot serve time travel, the system database, or a ``ReadPart`` whose database has
+        changed since the requested index.
+        """
         replica = self.follower.replica
         request = context.request
         if type(request) is ReadPart:
@@ -342,6 +357,7 @@ class Reader(Keeper):
         return not may_search_heap_index(prepared, root)
 
     def _go_on(self, context: RequestContext, has_state: bool) -> None:
+        """Serve a later request of an open transaction, or move the transaction to a server."""
         executor = self.executor
         request = context.request
         transaction = context.transaction
@@ -381,9 +397,9 @@ class Reader(Keeper):
         It is declined if it lacked memory or an index, which a server may have.
         """
         reply = context.failure(error)
-        has_lacked = context.prepared is not None and reply.head.startswith(_TRANSIENT)
+        is_transient = context.prepared is not None and reply.head.startswith(_TRANSIENT)
         # Do not decline if the database is gone: a server might find a new one of the same name.
-        return self._decline(context) if has_lacked and context.database.is_available else reply
+        return self._decline(context) if is_transient and context.database.is_available else reply
 
     def _decline(self, context: RequestContext) -> Reply | None:
         """Build the reply that declines a statement.
@@ -425,13 +441,15 @@ class Reader(Keeper):
 
     def _on_tick(self, tick: messages.Tick) -> None:
         now = self._clock()
-        lacking = self._lacking
-        while lacking and lacking[0][1] <= self._executor_index:
-            lacking.popleft()
-        if lacking and now - lacking[0][0] >= BEHIND_SECONDS:
+        unapplied_ticks = self._lacking
+        # Forget the ticks whose commit index has been applied. If one remains for too long, this
+        # reader has fallen behind.
+        while unapplied_ticks and unapplied_ticks[0][1] <= self._executor_index:
+            unapplied_ticks.popleft()
+        if unapplied_ticks and now - unapplied_ticks[0][0] >= BEHIND_SECONDS:
             self._is_current = False
-            lacking.clear()
-        lacking.append((now, tick.committed))
+            unapplied_ticks.clear()
+        unapplied_ticks.append((now, tick.committed))
         self._report()
         self._links.submit(partial(self._sweep, tick))
 
@@ -468,21 +486,24 @@ class Reader(Keeper):
         """Report the snapshots of long-open explicit transactions to the server, if any is new."""
         held = set[tuple[int, int]]()
         self._held_due = inf
-        for one in self._transactions.all():
-            if one.view is not None and not one.autocommit:
-                if now - one.began_at >= HELD_SECONDS:
-                    held.add((one.database.record.number, one.view.index))
+        for transaction in self._transactions.all():
+            if transaction.view is not None and not transaction.autocommit:
+                if now - transaction.began_at >= HELD_SECONDS:
+                    held.add((transaction.database.record.number, transaction.view.index))
                 else:
                     self._held_due = now + HELD_SECONDS
-        is_news = not held.issubset(self._held)
+        has_new = not held.issubset(self._held)
         self._held = sorted(held)
-        if is_news:
+        if has_new:
             self._report(is_borrowing=self._is_borrowing)
 
     def _measure_lane(self, now: float) -> None:
+        """Update ``_is_busy`` from the lane's processor time since the last measurement."""
         (then, before), used = self._swept, self.executor.runtime.thread_time()
         # Skip intervals that are too short to measure, as when queued ticks arrive together.
         if now - then >= BEHIND_SECONDS:
+            # The flag selects the threshold: the upper one while not busy, the lower one while
+            # busy.
             self._is_busy = used - before > BUSY_FRACTIONS[self._is_busy] * (now - then)
             self._swept = (now, used)
 
@@ -494,6 +515,7 @@ class Reader(Keeper):
         return View(root, replica.applied_index, 0, 0, _NO_IDS)
 
     def _sweep(self, tick: messages.Tick) -> None:
+        """Do the periodic work for a tick: timeouts, new checkpoints, and freeing memory."""
         executor = self.executor
         now = self._clock()
         self._has_ticked = True
@@ -523,6 +545,7 @@ class Reader(Keeper):
 
 
 def _belongs(database: ServerDatabase, databases: Databases) -> bool:
+    """Whether a database object is part of ``databases``, and not of an earlier checkpoint."""
     return database in (databases.system, databases.get(database.record.number))
 
 

@@ -72,8 +72,10 @@ class SharedLog:
         memory[:_HEAD_BYTES] = head + _checksum(head)
         for entry in entries:
             size = len(entry.data)
+            # Readers fetch a large entry by a message instead.
             if size > ENTRY_BYTES_MAX:
                 continue
+            # Wrap around to the start of the ring if the entry does not fit before its end.
             at = self._free_at if self._free_at + size <= SHARED_LOG_BYTES else _RING_AT
             self._free_at = at + size
             memory[at : at + size] = entry.data
@@ -90,7 +92,7 @@ class SharedLog:
     def entries(self, after: int, until: int) -> list[Entry]:
         """The entries after index ``after``, up to ``until`` or the first missing one."""
         memory = self._memory
-        found = []
+        valid_entries = []
         for index in range(after + 1, until + 1):
             place = _slot_at(index)
             stored = memory[place : place + _SLOT_BYTES]
@@ -100,8 +102,8 @@ class SharedLog:
             data = bytes(memory[at : at + size])
             if stored[-_SUM_BYTES:] != _checksum(stored[:-_SUM_BYTES], data):
                 break
-            found.append(Entry(index, term, EntryKind(kind), data))
-        return found
+            valid_entries.append(Entry(index, term, EntryKind(kind), data))
+        return valid_entries
 
 
 def create_shared_log() -> SharedLog | None:

@@ -41,11 +41,14 @@ def usable_cores(root: Path = Path("/")) -> int:
     """The number of cores that this process may use, by affinity, quotas and ``--cores``."""
     affinity = getattr(os, "sched_getaffinity", None)
     cores = len(affinity(0)) if affinity else os.cpu_count() or 1
-    given = os.environ.get(CORES_VARIABLE, "")
-    return max(min([cores, int(given) if given.isdecimal() else cores, *_quotas(root)]), 1)
+    configured = os.environ.get(CORES_VARIABLE, "")
+    return max(
+        min([cores, int(configured) if configured.isdecimal() else cores, *_quotas(root)]), 1
+    )
 
 
 def _quotas(root: Path) -> Iterator[int]:
+    """Yield the processor quota, in whole cores, of each of this process's cgroups with one."""
     for version, folder in cgroup_folders("cpu", root):
         names = ("cpu.max",) if version == 2 else ("cpu.cfs_quota_us", "cpu.cfs_period_us")
         with suppress(OSError, ValueError):  # both "max" and -1 mean no limit
@@ -89,6 +92,7 @@ class Demand:
         busy = (read_seconds - before) / max(now - then, 0.001) / BUSY_FRACTION
         self._average += WEIGHT * (running + busy - self._average)
         needed = ceil(self._average - SLACK)
+        # Keep the highest need of the last KEPT_SECONDS. It is the first item of ``peaks``.
         peaks = self._peaks
         while peaks and peaks[-1][1] <= needed:
             peaks.pop()

@@ -97,15 +97,20 @@ def whole_count(entries: Iterable[Entry]) -> int:
     A large write spans several entries, as fragments or as staged parts.
     """
     count = 0
-    amid = False
-    staged = False
+    is_in_fragments = False
+    has_staged_parts = False
     for place, entry in enumerate(entries, 1):
+        # A new leader's first entry discards the unfinished write of its predecessor.
         if entry.kind == EntryKind.NOOP:
-            amid = staged = False
+            is_in_fragments = has_staged_parts = False
         elif entry.kind != EntryKind.CONFIG:
-            staged = staged if amid else log_commands.leaves_staged(entry.data, before=staged)
-            amid = entry.kind == EntryKind.FRAGMENT
-        if not (amid or staged):
+            has_staged_parts = (
+                has_staged_parts
+                if is_in_fragments
+                else log_commands.leaves_staged(entry.data, before=has_staged_parts)
+            )
+            is_in_fragments = entry.kind == EntryKind.FRAGMENT
+        if not (is_in_fragments or has_staged_parts):
             count = place
     return count
 

@@ -66,6 +66,7 @@ class CsvDownloads:
             self._room.release()
 
     def _admit(self, address: Url) -> None:
+        """Raise ``DownloadFailed`` unless an address is HTTPS, without a login, and allowed."""
         if address.scheme != "https" or not address.host:
             raise DownloadFailed("only addresses that begin with https:// and a host can be read")
         if address.auth is not None:

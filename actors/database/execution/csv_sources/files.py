@@ -32,6 +32,7 @@ LINE_CHARS_MAX = 2 * RECORD_CHARS_MAX
 # The number of characters that are parsed in one call. No other thread runs during that call.
 _PIECE_CHARS = 1 << 16
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]+):")
+# The first three bytes of a compressed download, and the file name ending that they imply.
 _ENDINGS = {b"\x1f\x8b\x08": ".gz", b"PK\3": ".zip"}
 
 
@@ -71,13 +72,13 @@ class CsvFiles:
         try:
             # The flags avoid blocking on a pipe, and following a link made since the path was
             # resolved.
-            number = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
+            descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
         except OSError as error:
             _fail(name, _WHERE if isinstance(error, FileNotFoundError) else str(error.strerror))
-        if not stat.S_ISREG(os.fstat(number).st_mode):
-            os.close(number)
+        if not stat.S_ISREG(os.fstat(descriptor).st_mode):
+            os.close(descriptor)
             _fail(name, "it is not a file")
-        return os.fdopen(number, "rb")
+        return os.fdopen(descriptor, "rb")
 
     def _path(self, name: str) -> str:
         """Resolve a file name of LOAD CSV to its real path inside the import directory."""
@@ -105,7 +106,7 @@ def _split(
     name: str, text: IO[str], form: CsvForm, check: Callable[[], None]
 ) -> Iterator[tuple[list[int], list[list[str]]]]:
     """Parse CSV text, and yield batches of line numbers with those lines' fields."""
-    done = 0  # the number of lines read so far
+    lines_read = 0  # the number of lines read so far
 
     def pieces() -> Iterator[str]:
         # Read in bounded pieces: a small compressed file may expand to a line larger than memory,
@@ -113,7 +114,7 @@ def _split(
         while piece := text.read(_PIECE_CHARS):
             check()
             if len(rest := text.readline(LINE_CHARS_MAX)) == LINE_CHARS_MAX:
-                line = done + piece.count("\n") + 1
+                line = lines_read + piece.count("\n") + 1
                 _fail(name, f"line {line} is too long: it has {LINE_CHARS_MAX} characters or more")
             yield _with_doubled_quotes(piece + rest, form)
 
@@ -123,13 +124,15 @@ def _split(
     try:
         for records in read_records(pieces(), form.delimiter, form.quote):
             lines = records.last_lines.tolist()
-            found = records.rows()
+            parsed_rows = records.rows()
             start = 0
-            done = max(lines, default=done)
+            lines_read = max(lines, default=lines_read)
             chars = chars + records.chars
+            # Take the good records up to each malformed one, which is skipped or reported. The last
+            # pair stands for the end of these records.
             for end, fault in (*records.faults.items(), (len(lines), None)):
                 numbers += lines[start:end]
-                rows += found[start:end]
+                rows += parsed_rows[start:end]
                 start = end + 1
                 while len(rows) >= LINES or (rows and chars > RECORD_CHARS_MAX):
                     yield numbers[:LINES], rows[:LINES]
@@ -140,14 +143,15 @@ def _split(
         if not (form.ignore_bad and error.is_last):
             _fail(name, f"line {error.line} is not well-formed: {error}")
     except UnicodeDecodeError as error:
-        _fail(name, f"after line {done} it is not UTF-8: {error.reason}")
+        _fail(name, f"after line {lines_read} it is not UTF-8: {error.reason}")
     except (OSError, EOFError, zlib.error, zipfile.BadZipFile) as error:
-        _fail(name, f"it cannot be read after line {done}: {error}")
+        _fail(name, f"it cannot be read after line {lines_read}: {error}")
     if rows:
         yield numbers, rows
 
 
 def _why(fault: Fault, form: CsvForm) -> str:
+    """Describe a malformed line, with advice if it seems to use another delimiter."""
     others = [d for d in DELIMITERS if d != form.delimiter and form.quote + d in fault.rest]
     return f"{fault}. It {delimiter_advice(others[0])}" if others else str(fault)
 
@@ -176,6 +180,7 @@ def _with_doubled_quotes(text: str, form: CsvForm) -> str:
     if f"\\{form.quote}" not in text:
         return text
     quote = re.escape(form.quote)
+    # A backslash and a quote are certainly an escape if the field goes on after them.
     certain = re.compile(rf"\\{quote}[^{quote}{re.escape(form.delimiter)}\r\n]")
     escaped = re.compile(rf"\\([\\{quote}])")
     return "".join(

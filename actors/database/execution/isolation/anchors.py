@@ -7,6 +7,10 @@ node is that near to such a node, in the old state or in the new one. These are 
 (Jordan, Banerjee and Batman, 1981), checked against a diff of the two states.
 
 The analysis is conservative: it may report an unaffected statement, but never misses one.
+
+For example, ``MATCH (a {id: 7})-[:KNOWS]->(b) RETURN b.name`` has the anchor ``id = 7`` and one
+hop. A change of a node two hops away cannot affect it. ``recording.py`` fills a ``Reach`` with the
+transaction's statements, and asks ``ChangedEntities.last_affected`` how many of them to replay.
 """
 
 from collections.abc import Mapping
@@ -39,6 +43,7 @@ _NEAR_MAX = 20_000
 _NODES_PER_STATEMENT = 64
 _CLAUSES = (s.Match, s.Merge, s.Create, s.With, s.Unwind, s.Set, s.Remove, s.Delete, s.Return)
 
+# The relationship types that a statement follows; None stands for any type.
 _Types = tuple[str, ...] | None
 
 
@@ -53,6 +58,7 @@ def _reads_of(prepared: Prepared) -> ReadSet | None:
         return None
     for clause in statement.parts[0].clauses:
         paths = sum(isinstance(node, s.PathPattern) for node in all_nodes((clause,)))
+        # A surplus path pattern is nested in an expression, such as ``EXISTS { ... }``.
         if type(clause) not in _CLAUSES or paths > len(paths_of(clause)):
             return None
     reads = read_set_of(prepared)
@@ -71,6 +77,7 @@ def _anchors_of(
     anchors = []
     for path in finder.matched_paths(statement.parts[0].clauses):
         for step in path.relationships:
+            # A variable-length or quantified pattern has no fixed number of hops.
             if not isinstance(step, s.RelationshipPattern) or step.hops is not None:
                 raise _NotAnalyzable
         hops += len(path.relationships)
@@ -106,6 +113,7 @@ class Reach:
         self._reads: dict[object, ReadSet | None] = {}  # a cache by statement shape
 
     def add_steps(self, steps: list[Step]) -> None:
+        """Add the nodes that these steps of the transaction's write set change or connect."""
         self.touched |= nodes_among(as_array(conflict_keys(WriteSet(steps))).tolist())
 
     def add(self, prepared: Prepared, parameters: Mapping[str, Any]) -> None:
@@ -142,6 +150,7 @@ class ChangedEntities(NamedTuple):
 
         Returns None if the schemas differ, or if replaying ``statements`` statements is cheaper.
         """
+        # ``diff`` calls ``check`` as it proceeds. It is given up after one call for each statement.
         chunks = count()
 
         def check() -> None:
@@ -151,14 +160,16 @@ class ChangedEntities(NamedTuple):
         if old.schema is not new.schema and rules_of(old) != rules_of(new):
             return None
         try:
-            found = diff(old, new, check)
+            difference = diff(old, new, check)
         except _NotAnalyzable:
             return None
-        parts = [found.nodes.ids()]
-        relationships = found.relationships.ids()
+        node_ids = [difference.nodes.ids()]
+        relationships = difference.relationships.ids()
         for root in (old, new):
-            parts += root.relationship_ends(relationships[root.relationships_alive(relationships)])
-        nodes = distinct(np.concatenate(parts))
+            node_ids += root.relationship_ends(
+                relationships[root.relationships_alive(relationships)]
+            )
+        nodes = distinct(np.concatenate(node_ids))
         is_few = len(nodes) <= min(_NEAR_MAX, _NODES_PER_STATEMENT * statements)
         return ChangedEntities((old, new), nodes, relationships) if is_few else None
 
@@ -173,8 +184,10 @@ class ChangedEntities(NamedTuple):
             if near is None or not reach.touched.isdisjoint(near.tolist()):
                 last = max(last, group.last)
                 continue
-            for key, numbers in group.anchors.items():
-                last = max([last, *(numbers.get(value, 0) for value in self._values(near, key))])
+            for key, statement_by_value in group.anchors.items():
+                last = max(
+                    [last, *(statement_by_value.get(value, 0) for value in self._values(near, key))]
+                )
         return last
 
     def _near(self, hops: int, types: _Types) -> IntArray | None:
@@ -191,6 +204,7 @@ class ChangedEntities(NamedTuple):
         return nodes
 
     def _values(self, nodes: IntArray, key: str | None) -> set[Any]:
+        """The values that ``nodes`` have for the property ``key``, in the old or the new state."""
         if key is BY_ID:
             return comparable(nodes.tolist())
         columns = (root.node_property(nodes[root.nodes_alive(nodes)], key) for root in self.roots)

@@ -3,6 +3,11 @@
 ``graph/storage/writes/conflict_keys.py`` defines which writes conflict. Each key of a small
 transaction is looked up in one dictionary, however many transactions were committed meanwhile.
 When bulk writes bring too many keys, the oldest are *folded* into one byte for each id.
+
+A conflict key is an integer that encodes one action on one entity, such as "changed node 7". A
+*version* is a number that grows with the writes to a database. A COMMIT asks
+``ConflictLog.conflict(since, keys)``, where ``since`` is the version of its snapshot. Keys come as
+a Python set from a small write, and as a sorted array from a bulk write.
 """
 
 from bisect import bisect_right
@@ -27,9 +32,11 @@ from rayft.graph.storage.writes.conflict_keys import (
 )
 from rayft.graph.values.vector import IntArray
 
-# A folded key's slot is its id. Larger ids and hashes share the slots after ``_OWN_PLACES``.
+# The slot (*place*) of a folded key in its table is the entity's id, if that is below
+# ``_OWN_PLACES``. Larger ids and hashes share the ``_SHARED_PLACES`` slots that follow.
 _OWN_PLACES = 2**27
 _SHARED_PLACES = 2**24
+# A generation's number must fit into one byte. Further batches join the last generation.
 _GENERATIONS_MAX = 255
 
 
@@ -54,6 +61,7 @@ class _Folded:
                 self._tables[kind][places] = len(self.versions) - 1
 
     def has_later(self, since: int, keys: IntArray) -> bool:
+        """Whether a generation that ends after version ``since`` may conflict with ``keys``."""
         later = bisect_right(self.versions, since)
         return any(
             kind in self._tables and int(self._tables[kind][places].max()) >= later
@@ -72,10 +80,12 @@ class ConflictLog:
         self._size = 0
         # The last version that wrote each key, for keys recorded as sets rather than arrays.
         self._latest: dict[int, int] = {}
+        # The (version, keys) pairs of ``_recorded`` whose keys are arrays, oldest first.
         self._arrays: tuple[tuple[int, IntArray], ...] = ()
         self._newest = 0  # the last version that has written anything
         self._horizon = 0  # writes up to this version are forgotten
         self._folded: _Folded | None = None
+        # The latest write sets themselves, which open transactions apply to catch up.
         self.recent = RecentWrites()
 
     def record(self, version: int, keys: ConflictKeys) -> None:
@@ -119,6 +129,7 @@ class ConflictLog:
         self.recent.forget(version)
 
     def _drop(self, version: int) -> None:
+        """Remove the unfolded keys that were written up to ``version``."""
         while self._recorded and self._recorded[0][0] <= version:
             _, keys = self._recorded.popleft()
             self._size -= len(keys)
@@ -126,6 +137,7 @@ class ConflictLog:
                 self._arrays = self._arrays[1:]
                 continue
             for key in keys:
+                # Keep the key if a later version has written it again.
                 if self._latest.get(key, version + 1) <= version:
                     del self._latest[key]
 
@@ -156,6 +168,8 @@ class ConflictLog:
         if since >= self._newest:
             return False
         if not isinstance(keys, set):
+            # A bulk write is compared with all later keys at once. The deque is copied because the
+            # state machine's thread may change it meanwhile.
             later = takewhile(lambda pair: pair[0] > since, reversed(self._recorded.copy()))
             theirs = [as_array(found) for _, found in later]
             return bool(theirs) and _meet(np.concatenate(theirs), keys)
@@ -196,4 +210,5 @@ def _places(keys: IntArray) -> Iterator[tuple[int, IntArray]]:
 
 
 def _meet(keys: IntArray, ascending: IntArray) -> bool:
+    """Whether any of ``keys`` conflicts with a key of the sorted array ``ascending``."""
     return bool(among(opposite(keys), ascending).any())

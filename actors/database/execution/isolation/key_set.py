@@ -39,6 +39,7 @@ class KeySet:
             self._small |= keys
             return
         arrays = list(self._arrays)
+        # Merge arrays of similar size, as an LSM tree does, so that their number stays logarithmic.
         while arrays and len(arrays[-1]) <= 2 * len(keys):
             keys = distinct(np.concatenate([arrays.pop(), keys]))
         self._arrays = (*arrays, keys)
@@ -56,21 +57,21 @@ class KeySet:
 
     def opposites(self) -> KeySet:
         """The keys that conflict with these."""
-        found = KeySet()
-        found._small = opposites(self._small)
+        conflicting = KeySet()
+        conflicting._small = opposites(self._small)
         if self._arrays:
-            found._arrays = tuple([distinct(opposite(keys)) for keys in self._arrays])
-        return found
+            conflicting._arrays = tuple([distinct(opposite(keys)) for keys in self._arrays])
+        return conflicting
 
     def __contains__(self, key: int) -> bool:
         return key in self._small or any(among(np.array([key]), own)[0] for own in self._arrays)
 
     def contains_each(self, keys: IntArray) -> BoolArray:
         """For each of ``keys``, whether it is in this set."""
-        found = np.fromiter((key in self._small for key in keys.tolist()), np.bool_, len(keys))
-        for own in self._arrays:
-            found |= among(keys, own)
-        return found
+        is_member = np.fromiter((key in self._small for key in keys.tolist()), np.bool_, len(keys))
+        for array in self._arrays:
+            is_member |= among(keys, array)
+        return is_member
 
     def meets(self, other: KeySet) -> bool:
         """Whether the two sets have a key in common."""
@@ -78,6 +79,7 @@ class KeySet:
             return True
         if not (self._arrays or other._arrays):
             return False
+        # In each pair, the keys of the first array are searched in the second, which is sorted.
         pairs = [(as_array(self._small), theirs) for theirs in other._arrays]
         for own in self._arrays:
             pairs.append((as_array(other._small), own))

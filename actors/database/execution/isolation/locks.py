@@ -21,6 +21,11 @@ a write holds locks only if it had to wait, from the end of that wait until it i
 *Guards.* The retry of a failed transaction also guards what it is going to read (``retries.py``).
 A write that would disturb that is not committed, but asks for a key that the retry holds. It waits
 only once. So a new guard first waits for those held-up writes that would disturb it, too.
+
+A *key* is a conflict key: an integer for one action on one entity, such as "changed node 7". The
+*owner* of a lock is a transaction. A *ticket* is a statement's number in the queue; the lowest goes
+first. The queue *stands* if it was long at two sweeps in a row, and is *steady* if its length
+hardly changes.
 """
 
 from __future__ import annotations
@@ -91,18 +96,22 @@ class _TransactionLocks(Struct, eq=False):
     wanted: KeySet = _NO_KEYS  # the last statement's keys, which are held unless it waits
     opposed: KeySet = _NO_KEYS  # the keys that conflict with ``wanted``
     resume: Resume | None = None  # the callback, set only while the transaction waits
-    behind: _TransactionLocks | None = None  # the entry that blocks this one
+    # The transaction for which this one waits: a lock holder or an older waiter.
+    behind: _TransactionLocks | None = None
+    # When a sweep first saw that others wait for its locks; ``inf`` if nobody does.
     blocks_since: float = inf
     pause_seconds: float = 0.0  # how much longer than others it may be idle while it blocks them
     # If a guard has held up its write: a key by which a retry can wait for that, and the write.
     held_up: tuple[int, Sequence[WriteSet]] | None = None
 
     def holds(self, keys: KeySet) -> bool:
+        """Whether this transaction holds a lock on any of ``keys``."""
         if self.kept is not _NO_KEYS and self.kept.meets(keys):
             return True
         return self.resume is None and self.wanted.meets(keys)
 
     def competes_with(self, other: _TransactionLocks) -> bool:
+        """Whether the two can block each other. Two autocommit writes cannot."""
         return other is not self and not (self.owner.autocommit and other.owner.autocommit)
 
 
@@ -115,7 +124,8 @@ class WriteLocks:
         self._queue: list[_TransactionLocks] = []  # the waiters, sorted by ticket
         self._tickets = count(1)  # during a surge, tickets are the negatives of these numbers
         self._is_surging = False
-        # Since the last sweep: the queue's length then, and how many have left it in either way.
+        # The queue's length at the last sweep, and how many waiters have since got their locks
+        # (``_granted``) or left without them (``_abandoned``).
         self._swept_length = self._granted = self._abandoned = 0
         # A prefilter that contains at least all keys that are locked or requested. If a statement
         # has no conflict with it, the transactions need not be checked one by one. It is None while
@@ -151,10 +161,12 @@ class WriteLocks:
             entry = self._entries.get(owner)
             if entry is None:
                 entry = self._entries[owner] = _TransactionLocks(owner)
+            # A write that a guard holds up gets a key of its own, for which later retries can wait.
             if held_up:
                 entry.held_up = guard_key(next(self._tickets)), held_up
             if entry.held_up is not None:
                 keys.add({entry.held_up[0]})
+            # A new statement draws a ticket, and the previous statement's locks become permanent.
             if entry.statement != owner.statements:
                 entry.statement, entry.ticket = owner.statements, next(self._tickets)
                 if self._is_surging:
@@ -162,28 +174,34 @@ class WriteLocks:
                 if entry.wanted is not _NO_KEYS:
                     entry.kept = entry.kept or KeySet()
                     entry.kept.update(entry.wanted)
+            # The only transaction with locks has no competitor.
             if len(self._entries) == 1:
                 entry.wanted = keys
                 self._seen = None
                 return True
             entry.opposed = keys.opposites()
-            may_meet = self._may_meet(entry.opposed)
+            may_conflict = self._may_meet(entry.opposed)
             entry.wanted = keys
+            # Add the keys to the prefilter, or drop it, so that it is rebuilt without released
+            # keys.
             if self._seen is not None and not keys.is_large and entry.ticket % _SEEN_TICKETS:
                 self._seen.update(keys)
             else:
                 self._seen = None
-            if not (may_meet or self._queue):
+            if not (may_conflict or self._queue):
                 return True
-            entry.behind = self._first_obstacle(entry) if may_meet else None
+            entry.behind = self._first_obstacle(entry) if may_conflict else None
             is_granted = entry.behind is None
-            changed = [waiter for waiter in self._queue if waiter.behind is entry]
+            # This transaction's keys have been replaced, so those that wait for it are checked
+            # again.
+            to_recheck = [waiter for waiter in self._queue if waiter.behind is entry]
             if not is_granted:
                 self._refuse_deadlock(entry)
                 entry.resume = resume
                 insort(self._queue, entry, key=_TICKET)
-                changed += [holder for holder in self._holders(entry) if holder.resume]
-            resumed = self._grant(changed) if changed else ()
+                # A holder that waits itself is now waited for, and so may pass older waiters.
+                to_recheck += [holder for holder in self._holders(entry) if holder.resume]
+            resumed = self._grant(to_recheck) if to_recheck else ()
         _call(resumed)
         return is_granted
 
@@ -191,13 +209,13 @@ class WriteLocks:
         """The keys that a retry must acquire before it sets its guard, given a recent graph."""
         with self.mutex:
             held_up = [entry.held_up for entry in self._entries.values() if entry.held_up]
-            own = guard_key(next(self._tickets))  # so that the retry holds a lock in any case
+            own_key = guard_key(next(self._tickets))  # so that the retry holds a lock in any case
         disturbing = {
             key
             for key, write_sets in held_up
-            if any(reservation.reads.is_disturbed_by(one, root) for one in write_sets)
+            if any(reservation.reads.is_disturbed_by(write_set, root) for write_set in write_sets)
         }
-        return KeySet(reservation.keys, disturbing, {own})
+        return KeySet(reservation.keys, disturbing, {own_key})
 
     def guard(self, owner: Owner, reservation: Reservation) -> None:
         """Set the guard of an owner that has acquired ``wanted_for``, and keep its keys."""
@@ -235,6 +253,7 @@ class WriteLocks:
         )
 
     def _may_meet(self, opposed: KeySet) -> bool:
+        """Whether any of ``opposed`` may be locked or requested. May rebuild the prefilter."""
         if self._seen is None:
             parts = [keys for one in self._entries.values() for keys in (one.kept, one.wanted)]
             if any(keys.is_large for keys in parts):
@@ -280,22 +299,30 @@ class WriteLocks:
         """End overdue waits, and release the locks of owners that block others for too long."""
         with self.mutex:
             resumed = self._look_for_surge()
-            ended = [waiter.owner for waiter in self._queue if waiter.owner.deadline < now]
+            to_release = [waiter.owner for waiter in self._queue if waiter.owner.deadline < now]
+            # A transaction that blocks others loses its locks if it is idle or blocks for too long.
             awaited = KeySet()
             for waiter in self._queue:
                 awaited.update(waiter.opposed)
             for entry in self._entries.values():
                 blocks = entry.resume is None and entry.holds(awaited)
-                since = entry.blocks_since = min(entry.blocks_since, now) if blocks else inf
-                idle_seconds = now - max(since, entry.owner.idle_since)
+                blocking_since = entry.blocks_since = (
+                    min(entry.blocks_since, now) if blocks else inf
+                )
+                idle_seconds = now - max(blocking_since, entry.owner.idle_since)
                 is_idle = idle_seconds >= limits.LOCK_IDLE_SECONDS_MAX + entry.pause_seconds
-                if is_idle or now - since >= limits.LOCK_SECONDS_MAX:
-                    ended.append(entry.owner)
+                if is_idle or now - blocking_since >= limits.LOCK_SECONDS_MAX:
+                    to_release.append(entry.owner)
         _call(resumed)
-        for owner in ended:
+        for owner in to_release:
             self.release(owner)
 
     def _look_for_surge(self) -> list[Resume]:
+        """Decide whether there is a surge, and if so move the longest waiter to the front.
+
+        Resets the counts for the next sweep. Returns the callbacks that the caller must call after
+        it has released the mutex.
+        """
         queue = self._queue
         stands = min(len(queue), self._swept_length) >= _SURGE_WAITERS_MIN
         is_calm = not self._abandoned and is_steady(len(queue) - self._swept_length, self._granted)
@@ -305,6 +332,7 @@ class WriteLocks:
         self._abandoned = 0
         if not self._is_surging:
             return []
+        # Tickets drawn in a surge are negative, so the absolute value gives the order of arrival.
         queue.remove(oldest := min(queue, key=lambda waiter: abs(waiter.ticket)))
         oldest.ticket = -next(self._tickets) - _FRONT_TICKETS
         insort(queue, oldest, key=_TICKET)
@@ -331,11 +359,13 @@ class WriteLocks:
         return next(self._holders(entry), None)
 
     def _is_awaited(self, entry: _TransactionLocks) -> bool:
+        """Whether another transaction waits for a lock of one of ``entry``'s earlier statements."""
         kept = entry.kept
         return bool(kept) and any(w is not entry and kept.meets(w.opposed) for w in self._queue)
 
     def _refuse_deadlock(self, entry: _TransactionLocks) -> None:
         """Raise ``GraphError`` if a wait of ``entry`` would close a cycle of waits."""
+        # A breadth-first search of the wait-for graph. ``paths`` grows while it is iterated.
         paths = [[entry]] if self._is_awaited(entry) else []
         seen = {entry}
         for path in paths:
@@ -360,6 +390,7 @@ class WriteLocks:
         return resumed
 
     def _leave_queue(self, entry: _TransactionLocks) -> Resume:
+        """Remove a waiter from the queue, and return its callback without calling it."""
         resume = entry.resume
         entry.resume = None
         entry.behind = None

@@ -7,6 +7,10 @@ a long write does (``graph/storage/write_fork.py``).
 
 The database drops the kept writes if anything else happens to its head. That includes compaction
 and checkpoints, whose effect an older fork would undo.
+
+The *head* is the leader's newest graph. For example, a batch begins at version 10, and two small
+writes make versions 11 and 12. At the batch's COMMIT, those two are applied to the batch's fork,
+which then becomes the head. That is cheaper than applying the whole batch to the head.
 """
 
 from rayft.graph.storage.store import Root
@@ -44,6 +48,7 @@ class MissedWrites:
         if own.schema is not head.schema or own.projections is not head.projections:
             return None
         missed = [each for version, each in self._writes if version > snapshot]
+        # Catching up must be cheaper than applying the batch's own write set to the head.
         if _ROWS_PER_CHANGE * sum([len(each.steps) for each in missed]) > write_set.rows:
             return None
         fork = WriteFork(own.fork(), write_set)

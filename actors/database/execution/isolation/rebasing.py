@@ -15,7 +15,8 @@ from rayft.graph.storage.write_set import Step, WriteSet
 
 # The maximum encoded size of the recent writes of one database.
 _RECENT_BYTES_MAX = 1 << 20
-# The maximum number of rows that are applied in the short lane.
+# The maximum number of rows that are applied in the short lane (the server loop's queue for small
+# statements).
 _SHORT_ROWS_MAX = 256
 
 
@@ -26,6 +27,7 @@ class RecentWrites:
     """
 
     def __init__(self) -> None:
+        # Each item is (version, write set, encoded size in bytes), oldest first.
         self._writes: deque[tuple[int, WriteSet, int]] = deque()
         self._bytes = 0
         self._horizon = 0  # writes up to this version are forgotten
@@ -63,6 +65,7 @@ class Rebase:
     """A newer state with a prefix of one transaction's write steps applied."""
 
     def __init__(self) -> None:
+        # The result of the last call of ``onto``, which is based on the state of ``_version``.
         self._root: Root | None = None
         self._version = 0
         self._steps = 0  # the length of the prefix
@@ -80,20 +83,22 @@ class Rebase:
             return newer.root
         root = self._root
         missed = None if root is None else newer.recent.between(self._version, newer.version)
+        # Start again from ``newer`` if the kept root cannot catch up with the commits of others, or
+        # if that would cost more than applying the transaction's own steps again.
         if root is None or missed is None or missed.has_schema or missed.rows > self._rows:
             root = newer.root.fork()
             missed = WriteSet()
             self._root = None
             self._steps = self._rows = 0
-        own = WriteSet(steps[self._steps : count])
-        if only_if_small and missed.rows + own.rows > _SHORT_ROWS_MAX:
+        own_new_steps = WriteSet(steps[self._steps : count])
+        if only_if_small and missed.rows + own_new_steps.rows > _SHORT_ROWS_MAX:
             return None
         self._root = None  # an error leaves nothing half applied
-        for write_set in (missed, own):
+        for write_set in (missed, own_new_steps):
             if write_set.steps:
                 root.apply(write_set, partial=True)
         self._root = root
         self._version = newer.version
         self._steps = count
-        self._rows += own.rows
+        self._rows += own_new_steps.rows
         return root

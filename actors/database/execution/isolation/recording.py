@@ -21,6 +21,17 @@ Until a move, a statement is kept as the bytes of its request and of its reply.
 
 A serializable transaction must always be able to run again. At the snapshot level, a transaction
 that cannot be replayed (see ``obstacle``) keeps its original snapshot instead.
+
+Further terms:
+
+* The *unanswered* statement is the last one, which has run but whose reply is not sent yet.
+* An *outside effect* is something that must not happen twice: LOAD CSV, a user's function or a
+  ``gds`` procedure.
+* An *obstacle* is the reason why a transaction cannot be replayed.
+* The *short lane* runs small statements in the server loop. It passes ``only_if_small``, and hands
+  the work to a query thread if the method declines.
+* ``ends`` is a pair of lengths: those of a write set's lists ``steps`` and ``merged`` (the steps
+  that MERGE made) at the end of a statement.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -170,6 +181,7 @@ class _Inputs(Struct):
     taken: list[tuple[bool, int, int]] = []
 
     def begin(self, work: Transaction, statement: _RecordedStatement) -> None:
+        """Prepare ``work`` to run ``statement``, for the first time or again."""
         self._statement = statement
         self._reused = 0
         self.taken = []
@@ -193,10 +205,12 @@ class _Inputs(Struct):
         return self._take(False, count, self._source.relationships)
 
     def _take(self, of_nodes: bool, count: int, new: Callable[[int], int]) -> int:
-        earlier = cast(_Ranges, self._statement.ids)
+        """Return the first of ``count`` consecutive ids, reusing the previous run's if possible."""
+        earlier_ranges = cast(_Ranges, self._statement.ids)
         place = self._reused
-        if place < len(earlier) and earlier[place][::2] == (of_nodes, count):
-            first = earlier[place][1]
+        # ``[::2]`` is a range's (is for nodes, count). Both must match for its ids to be reused.
+        if place < len(earlier_ranges) and earlier_ranges[place][::2] == (of_nodes, count):
+            first = earlier_ranges[place][1]
             self._reused = place + 1
         else:
             first = new(count)
@@ -226,6 +240,7 @@ class WrittenKeys(Struct):
             new = WriteSet(whole.steps[start:], whole.merged[merged_start:])
         self.ends = len(whole.steps), len(whole.merged)
         entities = conflict_keys(new)
+        # Some keys depend on what earlier statements of this transaction have written.
         if merged_start and new.merged:
             entities = self._with_merges(entities, whole.merged, merged_start)
         unique = unique_keys(self.root, new)
@@ -353,6 +368,7 @@ class Recording:
         inputs.begin(work, statement)
         if prepared.shape.analysed.uses_gds:
             self.note_outside_effect()
+        # Try generated code first, and fall back to the vectorized operators.
         work.code_generation = None
         result = work.run_small(prepared, parameters, may_wait=not only_if_small)
         statement.generated = result is not None
@@ -388,6 +404,7 @@ class Recording:
                     code="Neo.ClientError.General.LimitReached",
                 )
             self._obstacle = f"its queries and parameters take more than {most}"
+        # The transaction will never be replayed, so its statements need not be kept.
         if self._obstacle:
             self._statements = []
             self._cursors = []
@@ -414,13 +431,15 @@ class Recording:
         """The read sets of the recorded statements, and that of the unanswered one."""
         statements = [] if self._obstacle else [*self._statements, self._last]
         if len(statements) > _ANCHORED_MAX:
-            by_shape = {one.prepared.shape: one.prepared for one in statements}
+            by_shape = {statement.prepared.shape: statement.prepared for statement in statements}
             return [read_set_of(prepared) for prepared in by_shape.values()]
-        found = []
-        for one in statements:
-            is_small = len(one.request.parameters) <= limits.SHORT_REQUEST_BYTES_MAX
-            found.append(read_set_of(one.prepared, one.parameters() if is_small else None))
-        return found
+        statement_reads = []
+        for statement in statements:
+            is_small = len(statement.request.parameters) <= limits.SHORT_REQUEST_BYTES_MAX
+            statement_reads.append(
+                read_set_of(statement.prepared, statement.parameters() if is_small else None)
+            )
+        return statement_reads
 
     def answered(self, unanswered: Statement | None) -> list[Answered]:
         """Export the recorded read-only statements, so that a server can take them over.
@@ -429,16 +448,16 @@ class Recording:
         """
         return [
             Answered(
-                one.request,
-                None if one.now is None else nanoseconds(one.now),
-                "" if one.seed is None else f"{one.seed:x}",
-                one.generated,
-                one.rows().count,
-                one.rows().has_more,
-                one.rows().digest(),
+                statement.request,
+                None if statement.now is None else nanoseconds(statement.now),
+                "" if statement.seed is None else f"{statement.seed:x}",
+                statement.generated,
+                statement.rows().count,
+                statement.rows().has_more,
+                statement.rows().digest(),
             )
-            for one in self._statements
-            if one.request is not unanswered
+            for statement in self._statements
+            if statement.request is not unanswered
         ]
 
     def adopt(self, statements: Iterable[tuple[Prepared, Answered]], obstacle: str) -> None:
@@ -523,6 +542,11 @@ class Recording:
     def _try_on(
         self, newer: NewerState, parameters: dict[str, Any], only_if_small: bool
     ) -> tuple[Transaction, Result] | None:
+        """Run the unanswered statement on ``newer`` plus the earlier statements' writes.
+
+        Returns the trial's own transaction and result, or None if ``only_if_small`` is set and the
+        trial would not be quick. The recording stays on its snapshot.
+        """
         statement = self._last
         rebase = self._rebase = self._rebase or Rebase()
         steps = self.work.write_set.steps
@@ -552,6 +576,11 @@ class Recording:
         return has_moved
 
     def _rebase_work(self, newer: NewerState, only_if_small: bool) -> bool:
+        """Replace ``work`` by a transaction on ``newer`` with the answered statements' writes.
+
+        No statement runs again. Returns False, without moving, if ``only_if_small`` is set and
+        applying the writes would not be quick.
+        """
         whole = self.work.write_set
         ends = self._answered_ends
         rebase = self._rebase = self._rebase or Rebase()
@@ -696,43 +725,57 @@ class Recording:
         return True
 
     def _move(self, root: Root, only_if_small: bool, *, runs_all: bool = False) -> bool:
+        """Replay the statements on ``root``, and continue there. Raises as ``move_to`` does.
+
+        A long transaction is replayed only up to the last statement that the commits of others may
+        have affected, unless ``runs_all`` is set. Those commits are then merged into its own graph.
+        If that merge fails, the replay continues to the end.
+
+        Returns False, without moving, if ``only_if_small`` is set and a statement is not small.
+        """
         work = self._begin(root, self.work.began)
         statements = self._statements
         written = WrittenKeys(root, work)
-        runs = []
+        replayed = []
         changes = None
-        merged = None
+        merged_root = None
         is_long = len(statements) > SHORT_STATEMENTS_MAX
         runs_all = runs_all or self.is_deferred
         if is_long and self._context.limits.restrictions is None and not runs_all:
             changes = ChangedEntities.between(self.written.root, root, len(statements))
-        affected = len(statements) if changes is None else self._last_affected(changes)
+        affected_count = len(statements) if changes is None else self._last_affected(changes)
         for place, statement in enumerate(statements):
-            if changes and place == affected and (merged := self._merged(changes, place, work)):
+            if (
+                changes
+                and place == affected_count
+                and (merged_root := self._merged(changes, place, work))
+            ):
                 break
             if (result := self._replay(work, place + 1, statement, only_if_small)) is None:
                 return False
             if result.query_type != "r":
                 written.add_statement(work.write_set)
+            # A cursor that is still open continues with the rows of the new result.
             successor = result if statement.rows().is_open else None
-            runs.append((statement, successor, self._inputs.taken, written.ends))
+            replayed.append((statement, successor, self._inputs.taken, written.ends))
         self.check_movable()  # check again: a procedure may have swallowed the ConflictError
-        for statement, successor, ids, ends in runs:
+        # The replay has succeeded. Only now are the recorded statements updated.
+        for statement, successor, ids, ends in replayed:
             statement.rows().successor = successor
             statement.ids = ids
             statement.ends = ends
-        if merged is None:
+        if merged_root is None:
             self._reach = self._saved = self._rebase = None
         else:
-            work = self._begin(merged, work.began)
+            work = self._begin(merged_root, work.began)
             ends = statements[-1].ends
             work.take_writes(self.work, *ends)
             written = self.written.go_on(root, work, ends)
-            self._saved = (merged, ends[0])
+            self._saved = (merged_root, ends[0])
         self.work = work
         self.written = written
         self._answered_ends = written.ends
-        self._replays += len(runs)
+        self._replays += len(replayed)
         self.is_deferred = False
         self.due = None
         return True
@@ -746,6 +789,7 @@ class Recording:
         reach.add_steps(steps[self._steps_of(reach.count) : self._steps_of(len(statements))])
         for statement in statements[reach.count :]:
             reach.add(statement.prepared, statement.parameters())
+        # A statement with an open cursor always runs again, to give that cursor a new result.
         unread = [place + 1 for place in self._cursors if statements[place].rows().is_open]
         return max([changes.last_affected(reach), *unread])
 
@@ -789,6 +833,11 @@ class Recording:
     def _replay(
         self, work: Transaction, number: int, statement: _RecordedStatement, only_if_small: bool
     ) -> Result | None:
+        """Run a statement again, and raise ``ConflictError`` if its counters or sent rows differ.
+
+        ``number`` is its position for the error message, counted from 1. Returns None if
+        ``only_if_small`` is set and the statement is not small.
+        """
         try:
             result = self._run_again(work, statement, statement.parameters(), only_if_small)
             if result is not None and result.counters != statement.counters:
@@ -808,6 +857,7 @@ class Recording:
         parameters: dict[str, Any],
         only_if_small: bool,
     ) -> Result | None:
+        """Run a statement with the time, seed, ids and execution mode of its first run."""
         self._inputs.begin(work, statement)
         work.code_generation = ALWAYS if statement.generated else NEVER
         if only_if_small:

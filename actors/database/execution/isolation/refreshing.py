@@ -30,6 +30,11 @@ client sees anything that is not committed:
 * COMMIT may follow at once, because the log puts it behind the writes that it builds on.
 * Another statement waits until these writes are committed.
 * If they are undone, the transaction fails.
+
+In the code, ``short`` says that the caller is the short lane (the server loop), which must leave
+slow work to the *long lane* (the query threads). A statement is *overtaken* if a newer write
+conflicts with its keys, and *behind* if a newer state than its snapshot may be committed. Two
+writes *cross* if one changes a node to which the other attaches a relationship.
 """
 
 from collections.abc import Callable
@@ -130,8 +135,10 @@ class Refresher:
         write = context.unanswered
         database = context.database
         assert transaction is not None and transaction.view is not None and write is not None
+        # Keys that are an array instead of a set come from a bulk write.
         if short and not (type(write.entities) is set and type(write.unique) is set):
             return Next.LONG_LANE
+        # Step 1: get the locks. After a wait, this method is called again.
         if not write.is_locked:
             write.is_locked = True
             if not _lock(transaction, KeySet(write.entities, write.unique), resume):
@@ -142,14 +149,17 @@ class Refresher:
         newest = database.leader_view
         if newest is None or newest.term != view.term:
             raise transaction_gone()
+        # Step 2: without a conflict, move only if the statement would act differently now.
         if not (write.must_move or _is_overtaken(transaction, write, view)):
             if not context.is_behind or newest.version <= view.version:
                 return Next.ANSWER
+            # Step 4: a COMMIT that is only crossed may stay, if it would write the same now.
             if (acts_same := _acts_same(context, recording, newest, short)) is None:
                 return Next.LONG_LANE
             if acts_same:
                 return Next.ANSWER
             return self._catch_up(context, recording, short)
+        # Step 3: the conflicting write may be uncommitted. Move ahead to it, or wait for it once.
         if not write.has_waited and (write.must_move or _is_overtaken(transaction, write, newest)):
             if _move_ahead(context, recording):
                 return Next.ANSWER
@@ -183,8 +193,10 @@ class Refresher:
         if write is not None and not transaction.statements:
             # A first statement with outside effects (such as LOAD CSV) may run again only if it
             # wrote few entities, and the conflict is on one of them.
-            own = write.entities
-            if not (type(own) is set and database.conflicts.conflict(view.version, own)):
+            entity_keys = write.entities
+            if not (
+                type(entity_keys) is set and database.conflicts.conflict(view.version, entity_keys)
+            ):
                 recording.check_movable()
             self.turns.note_repetition(context, write)
             self._restart(transaction)
@@ -335,13 +347,13 @@ def is_crossed(
     assert transaction.view is not None, "it has begun"
     since = max(transaction.view.version, transaction.checked_version)
     conflicts = transaction.database.conflicts
-    keys = recording.written.joined()[0]
+    entity_keys = recording.written.joined()[0]
     # As in Neo4j, CREATE attaches a relationship without regard to changes of its nodes.
     changes_only = not recording.work.write_set.merged
     is_delayed = transaction.has_met_guard and transaction.database.version > since
     is_crossing = is_delayed or has_missed_revert(transaction)
     return (
-        (is_crossing or conflicts.has_crossing(since, keys, changes_only=changes_only))
+        (is_crossing or conflicts.has_crossing(since, entity_keys, changes_only=changes_only))
         and transaction.commit_refreshes < attempts_max
         and not (recording.serializable or recording.obstacle)
     )
@@ -353,9 +365,9 @@ def survives_crossing(transaction: OpenTransaction, recording: Recording, root: 
     A transaction that has changed the node has locked it, and relies on what it has read since.
     """
     assert transaction.view is not None, "it has begun"
-    keys = recording.written.joined()[0]
+    entity_keys = recording.written.joined()[0]
     conflicts = transaction.database.conflicts
-    has_locked = conflicts.has_crossing(transaction.view.version, keys, changes_only=True)
+    has_locked = conflicts.has_crossing(transaction.view.version, entity_keys, changes_only=True)
     return recording.writes_same_on(root, compares_rows=has_locked)
 
 
@@ -419,6 +431,8 @@ def _move_ahead(context: RequestContext, recording: Recording) -> bool:
     write = context.unanswered
     proposed = context.database.proposed
     assert transaction is not None and transaction.view is not None and write is not None
+    # The statement must have no result columns, the transaction no open cursor and no outside
+    # effect, and the replay on the proposed graph must give the same results and keys.
     if (
         proposed is None
         or context.result is None

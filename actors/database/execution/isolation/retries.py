@@ -7,6 +7,10 @@ A guard only makes others wait. So a wrong guess costs time, and lets nothing el
 Drivers do not mark their retries. A transaction counts as one if it begins with the same query on
 the same connection. A pool may choose another connection, and a client may build another query. So
 the more failures there have been, the less must be the same (``_names``).
+
+A *reservation* holds what the failed attempt wrote and read. It is stored under several *names*,
+which are dictionary keys that describe the transaction more or less exactly, such as (user,
+connection, query).
 """
 
 import threading
@@ -46,17 +50,18 @@ class Retries:
             return
         names = _names(transaction, recording.first)
         with self._mutex:
-            _, same = self._due.get(_statement(transaction, recording.first), (0, None))
-        earlier = transaction.reservation or same
+            _, same_statement = self._due.get(_statement(transaction, recording.first), (0, None))
+        earlier = transaction.reservation or same_statement
         now = self._clock()
         reads = ReadSet()
-        for one in recording.read_sets():
-            # Such a guard holds up all writes, so it is the last resort.
-            if earlier is not None or not one.everything:
-                reads = reads.joined(one)
-        keys = recording.written.joined()[0]
+        for read_set in recording.read_sets():
+            # A guard on ``everything`` holds up all writes, so it is set only after a second
+            # failure.
+            if earlier is not None or not read_set.everything:
+                reads = reads.joined(read_set)
+        entity_keys = recording.written.joined()[0]
         reservation = Reservation(
-            keys=set(keys) if type(keys) is set else set(),
+            keys=set(entity_keys) if type(entity_keys) is set else set(),
             reads=reads,
             failures=1 if earlier is None else earlier.failures + 1,
             # A later attempt may have lasted longer only because it waited.
@@ -74,11 +79,14 @@ class Retries:
             return None
         names = _names(transaction, first)
         with self._mutex:
+            # Each stored value is (failures, reservation). A name counts only if it has failed at
+            # least as often as ``names`` demands.
             due = {name: found for name in names if (found := self._due.get(name))}
             ready = [found for name, found in due.items() if found[0] >= names[name]]
             if not ready:
                 return None
             failures, reservation = ready[0]
+            # The reservation is used up, so remove it under each of these names.
             for name, (_, other) in due.items():
                 if other is reservation:
                     self._due.pop(name, None)
@@ -95,7 +103,12 @@ def _statement(transaction: OpenTransaction, first: Statement) -> tuple[Hashable
 
 
 def _names(transaction: OpenTransaction, first: Statement) -> dict[Hashable, int]:
-    """The names under which a retry is found, the surest first, with the failures each needs."""
+    """The names under which a retry is found, the surest first, with the failures each needs.
+
+    * same connection and query form: after 1 failure
+    * same query and values, on any connection: after 2
+    * same query form on any connection, or any query on the same connection: after 3
+    """
     user, query, _ = statement = _statement(transaction, first)
     names: dict[Hashable, int] = {statement: 2, (user, query): 3}
     if not transaction.request.connection:

@@ -54,6 +54,7 @@ class SentRows(Struct):
             self.add(count, encode_records(lists, count, self.dialect))
 
     def _hashed(self) -> blake2b:
+        """Feed the buffered records to the hash, and return the hash object."""
         self._digest = self._digest or blake2b(digest_size=16)
         self._digest.update(self._records)
         self._records = b""
@@ -67,6 +68,8 @@ class SentRows(Struct):
         other = SentRows(self.dialect)
         batches = result.chunks()
         rest: list[Batch] = []
+        # Read as many rows as were sent. If the client was told whether more follow, read on until
+        # that is known here, too. ``rest`` gets the surplus rows of the last batch.
         while not rest and (other.count < self.count or self.has_more is not None):
             if (batch := next(batches, None)) is None:
                 break
@@ -77,6 +80,7 @@ class SentRows(Struct):
                 columns = [column[:left] for column in columns]
             if count:
                 other.add(count, encode_records(columns, count, self.dialect))
+        # Put the surplus rows back, so that a cursor can continue with them.
         result.pass_through(lambda later: chain(rest, later))
         if other.count != self.count or self.has_more not in (None, bool(rest)):
             return False
@@ -93,6 +97,7 @@ def digest_of(result: Result, dialect: Dialect, rows_max: float) -> bytes | None
         if rows.count + count > rows_max:
             break
         rows.add(count, encode_records(columns, count, dialect))
+    # Put the batches that were read back in front of the stream.
     if is_streamed:
         result.pass_through(lambda later: chain(taken, later))
     return rows.digest() if rows.count == sum(count for count, _ in taken) else None

@@ -7,6 +7,10 @@ statement wait in a queue until the previous one's transaction has ended, and so
 Only the first statement of a transaction takes a turn. It holds no lock while it waits, so turns
 cause no deadlock. They only save work, so nobody waits for a transaction that pauses: that ends the
 statement's turns. They also end by themselves, and begin again at the next repetition.
+
+A *turn* is the permission to run the statement, and its *holder* is the transaction that has it. A
+*repetition*, or a run *in vain*, is a run that met a conflict and had to be done again. A *crowd*
+is a long queue, in which several holders run at once.
 """
 
 from collections.abc import Callable
@@ -65,6 +69,7 @@ class _Queue(Struct):
     waiters: FairQueue[tuple[OpenTransaction, Task]] = field(default_factory=FairQueue)
     swept_at: float = 0.0
     holders: list[OpenTransaction] = field(default_factory=list)
+    # The number of turns that this queue has given out.
     grants: int = 0
     repeats: int = 0  # the runs in vain since ``grants`` was ``trial_from``
     trial_from: int = 0  # until then, there is only one holder
@@ -74,12 +79,14 @@ class _Queue(Struct):
 
     def advance(self, now: float) -> list[Task]:
         """Pass on a turn that has ended; return the callbacks of those that wait no longer."""
+        # Remove the waiters whose clients have given up. They are resumed without a turn.
         leaving = []
         if now - self.swept_at >= POLL_SECONDS * (1 + len(self.waiters) // SWEPT_PER_POLL):
             self.swept_at = now
             leaving = self.waiters.remove(lambda job: job.is_abandoned(now), now)
         if any(map(_is_working, self.holders)):
             self.working_at = now
+        # A turn ends with its transaction. In a crowd, holders that pause lose their turns, too.
         holders = [one for one in self.holders if one.stage not in ENDED]
         is_crowded = len(self.waiters) >= CROWD_MIN
         if len(holders) < len(self.holders):
@@ -87,11 +94,13 @@ class _Queue(Struct):
         elif holders and is_crowded and self.pauses < PAUSES_MAX and self.is_stuck(now):
             self.pauses = self.pauses + 1
             holders = []
+        # If sharing the turns has led to too many repetitions, use one holder for a while.
         if self.grants >= self.trial_from + TRIAL_RUNS:
             is_vain = self.repeats > TRIAL_REPEATS_MAX
             self.repeats = 0
             self.trial_from = self.grants + SINGLE_RUNS * is_vain
         is_shared = is_crowded and self.grants >= self.trial_from
+        # Give out the free turns. A job's ``work`` is the pair (transaction, callback).
         while self.waiters and len(holders) < (CROWD_HOLDERS if is_shared else 1):
             leaving += self.waiters.take(now, 1)
             if not leaving[-1].is_abandoned(now):
@@ -104,6 +113,7 @@ class _Queue(Struct):
         return [job.work[1] for job in leaving]
 
     def is_stuck(self, now: float) -> bool:
+        """Whether the holders have paused, or have had their turns, for too long."""
         has_paused = now - self.working_at > PAUSE_SECONDS_MAX
         return has_paused or now - self.granted_at > limits.LOCK_SECONDS_MAX
 
@@ -185,6 +195,7 @@ class Turns:
             is_stuck = queue.is_stuck(now)
             if is_stuck or (repeated is not None and repeated.runs_left <= 0):
                 self._repeated.pop(statement, None)
+            # Give up taking turns, and let all waiters run at once.
             if is_stuck:
                 resumed += [job.work[1] for job in queue.waiters]
             if is_stuck or not queue.holders:
@@ -195,6 +206,7 @@ class Turns:
 
 
 def _is_working(transaction: OpenTransaction) -> bool:
+    """Whether a holder is running its first statement or its COMMIT."""
     if transaction.statements:
         return type(transaction.running) is Commit
     return transaction.stage is Stage.RUNNING

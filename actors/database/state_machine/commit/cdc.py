@@ -91,25 +91,29 @@ def check_not_following(root: Root) -> None:
 
 
 def write_sets_of(context: RequestContext, root: Root) -> WriteSets:
-    """The write sets that a ``ChangeLog`` request asks for. Raises ``GraphError``."""
-    wanted = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
+    """The write sets that a ``ChangeLog`` request asks for. Raises ``GraphError``.
+
+    The request either carries ``records``, which are a source's transactions for this standby to
+    apply, or changes the log's settings: the capture ``mode`` and the ``source`` to follow.
+    """
+    arguments = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
     database = context.database
-    if "records" in wanted:
+    if "records" in arguments:
         database.check_writable()
-        return _follow(root, str(wanted["from"]), list(wanted["records"]))
-    if database.record is SYSTEM or wanted.get("source"):
+        return _follow(root, str(arguments["from"]), list(arguments["records"]))
+    if database.record is SYSTEM or arguments.get("source"):
         database.check_writable()
     log = root.changes
-    if "source" not in wanted:
+    if "source" not in arguments:
         check_not_following(root)
     settings = LogSettings(
-        str(wanted.get("mode", log.mode)),
-        str(wanted.get("source", log.following)),
-        int(wanted["branch"]),  # the timeline
+        str(arguments.get("mode", log.mode)),
+        str(arguments.get("source", log.following)),
+        int(arguments["branch"]),  # the timeline
     )
     if settings.following and settings.following != log.following:
         database.check_without_branches("follow another database")
-        _check_empty(root, bool(wanted.get("replace")))
+        _check_empty(root, bool(arguments.get("replace")))
     write_set = WriteSet(log_settings=settings.encode())
     return [(write_set, encode(write_set))]
 
@@ -125,7 +129,7 @@ def _check_empty(root: Root, replace: bool) -> None:
 
 def _follow(head: Root, since: str, records: list[Any]) -> WriteSets:
     """Decode transactions from a standby's source. ``since`` must be the last change applied."""
-    found = []
+    write_sets = []
     if (
         not head.changes.following
         or cdc_procedures.identifier(head, head.changes.next - 1) != since
@@ -140,5 +144,5 @@ def _follow(head: Root, since: str, records: list[Any]) -> WriteSets:
         if not write_set.capture or write_set.log_settings:
             raise CorruptionError("the data is not a valid transaction of the change log")
         # An unmigrated source sends date-times without offsets. This leader decides them.
-        found.append((write_set, restated_change(record, {})))
-    return found
+        write_sets.append((write_set, restated_change(record, {})))
+    return write_sets

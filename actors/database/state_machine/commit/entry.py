@@ -42,7 +42,9 @@ class DraftEntry(Struct):
     answers: list[Answer] = field(default_factory=list)
     at_once: Replies = field(default_factory=list)  # replies that do not depend on the entry
     afterwards: list[Task] = field(default_factory=list)  # to call when the entry is proposed
+    # The transactions that succeed with this entry.
     ids: list[TransactionId] = field(default_factory=list)
+    # The encoded write sets for each database, in the order in which they are applied.
     written: dict[ServerDatabase, list[bytes]] = field(default_factory=dict)
     # The requests that have written to each database that keeps its past.
     authors: dict[ServerDatabase, list[RequestContext]] = field(default_factory=dict)
@@ -50,6 +52,7 @@ class DraftEntry(Struct):
     keys: dict[bytes, bool] = field(default_factory=dict)
 
     def encode(self, staging: Staging) -> bytes:
+        """Encode the entry's payload. Its first write set may have been staged ahead of it."""
         keys = [*starmap(Named, self.keys.items())]
         encoded: list[bytes] = []
         numbers: list[int] = []
@@ -80,6 +83,10 @@ class DraftEntry(Struct):
         self.answers.append((context, lambda _: reply))
 
     def succeed(self, answer: Answer, *, repeated: bool = False) -> None:
+        """Record a successful transaction, whose answer is sent when the entry commits.
+
+        ``repeated`` marks a duplicate, whose idempotency key an earlier transaction has used.
+        """
         context, _ = answer
         self.answers.append(answer)
         self.ids.append(transaction_id(context))

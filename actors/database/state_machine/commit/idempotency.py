@@ -3,6 +3,9 @@
 A key is looked up among the committed outcomes, the pending proposals, and the entry under
 construction. So each key is decided here, once, in log order, and followers only record the
 outcome.
+
+An idempotency key is the ``rayft.transaction_id`` that a client gives its transaction. A client
+that has lost its connection asks for the key's outcome with a ``Settle`` request.
 """
 
 from functools import partial
@@ -42,8 +45,9 @@ def is_repeated(
     _, reply = done(context)
     if type(context.request) is Begin:
         reply = partial(reply_without_rows, context, repeated=True)
-    if (found := replica.outcomes.names.find(scoped)) is not None:
-        pipeline.entry.at_once.append((context, reply(found[0])))
+    # ``find`` returns (log index, whether it was committed) for a key that the log has decided.
+    if (decided := replica.outcomes.names.find(scoped)) is not None:
+        pipeline.entry.at_once.append((context, reply(decided[0])))
     else:  # the original is not committed yet, so the duplicate's answer waits for it
         pipeline.entry.succeed((context, reply), repeated=True)
     return True
@@ -54,9 +58,10 @@ def settle(context: RequestContext, replica: Replica, pipeline: CommitPipeline) 
     request = context.request_as(Settle)
     key = context.database.scoped(request.idempotency_key)
     table = replica.outcomes.names
-    if (found := table.find(key)) is not None:
-        status = Status.DONE if found[1] else Status.ABSENT
-        pipeline.entry.at_once.append((context, context.reply(status, found[0])))
+    # ``find`` returns (log index, whether it was committed) for a key that the log has decided.
+    if (decided := table.find(key)) is not None:
+        status = Status.DONE if decided[1] else Status.ABSENT
+        pipeline.entry.at_once.append((context, context.reply(status, decided[0])))
         return
     committed = _outcome(key, replica, pipeline)
     if committed is None and table.may_be_forgotten(request.since):
@@ -68,6 +73,7 @@ def settle(context: RequestContext, replica: Replica, pipeline: CommitPipeline) 
 
 
 def _outcome(key: bytes, replica: Replica, pipeline: CommitPipeline) -> bool | None:
+    """True if a key was used, False if it was ruled out, and None if it is undecided."""
     if key in pipeline.entry.keys:
         # Apply the deferred writes first. Until then, the write with this key may still fail.
         pipeline.newest()

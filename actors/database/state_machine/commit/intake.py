@@ -4,6 +4,11 @@
 That turns each request (an autocommit statement, a COMMIT, a queued trigger run) into a ``Write``
 for ``pipeline.py`` to validate. Depending on the result, it prepares the reply, makes the request
 wait for locks, or hands it to ``long_writes.py``. This module changes no shared graph.
+
+The *head* is the leader's newest graph, including uncommitted writes. A write runs *inline*, in the
+state machine's thread, until it exceeds a short time limit (``InlineTimeout``). It then becomes a
+*long write*, which runs in a query thread and returns here as ``finished``. A *guard* is a lock on
+what a retried transaction reads (``execution/isolation/locks.py``).
 """
 
 from collections.abc import Callable
@@ -106,6 +111,7 @@ class Intake:
         if self._statements:
             self._run_statements()
         self.pipeline.finish()
+        # Once the entry is proposed, autocommit statements release their locks or begin to wait.
         locks = self.pipeline.database.locks
         for context in contexts:
             transaction = context.transaction
@@ -119,6 +125,8 @@ class Intake:
         transaction = context.transaction
         database = context.database
         key = transaction.idempotency_key if transaction is not None else b""
+        # Autocommit statements are collected, so that they can run as a chain. Any other request,
+        # or a second use of an idempotency key, ends the collection.
         if self._statements and (
             type(request) is not Begin
             or context.trigger
@@ -141,11 +149,13 @@ class Intake:
         if key and is_repeated(context, key, self.replica, self.pipeline):
             return
         base = self.pipeline.base
+        # A standby or a read-only database refuses the write, unless it changes only the catalog.
         is_refused = base.changes.following or not database.takes_writes
         if is_refused and not (database.is_available and changes_only_catalog(context)):
             database.check_writable()
             check_not_following(base)
         long_writes = self.long_writes
+        # Dispatch on the kind of request: a queued trigger run, a COMMIT, or a statement.
         if context.trigger:
             self._run_trigger_backlog(context, finished)
         elif not transaction.autocommit:
@@ -169,18 +179,20 @@ class Intake:
         """Run the collected statements: several as one write if possible, or else one by one."""
         contexts = self._statements
         self._statements = []
-        while some := contexts[:CHAINED_MAX]:
-            count = self._chain(some) if len(some) > 1 else 0
-            if count < 2:
-                for context in some[count:]:
+        while candidates := contexts[:CHAINED_MAX]:
+            done_count = self._chain(candidates) if len(candidates) > 1 else 0
+            # No chain has formed. ``count`` statements (0 or 1) are done, and the rest run singly.
+            if done_count < 2:
+                for context in candidates[done_count:]:
                     self._run_statement(context, None)
-                count = len(some)
-            contexts = contexts[count:]
+                done_count = len(candidates)
+            contexts = contexts[done_count:]
 
     def _chain(self, contexts: list[RequestContext]) -> int:
         """Run a prefix of the statements as one write, and return the length of that prefix."""
         base = self.pipeline.base
         clock = self.executor.runtime.clock
+        # Change capture and triggers need a separate write set for each transaction.
         if base.changes.mode != OFF or base.triggers.active:
             return 0
         started = clock()
@@ -194,6 +206,11 @@ class Intake:
         return len(write.results)
 
     def _run_statement(self, context: RequestContext, finished: LongWrite | None) -> None:
+        """Run and commit one autocommit statement, or commit its ``finished`` long write.
+
+        The statement may instead be put aside: to wait for locks or for a long write, or to become
+        a long write itself.
+        """
         clock = self.executor.runtime.clock
         try:
             if finished is None:
@@ -243,6 +260,7 @@ class Intake:
                 # In both cases the statement runs again, which would repeat its external effects.
                 write.waits_for_locks = write.may_become_long = False
         transaction = contexts[0].transaction
+        # A write waits for guards only once, so that it cannot starve.
         has_waited = len(contexts) == 1 and transaction is not None and transaction.has_met_guard
         write.waits_for_guards = write.waits_for_locks and not has_waited
         self.pipeline.commit(write)
@@ -320,6 +338,7 @@ class Intake:
     def _commit(
         self, context: RequestContext, transaction: OpenTransaction, finished: LongWrite | None
     ) -> None:
+        """Execute an explicit transaction's COMMIT, or put it aside to wait or run again."""
         assert transaction.view is not None, "it has begun"
         version = transaction.view.version
         try:
@@ -420,6 +439,7 @@ class Intake:
         return write
 
     def _refresh(self, context: RequestContext) -> None:
+        """Have the executor move a COMMIT's transaction to a newer snapshot, and resubmit it."""
         self.entry.afterwards.append(partial(self.executor.refresh, context, self.resubmit))
 
     def _retry_or_fail_commit(
@@ -456,12 +476,13 @@ class Intake:
         pipeline = self.pipeline
         trigger_runner = self.long_writes.runner.trigger_runner
         clock = self.executor.runtime.clock
-        has_begun = False
+        has_run_one = False
         if not self._backlogs_end:
             self._backlogs_end = clock() + limits.TRIGGER_BATCH_SECONDS
-        end = self._backlogs_end
+        deadline = self._backlogs_end
         while finished is not None or (
-            trigger_runner.is_due(context, pipeline.base) and not (has_begun and clock() > end)
+            trigger_runner.is_due(context, pipeline.base)
+            and not (has_run_one and clock() > deadline)
         ):
             try:
                 if finished is None:
@@ -471,7 +492,7 @@ class Intake:
                 else:
                     self._commit_long_write(finished, None)
             except (BlockedByLongWrite, InlineTimeout) as wait:
-                if has_begun:
+                if has_run_one:
                     # Commit the firings that have already run, and leave this one for later.
                     break
                 if type(wait) is BlockedByLongWrite:
@@ -484,11 +505,12 @@ class Intake:
                 if not self._record_trigger_failure(context, failed):
                     self.entry.fail(context, error)
                     return
-            has_begun = True
+            has_run_one = True
             finished = None
         self._succeed(context, Result((), iter(()), "w", None))
 
     def _fail(self, context: RequestContext, error: Exception) -> None:
+        """Fail a request, without revealing values that are hidden from its user."""
         if isinstance(error, GraphTypeError) and not self._sees_everything(context):
             error = GraphTypeError(error.redacted)
         self._record_trigger_failure(context, error)
@@ -516,16 +538,18 @@ class Intake:
     # ----------------------------------------------------------------- the change log
 
     def _change_log(self, context: RequestContext) -> None:
+        """Execute a ``ChangeLog`` request: new capture settings, or transactions for a standby."""
         ids = context.database.ids
         try:
             root = self.pipeline.newest()
-            found = write_sets_of(context, root)
-            parts = [WritePart.of(each, root, data) for each, data in found]
+            write_sets = write_sets_of(context, root)
+            parts = [WritePart.of(write_set, root, encoded) for write_set, encoded in write_sets]
             self.pipeline.commit(Write(None, parts, authors=[context]))
             root = self.pipeline.newest()
         except Exception as error:
             self.entry.fail(context, error)
             return
         assert ids is not None, "only a leader writes"
+        # A standby's writes bring their own ids, which this leader must not give out again.
         ids.skip_to(root.next_node_id, root.next_relationship_id)
         self.entry.succeed(done(context))

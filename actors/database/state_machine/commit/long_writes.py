@@ -21,6 +21,11 @@ the log.
 Among long writes the older one wins. A finished write waits for older ones that it would disturb,
 and younger ones that it disturbs are restarted. So the oldest always completes, and no deadlock is
 possible.
+
+A write *disturbs* a long write if it changes something in that one's read set. Two long writes
+*resemble* each other if their patterns suggest that one will disturb the other
+(``ReadSet.resembles``). *Before-images* are the old values that change data capture records. A
+*tenant* is a user of a database.
 """
 
 from __future__ import annotations
@@ -77,10 +82,13 @@ ROWS_PER_STEP = 8
 # A batch of ``CALL { } IN TRANSACTIONS`` with this many rows is a long write. Each batch may be
 # quick, but one follows the other, and together they would occupy the state machine's thread.
 BATCH_ROWS_MIN = 256
-# So is a request of this size. A trial would be given up, and leave its values in the heaps.
+# A request of this size is a long write, too. Its inline trial would time out, and leave the values
+# that it has written in the columns' append-only heaps.
 _REQUEST_BYTES_MIN = 2**20
-# A write that is wrongly expected to be long may have to wait for the end of another. So once a
-# long write has run for this time, earlier runs predict nothing, unless a backlog is this long.
+# A quick write that is wrongly treated as long may have to wait until another long write ends. So
+# while a long write has been running for more than DOUBT_SECONDS, small requests get an inline
+# trial even if their statement was slow before. The exception is a statement with at least
+# DOUBT_BACKLOG_MAX runs waiting in its backlog.
 DOUBT_SECONDS = 0.25
 DOUBT_BACKLOG_MAX = 32
 
@@ -113,6 +121,7 @@ class WriteAttempt(Struct, eq=False):
 
     @property
     def part(self) -> WritePart:
+        """The attempt's only write set with its keys; an empty one if it has written nothing."""
         return self.write.parts[0] if self.write.parts else WritePart(WriteSet(), set(), set())
 
     def catch_up(self) -> None:
@@ -139,6 +148,7 @@ class WriteAttempt(Struct, eq=False):
         self.are_nodes_checked = True
 
     def is_capture_changed_by(self, write_set: WriteSet, head: Root) -> bool:
+        """Whether ``write_set`` changes before-images that this attempt has begun to capture."""
         extent = self.extent if self.is_guarded else None
         return extent is not None and extent.is_changed_by(write_set, head.schema)
 
@@ -232,7 +242,8 @@ class LongWrites:
         is_in_doubt = self.writes and len(backlog or ()) < DOUBT_BACKLOG_MAX
         if is_in_doubt and self._is_worth_a_trial(context):
             return False
-        # A short run would probably be held for the long ones, and so run in vain.
+        # While the backlog surges, an inline run would probably be held for the long writes, and so
+        # be wasted. Here and below, a request counts as similar if it is at least half as large.
         if backlog and backlog.is_surging(self._runtime.clock()):
             return 2 * context.request.size >= next(iter(backlog)).work.context.request.size
         size = self._was_long.get(_plan_key(context)) if self._was_long else None
@@ -306,12 +317,12 @@ class LongWrites:
     def _read_set(self, context: RequestContext) -> ReadSet:
         """A write's read set, including the properties that decide what its user may see."""
         assert context.transaction is not None, "every long write belongs to one"
-        found = _own_read_set(context)
+        own_reads = _own_read_set(context)
         restrictions = self._context_of(context.transaction).limits.restrictions
         if restrictions is None or not restrictions.conditional:
-            return found
+            return own_reads
         keys: set[str | None] = {each.key for _, each in restrictions.conditional}
-        return found.joined(ReadSet(keys=keys, given=found.links_any))
+        return own_reads.joined(ReadSet(keys=keys, given=own_reads.links_any))
 
     def _remember(self, context: RequestContext, seconds: float) -> None:
         """Record whether a plan was slow, so that its next run starts as a long write."""
@@ -366,13 +377,14 @@ class LongWrites:
         considered: dict[ServerDatabase, list[LongWrite]] = {}
         # The server runs twice as many long writes as one database may, so that one database cannot
         # take all slots.
-        places = 2 * limits.LONG_WRITES_MAX
+        free_slots = 2 * limits.LONG_WRITES_MAX
         for write in self.writes:  # the list grows meanwhile
             older = considered.setdefault(write.context.database, [])
-            if not places or len(older) == limits.LONG_WRITES_MAX:
+            if not free_slots or len(older) == limits.LONG_WRITES_MAX:
                 continue
+            # A queued write starts unless an older one resembles it.
             if write.attempt is None and not any(
-                o.read_set.resembles(write.read_set) for o in older
+                other.read_set.resembles(write.read_set) for other in older
             ):
                 database = write.context.database
                 attempt = write.attempt = WriteAttempt(
@@ -392,13 +404,13 @@ class LongWrites:
                 self._scheduler.long(run, write.context, is_urgent=True)
                 self._call_next(write)
             older.append(write)
-            places -= 1
+            free_slots -= 1
 
     def _run(self, write: LongWrite, attempt: WriteAttempt, context: RequestContext) -> None:
         """Run one attempt of a long write on its fork, in a query thread."""
         runtime = self._runtime
         started = runtime.clock()
-        cpu = runtime.thread_time()
+        cpu_started = runtime.thread_time()
         try:
             self._execute(write, attempt)
             for part in attempt.write.parts:
@@ -409,6 +421,7 @@ class LongWrites:
                     part.encoded = encode(part.write_set, matrices=True)
                 else:
                     attempt.extent = Extent.of(attempt.start, part.write_set)
+                # ``inf`` keeps the fork in use: applying a schema change again is the slow part.
                 attempt.work = inf if part.write_set.has_schema else _work(part.write_set)
                 # Compact the fork here: the head is not compacted while a long write runs, and the
                 # next long write may begin right after this one.
@@ -424,7 +437,7 @@ class LongWrites:
         except Exception as error:
             attempt.error = error
         context.run_seconds += runtime.clock() - started
-        self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu))
+        self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu_started))
 
     def _pack(self, write: LongWrite, attempt: WriteAttempt, root: Root, seconds: float) -> None:
         """Merge the sparse chunks of a write's fork, for about as long as the write has run.
@@ -443,6 +456,7 @@ class LongWrites:
                 packer.pack(root, goes_on=goes_on)
 
     def _execute(self, write: LongWrite, attempt: WriteAttempt) -> None:
+        """Fill in ``attempt.write``: run the statement, or take over the writes of a COMMIT."""
         context = write.context
         transaction = write.transaction
         start = attempt.start
@@ -453,6 +467,7 @@ class LongWrites:
         if context.prepared is not None:
             attempt.write = self.runner.run(context, start, supervision)
             return
+        # A request without a prepared statement is the COMMIT of an explicit transaction.
         recording = transaction.recording
         view = transaction.view
         transaction.check_not_aborted()
@@ -475,6 +490,7 @@ class LongWrites:
 
     @confined_to(MACHINE)
     def _finished(self, context: RequestContext, attempt: WriteAttempt, seconds: float) -> None:
+        """Mark an attempt as finished, after ``seconds`` of processor time in its query thread."""
         attempt.finished = True
         if attempt.error is None:
             attempt.seconds = seconds
@@ -514,6 +530,7 @@ class LongWrites:
         self._submit(partial(self._captured, attempt, write_set, encoded))
 
     def _captured(self, attempt: WriteAttempt, write_set: WriteSet, encoded: bytes) -> None:
+        """Store the result of ``_run_capture``, unless the capture was dropped meanwhile."""
         attempt.finished = True
         if attempt.is_guarded and attempt.error is None:
             part = attempt.part
@@ -569,6 +586,7 @@ class LongWrites:
         return self._take(lambda _: True)
 
     def _take(self, chosen: Callable[[RequestContext], bool]) -> list[RequestContext]:
+        """Remove and return the held, queued and running writes for which ``chosen`` is true."""
         now = self._runtime.clock()
         taken = dict.fromkeys(filter(chosen, [*self.held, *(one.context for one in self.writes)]))
         for backlog in self._backlogs.values():
@@ -606,6 +624,7 @@ def _is_to_stop(write: LongWrite, attempt: WriteAttempt) -> bool:
 
 
 def _is_large_batch(context: RequestContext) -> bool:
+    """Whether a request has many rows or bytes, and has not yet waited for locks or a turn."""
     rows = 0 if context.prepared is None else context.prepared.argument.length
     is_large = rows >= BATCH_ROWS_MIN or context.request.size >= _REQUEST_BYTES_MIN
     return is_large and not context.has_queued
@@ -622,4 +641,5 @@ def _plan_key(context: RequestContext) -> object:
 
 
 def _work(write_set: WriteSet) -> int:
+    """Estimate the cost of applying a write set, in rows."""
     return write_set.rows + ROWS_PER_STEP * len(write_set.steps)

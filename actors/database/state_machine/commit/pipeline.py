@@ -13,6 +13,10 @@ a ``Write``. The pipeline keeps these invariants:
 Small write sets of transactions are deferred, and then applied together as one write set, as
 followers apply them. Any other write brings a fork to which it is already applied, or gets one
 here.
+
+A *long write* is a slow write that runs in the background on a fork (``long_writes.py``). A *claim*
+is a value that a write takes under a uniqueness constraint. The *past* is a database's time-travel
+history. ``database.version + 1`` is the version recorded for the writes of this entry.
 """
 
 from collections.abc import Callable, Sequence
@@ -113,7 +117,10 @@ class CommitPipeline:
         self._branch_writes: list[WriteSet] = []  # those whose cells the parent's past will need
 
     def newest(self) -> Root:
-        """The graph with all accepted writes. It is read-only, and valid until the next write."""
+        """The graph with all accepted writes. It is read-only, and valid until the next write.
+
+        As a side effect, this applies the deferred writes, and withdraws any that fail.
+        """
         if self._unapplied:
             authors = self._unapplied
             whole = WriteSet(self._steps, [], is_checked=True)
@@ -142,7 +149,7 @@ class CommitPipeline:
         Nothing has read their changes yet, and they do not depend on one another.
         """
         entered = self.entered
-        last = self.entered[-len(authors) :]
+        deferred = self.entered[-len(authors) :]
         del entered[-len(authors) :]
         # The long writes have already recorded write sets that may now be withdrawn.
         self.long_writes.restart(self.database)
@@ -153,7 +160,7 @@ class CommitPipeline:
             apply_logged(base, entered)
         except Exception as error:
             raise BatchLost(f"a write to '{self.database.name}' has failed half-way") from error
-        for author, encoded in zip(authors, last, strict=True):
+        for author, encoded in zip(authors, deferred, strict=True):
             try:
                 fork = base.fork()
                 apply_logged(fork, [encoded])
@@ -189,12 +196,12 @@ class CommitPipeline:
         if not database.record.past_seconds:
             confirmed = None
         if self._read_dependencies or self._branch_writes:
-            own = assignments.Assignments(self._branch_writes)
-            own.add_read_dependencies(self._read_dependencies)
+            entry_assignments = assignments.Assignments(self._branch_writes)
+            entry_assignments.add_read_dependencies(self._read_dependencies)
             if confirmed is not None:
-                confirmed.extend(own)
-            elif not own.is_empty:
-                confirmed = own
+                confirmed.extend(entry_assignments)
+            elif not entry_assignments.is_empty:
+                confirmed = entry_assignments
         if confirmed is not None:
             record = WriteSet(confirmed=confirmed.encode())
             self.entered.append(encode(record))
@@ -210,21 +217,26 @@ class CommitPipeline:
             return
         database = self.database
         long_writes = self.long_writes
+        # Step 1: check for conflicts, and for long writes and guards that this write must wait for.
         if write.snapshot is not None:
             self.check_conflicts(write)
         if long_writes.writes and write.waits_for_long_writes:
             self._check_long_writes(write)
         if database.locks.guards and write.waits_for_guards:
             self._check_guards(write)
+        # Step 2: encode and apply the write, and check constraints and the quota. ``root`` is None
+        # if applying is deferred. Measuring the graph's size for the quota needs an applied root.
         measures = database.record.memory_bytes_max > 0 and not self._surely_fits(write)
         root = self._prepare(write, needs_root=measures)
         if root is None:
             claims = self._check_constraints(write)
         elif database.record.memory_bytes_max:
             self._check_quota(write, root, measures=measures)
+        # A write that does not wait for long writes restarts those whose input it changes.
         if long_writes.writes and not write.waits_for_long_writes:
             for part in write.parts:
                 long_writes.restart(database, part.write_set)
+        # Step 3: enter the write. ``_publish_keys`` may still raise ``Locked``.
         self._publish_keys(write)
         for part in write.parts:  # nothing fails from here on
             self.entered.append(part.encoded)
@@ -247,6 +259,7 @@ class CommitPipeline:
             long_writes.runner.trigger_runner.note_given_up(database, write.parts[0].write_set)
 
     def _note_for_past(self, write: Write) -> None:
+        """Record an entered write and its authors for the database's time-travel history."""
         database = self.database
         if write.is_revert:
             database.reverted_version = database.version + 1
@@ -259,6 +272,7 @@ class CommitPipeline:
             authors += write.authors or filter(None, [write.author])
 
     def _defer(self, author: RequestContext, part: WritePart, claims: Claims) -> None:
+        """Keep a small write for ``newest``, which applies all deferred writes together."""
         self._unapplied.append(author)
         self._steps += part.write_set.steps
         self._claimed.update(*claims.values())
@@ -282,6 +296,7 @@ class CommitPipeline:
                 raise BlockedByLongWrite
 
     def _check_guards(self, write: Write) -> None:
+        """Raise ``Locked`` if the write changes what a retried transaction has guarded."""
         owner = write.author.transaction if write.author else None
         for part in write.parts:
             if keys := self.database.locks.guards_against(owner, part.write_set, self.base):
@@ -303,7 +318,7 @@ class CommitPipeline:
         author = write.author if self.base.changes.mode != OFF else None
         # Change capture needs the graph as it was before each part. So with several parts, it
         # cannot use the write's own fork, which already has all of them.
-        given = None if author and len(write.parts) > 1 else write.applied
+        own_fork = None if author and len(write.parts) > 1 else write.applied
         may_defer = not needs_root and write.is_transaction
         fork = None
         size = 0
@@ -321,16 +336,17 @@ class CommitPipeline:
             size += len(part.encoded)
             check_size(size)
             is_large = size > limits.LONG_WRITE_BYTES_MIN and write.may_become_long
+            # Only a long write can be replicated in parts, so make this request run again as one.
             if is_large and self._would_stage(self.database, size):
                 raise InlineTimeout
             self._room.admit(self.database, write_set, len(part.encoded))
-            if given is None:
+            if own_fork is None:
                 is_small = is_packed(part.encoded) or is_small_capture(write_set, part.encoded)
                 if may_defer and is_small and not (write_set.triggers or write_set.sources):
                     return None
                 fork = fork or self.newest().fork()
                 restricted(fork, write.restrictions, writes=True).apply(write_set)
-            root: Root = given or fork  # type: ignore[assignment]  # one of them is set
+            root: Root = own_fork or fork  # type: ignore[assignment]  # one of them is set
             root.changes = root.changes.applied(write_set, part.encoded)
         return root
 
@@ -407,6 +423,11 @@ class CommitPipeline:
             database.missed = MissedWrites(version) if is_batch else None
 
     def _publish_keys(self, write: Write) -> None:
+        """Record a write's keys in the conflict logs, or raise ``Locked`` if it must wait.
+
+        Both happen under the locks' mutex, so nobody can lock a key between the check and the
+        record.
+        """
         database = self.database
         locks = self.database.locks
         unique = [part.unique_keys(self.base) for part in write.parts]

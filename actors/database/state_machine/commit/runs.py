@@ -47,18 +47,20 @@ class WriteRunner:
         if context.trigger:
             write_set = self.trigger_runner.run_backlog(context, root := start.fork(), supervision)
             return _write_of(context, start, write_set, root, [])
-        fires = bool(start.triggers.active)
+        has_triggers = bool(start.triggers.active)
         # An idempotency key stands for one transaction.
         is_alone = context.on_reply is None and not transaction.idempotency_key
-        own = self._context_of(transaction).limited(
+        statement_context = self._context_of(transaction).limited(
             cancelled=supervision.cancelled,
             before_rows=supervision.before_rows,
             may_split=is_alone and may_split(context.prepared),
         )
-        work = own.new_transaction(start, database.ids, explicit=fires and defers_checks(start))
+        work = statement_context.new_transaction(
+            start, database.ids, explicit=has_triggers and defers_checks(start)
+        )
         result = work.run(context.prepared, context.parameters)
         write = _write_of(context, start, work.write_set, work.fork, [result])
-        if fires:
+        if has_triggers:
             self.fire(write, start, supervision)
         return write
 
@@ -76,9 +78,10 @@ class WriteRunner:
             transaction = context.transaction
             prepared = context.prepared
             assert transaction is not None and prepared is not None, "it is prepared"
-            own = self._context_of(transaction)
+            statement_context = self._context_of(transaction)
             if work is not None and (
-                own.check_start or own.limits.restrictions != work.limits.restrictions
+                statement_context.check_start
+                or statement_context.limits.restrictions != work.limits.restrictions
             ):
                 break
             if work is None:
@@ -86,9 +89,11 @@ class WriteRunner:
                 # supply a property that an earlier one omitted.
                 checks_each = start.schema.has_required
                 root = start.fork() if checks_each else start
-                work = own.new_transaction(root, context.database.ids, shared=not checks_each)
+                work = statement_context.new_transaction(
+                    root, context.database.ids, shared=not checks_each
+                )
             transaction.on(Event.RUN)
-            work.limits = own.limits
+            work.limits = statement_context.limits
             steps_before = len(work.write_set.steps)
             if (result := work.run_small(prepared, context.parameters)) is None:
                 break
@@ -107,15 +112,18 @@ class WriteRunner:
         """Fire the triggers of ``start``, and add their changes to a transaction's write."""
         for part in write.parts:
             assert write.author is not None, "it is a transaction"
-            own = part.write_set
+            statement_writes = part.write_set
             root = applied(write, start)
             unique = part.unique_keys(start)
             part.write_set = whole = self.trigger_runner.fire(
-                write.author, start, root, own, supervision
+                write.author, start, root, statement_writes, supervision
             )
+            # The triggers' keys are added below, but only these are checked against the snapshot.
             write.own_keys = part.entities
-            if steps := whole.steps[len(own.steps) :]:
-                added = WritePart.of(WriteSet(steps, whole.merged[len(own.merged) :]), start)
+            if steps := whole.steps[len(statement_writes.steps) :]:
+                added = WritePart.of(
+                    WriteSet(steps, whole.merged[len(statement_writes.merged) :]), start
+                )
                 part.entities = KeySet(part.entities, added.entities).joined()
                 unique = KeySet(unique, added.unique_keys(start)).joined()
             part.unique = unique
@@ -142,16 +150,17 @@ def own_fork(transaction: OpenTransaction, newest: Callable[[], Root]) -> Root |
     write_set = recording.work.write_set
     conflicts = database.conflicts
     changes_catalogs = write_set.triggers or write_set.sources
+    # Only a bulk write gains by this. A small one has ``entity_changes``, and is cheap to apply.
     if write_set.entity_changes is not None or changes_catalogs or is_blind(write_set):
         return None
     head = newest()
-    keys = recording.written.joined()[0]
+    entity_keys = recording.written.joined()[0]
     if head.triggers.by_name or not conflicts.reaches(view.version):
         return None
     with suppress(GraphError):  # applying the write set reports the error
-        missed = None if conflicts.conflict(view.version, keys) else database.missed
-        if missed is not None and (own := recording.own_graph()) is not None:
-            return missed.caught_up(own, write_set, view.version, head)
+        missed = None if conflicts.conflict(view.version, entity_keys) else database.missed
+        if missed is not None and (transaction_fork := recording.own_graph()) is not None:
+            return missed.caught_up(transaction_fork, write_set, view.version, head)
     return None
 
 

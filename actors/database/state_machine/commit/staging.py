@@ -61,6 +61,7 @@ class StagedBytes:
         self._parts = []
 
     def _expect(self, size: int) -> None:
+        """Raise ``CorruptionError`` unless exactly ``size`` bytes have been received."""
         if size != self.size:
             raise CorruptionError(
                 f"a log entry is damaged: the preceding entries should hold {size} bytes of its "
@@ -95,6 +96,7 @@ class Staging:
         self._committed_ms = now_ms
 
     def begin(self, attempt: WriteAttempt, now_ms: float) -> None:
+        """Start staging the encoded write set of a finished long write."""
         if now_ms - self._committed_ms > IDLE_MS:
             self.window.shrink()
         self.attempt, self._encoded, self._offset = attempt, attempt.part.encoded, 0

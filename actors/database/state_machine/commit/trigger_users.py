@@ -78,6 +78,7 @@ class TriggerUsers:
         return None
 
     def _awaited_invoker(self, trigger: Trigger) -> GraphError | None:
+        """An error that names the user or role for which the oldest queued run waits, or None."""
         users = self._guard.users
         firing = trigger.backlog.first
         if firing.token_roles is not None:

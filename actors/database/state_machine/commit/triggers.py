@@ -93,6 +93,7 @@ class TriggerFailed(GraphError):
 
     @property
     def gives_up(self) -> bool:
+        """Whether the failed run is removed from its backlog, and so is not tried again."""
         return isinstance(self.record.triggers[-1], Dequeue)
 
 
@@ -165,35 +166,39 @@ class TriggerRunner:
         """
         fired: list[_Fired] = []
         touched = Touched(write_set.steps)
-        defers = defers_checks(before) and not write_set.has_schema
-        if defers:
+        checks_later = defers_checks(before) and not write_set.has_schema
+        if checks_later:
             check_connected(root)
         dropped = [change.name for change in write_set.triggers if type(change) is Drop]
+        # Collect the events of all triggers before any runs, so that none sees another's writes as
+        # events.
         if write_set.steps:
             for trigger in before.triggers.active:
                 present = root.triggers.by_name.get(trigger.name)
                 if present is None or trigger.name in dropped or present.paused:
                     continue  # this transaction has dropped or paused the trigger
                 with self._failing(context, trigger):
-                    found = self._events(context, present, before, root, touched, supervision)
-                if found is not None:
-                    fired.append(found)
+                    fired_trigger = self._events(
+                        context, present, before, root, touched, supervision
+                    )
+                if fired_trigger is not None:
+                    fired.append(fired_trigger)
         whole = write_set.copy() if fired else write_set
-        written = []
-        for each in fired:
-            if each.trigger.definition.after_commit:
-                added = WriteSet(triggers=(self._enqueue(context, each, root),))
+        trigger_writes = []
+        for due in fired:
+            if due.trigger.definition.after_commit:
+                added = WriteSet(triggers=(self._enqueue(context, due, root),))
                 root.apply(added)
             else:
-                with self._failing(context, each.trigger):
-                    added = self._run(context, each, root, is_partial=defers)
-                written.append((each.trigger, added))
+                with self._failing(context, due.trigger):
+                    added = self._run(context, due, root, is_partial=checks_later)
+                trigger_writes.append((due.trigger, added))
             whole.extend(added)
-        if defers:
+        if checks_later:
             try:
                 root.check(whole)
             except RequiredPropertyError:
-                self._blame(context, root, write_set, written)
+                self._blame(context, root, write_set, trigger_writes)
                 raise
         return whole
 
@@ -238,20 +243,20 @@ class TriggerRunner:
         )
         body = body_of(definition)
         metadata = request.metadata if body.uses_metadata and isinstance(request, Begin) else b""
-        own = self._context_of(context, trigger, user, supervision, metadata)
-        hidden = own.limits.restrictions
+        trigger_context = self._context_of(context, trigger, user, supervision, metadata)
+        restrictions = trigger_context.limits.restrictions
         finder = EventFinder(
             touched,
-            restricted(before, hidden, writes=False),
-            restricted(root, hidden, writes=False),
-            Budget(own.limits),
+            restricted(before, restrictions, writes=False),
+            restricted(root, restrictions, writes=False),
+            Budget(trigger_context.limits),
             creations_update=bool(definition.apoc_phase),
         )
         if (events := finder.events(body.needs, body.fired_by)) is None:
             return None
         if absence is not None and not may_wait:
             raise absence
-        return _Fired(trigger, own, events, metadata, absence)
+        return _Fired(trigger, trigger_context, events, metadata, absence)
 
     def _owner(
         self, context: RequestContext, trigger: Trigger, may_wait: bool
@@ -308,6 +313,11 @@ class TriggerRunner:
         return self.users.obstacle(database, trigger)
 
     def _firing(self, context: RequestContext, fired: _Fired) -> Firing:
+        """Build the queued form of a run: its encoded events, and the user as whom it will run.
+
+        For a trigger that runs as its owner, the user is set only if the owner is absent now. That
+        marks the events as unfiltered.
+        """
         definition = fired.trigger.definition
         events = dict(fired.events)
         if fired.metadata:
@@ -330,6 +340,8 @@ class TriggerRunner:
         )
         if own is None or committed is None or not own.backlog:
             return False
+        # Firings are numbered in order, and ``dequeued`` is the number of the oldest one in a
+        # backlog. The right side is the number of firings that committed transactions have queued.
         return own.dequeued < committed.dequeued + len(committed.backlog)
 
     def run_backlog(
@@ -348,17 +360,18 @@ class TriggerRunner:
         if (obstacle := self._obstacle(context.database, trigger)) is not None:
             raise self._failure(context, trigger, obstacle, may_pass=True)
         with self._failing(context, trigger):
-            who = firing.invoker if definition.as_invoker else definition.owner
-            user = self.users.request_of(who, firing.token_roles)
+            identity = firing.invoker if definition.as_invoker else definition.owner
+            user = self.users.request_of(identity, firing.token_roles)
             if supervision.before_rows is not None:
                 supervision.before_rows(len(firing.events) // 8)
             events = decode_events(context.database.restated(firing.events))
             (metadata,) = events.pop(METADATA, [b""])
-            own = self._context_of(context, trigger, user, supervision, metadata)
-            hidden = own.limits.restrictions
-            if firing.invoker and not definition.as_invoker and hidden and hidden.hides:
+            trigger_context = self._context_of(context, trigger, user, supervision, metadata)
+            restrictions = trigger_context.limits.restrictions
+            # Here ``invoker`` marks events that were queued unfiltered, while the owner was absent.
+            if firing.invoker and not definition.as_invoker and restrictions and restrictions.hides:
                 raise GraphError(_NOT_FOR_OWNER, code=codes.FORBIDDEN)
-            write_set = self._run(context, _Fired(trigger, own, events, metadata), root)
+            write_set = self._run(context, _Fired(trigger, trigger_context, events, metadata), root)
         root.apply(dequeue)
         write_set.extend(dequeue)
         return write_set
@@ -368,6 +381,10 @@ class TriggerRunner:
     def _run(
         self, context: RequestContext, fired: _Fired, root: Root, *, is_partial: bool = False
     ) -> WriteSet:
+        """Run a trigger's statement on ``root``, and return its writes.
+
+        With ``is_partial``, the check of required properties is left to the caller.
+        """
         own = fired.context
         definition = fired.trigger.definition
         values = tuple(map(context.database.restated, definition.parameters))
@@ -429,6 +446,7 @@ class TriggerRunner:
 
     @contextmanager
     def _failing(self, context: RequestContext, trigger: Trigger) -> Iterator[None]:
+        """Report an error in the ``with`` block as the trigger's failure, except corruption."""
         try:
             yield
         except CorruptionError:
@@ -449,6 +467,9 @@ class TriggerRunner:
         """Build the error for a request whose trigger has failed.
 
         It is a ``TriggerFailed``, unless the transaction itself was aborted.
+
+        ``may_pass`` says that the cause may go away by itself, so that a queued run stays in its
+        backlog and is tried again.
         """
         transaction = _transaction(context)
         if transaction.aborted is not None:
@@ -461,12 +482,12 @@ class TriggerRunner:
         )
         may_pass = may_pass or error.code.startswith("Neo.TransientError")
         # A retry would exceed the same limit again.
-        passes = may_pass and not isinstance(error, LimitError)
+        is_temporary = may_pass and not isinstance(error, LimitError)
         record = WriteSet(triggers=(Fail(trigger.name, _noted(error.code, reason)),))
         stall = Cause.TOO_LONG if error.code == TIMED_OUT else None
         if context.trigger and isinstance(error, FunctionUnavailable):
             stall = Cause.NO_FUNCTION
-        elif context.trigger and passes:
+        elif context.trigger and is_temporary:
             stall = Cause.NO_USER if error.code == codes.FORBIDDEN else Cause.NO_ROOM
         elif context.trigger:
             record.triggers += (Dequeue(trigger.name, trigger.dequeued),)
@@ -474,13 +495,15 @@ class TriggerRunner:
         if isinstance(error, GraphError) and error.code != TIMED_OUT and (parts := error.parts):
             reason = f"{parts.cause} {parts.remedy}"  # omit the outcome, which is added below
         rights = self._transaction_context(transaction).limits.restrictions
-        knows_more = not trigger.definition.as_invoker and rights is not None and rights.hides
-        if knows_more and not reason.startswith(_VALIDATIONS):
+        may_reveal_hidden = (
+            not trigger.definition.as_invoker and rights is not None and rights.hides
+        )
+        if may_reveal_hidden and not reason.startswith(_VALIDATIONS):
             reason = "SHOW TRIGGERS has the reason, which may name data that is hidden from you."
         message = ErrorText(
             f"The trigger `{trigger.name}` has failed,", reason, "so nothing was done."
         )
-        return TriggerFailed(message, error.code if passes else HOOK_FAILED, record, stall)
+        return TriggerFailed(message, error.code if is_temporary else HOOK_FAILED, record, stall)
 
     def note_failure(self, database: ServerDatabase, newest: Root, failed: TriggerFailed) -> bool:
         """Count a failure, in the state machine's thread. Returns whether it is to be recorded.
@@ -531,7 +554,7 @@ class TriggerRunner:
         The exception is the nodes at the other end of relationships that DETACH DELETE removes.
         """
         database = context.database
-        found = own
+        reads = own
         triggers = database.head.triggers
         engine = self._binder.engine(database.record)
         running = [each for each in triggers.active if not each.definition.after_commit]
@@ -545,14 +568,15 @@ class TriggerRunner:
         for trigger in running:
             with suppress(GraphError):  # a trigger that cannot be prepared reads nothing
                 prepared = engine.prepare(body_of(trigger.definition).text)
-                found = found.joined(read_set_of(prepared))
-                found.given |= not knows_entities
+                reads = reads.joined(read_set_of(prepared))
+                reads.given |= not knows_entities
                 # The trigger may run for another user, whose privileges test these properties.
-                found.keys |= self._guard.users.condition_keys
-        return found
+                reads.keys |= self._guard.users.condition_keys
+        return reads
 
 
 def _noted(code: str, reason: str) -> str:
+    """Format an error for SHOW TRIGGERS: shortened, and encodable as UTF-8."""
     return f"{code}: {reason}"[:_ERROR_CHARS_MAX].encode(errors="replace").decode()
 
 

@@ -14,6 +14,11 @@ database in the log.
 A slow write leaves the queue, runs in the background, and then returns (``long_writes.py``). If its
 write set is large, the writes queued meanwhile go first, in an entry of their own. A write set of
 several megabytes is proposed in parts, with other writes between them (``staging.py``).
+
+The *directory* is the replicated list of databases. A *tenant* is a user of a database, among which
+admission control shares processor time. A *speculation* is a proposal that the leader has applied
+to its newest graphs (the *heads*), and that is not committed yet. The main loop is
+``Writer.run_pending``.
 """
 
 import threading
@@ -154,9 +159,11 @@ class Writer:
                     refused.append(context)
         if refused:
             self._refuse(refused, Status.OVERLOADED)
+        # The empty task wakes the state machine's thread.
         self._host.submit(lambda: None)
 
     def _has_room_for(self, job: Job[RequestContext]) -> bool:
+        """Whether the queue's memory limit admits another request. The caller holds the mutex."""
         size = job.work.request.size
         most = limits.WAITING_WRITES_BYTES_MAX
         if not size or not self.waiting_bytes or self.waiting_bytes + size <= most:
@@ -202,6 +209,8 @@ class Writer:
             has_work = finished or self.waiting
             if not has_work or not self.has_room() or self.changes_directory:
                 break
+            # A large write set is proposed in parts first. While the window of uncommitted parts is
+            # full, only other writes proceed.
             if finished is not None and self._should_stage(finished):
                 if not self._staging.window.is_full:
                     self._propose_part()
@@ -209,6 +218,7 @@ class Writer:
                 if not self.waiting:
                     break
                 finished = None
+            # Wait for more writes, unless a finished long write has already let a batch go first.
             gathers = finished is None or not finished.has_yielded
             if gathers and (delay := self._gathering_seconds()):
                 break
@@ -243,6 +253,7 @@ class Writer:
         if not pending or self._holds_awaited_lock():
             return 0.0
         round_trip_ms = self._host.round_trip().smoothed_ms
+        # The number of additional batches that may be under way because the majority is distant.
         further = overlapping_batches(round_trip_ms)
         if self.waiting >= limits.OVERLAPPING_BATCH_MIN or self._fills_batch():
             batches = len(pending) - len(self._staging.window.inflight)
@@ -266,6 +277,7 @@ class Writer:
 
     @property
     def _batch_seconds_max(self) -> float:
+        """The processor time that one batch may take. It is less while tenants compete."""
         if not self._usage.is_shared:
             return limits.WRITE_BATCH_SECONDS_MAX
         # Few batches may be uncommitted, so small ones would leave the leader idle beside slow
@@ -371,6 +383,7 @@ class Writer:
         writes = self.waiting
         now = self._clock()
         locks = first.work.database.locks
+        # Delay only if enough other transactions have begun recently, and so may commit soon.
         wanted = writes + locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
         since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX
         if (
@@ -407,6 +420,7 @@ class Writer:
             self._responder.reply_all([(c, self._executor.refusal(c, now)) for c in gone])
 
     def _take(self, chosen: Callable[[Job[RequestContext]], bool]) -> list[RequestContext]:
+        """Remove and return the queued writes for which ``chosen`` is true, in order of arrival."""
         with self._mutex:
             jobs = sorted(self._queue.remove(chosen, self._clock()), key=_NUMBER)
             for job in jobs:
@@ -586,12 +600,14 @@ class Writer:
         version = replica.speculate(payload, now, answers, ids, keys, written)
         encoded = self._encoded(authors) if authors else b""
         entries = log_commands.split(payload, self._wall_clock.stamp_ms(), encoded)
+        # Whether this batch closely follows the last commit, as in a steady stream of writes.
         in_stream = batch is not None and now - self._committed_at < limits.COMMIT_DELAY_MS / 1000
         self._host.post(
             WriteProposal(version, replica.leading_term, self._generation, entries, in_stream)
         )
 
     def _encoded(self, authors: _Authors) -> bytes:
+        """Encode the authors for the databases that keep their past; empty if there are none."""
         commits = {
             database.record.number: [self._author(context) for context in contexts]
             for database, contexts in authors.items()
@@ -600,6 +616,7 @@ class Writer:
         return encode_authors(commits) if commits else b""
 
     def _author(self, context: RequestContext) -> Author:
+        """Describe who made a commit, for the database's history."""
         request, metadata = context.origin()
         if context.trigger:
             metadata = _TRIGGER_RUN

@@ -6,6 +6,11 @@ concurrent writes have invalidated it twice, or the graphs are small, that threa
 itself. One log entry holds the merge's write sets and resets the branch.
 
 An update is the same merge, but its entry applies the write sets to the branch, after the reset.
+
+A merge is three-way, as in Git: ``base`` is the graph from which the branch began, ``ours`` is the
+parent's graph, and ``theirs`` the branch's. A *head* includes uncommitted writes, and a *view* does
+not. A merge is computed *beside* if that happens in a query thread. Its *premises* are the facts
+that must not change meanwhile. The *past* is a database's time-travel history.
 """
 
 from collections.abc import Callable
@@ -143,14 +148,18 @@ class Branching:
     def execute(
         self, context: RequestContext, change: BranchChange, given: Circumstances, prepared: object
     ) -> None:
-        """Run a branch command, and propose its change, if any, to Raft. Raises ``GraphError``."""
+        """Run a branch command, and propose its change, if any, to Raft. Raises ``GraphError``.
+
+        ``prepared`` is what a query thread has computed for an earlier call with this request, if
+        anything: a past state for CREATE BRANCH ... AS OF, or a ``MergeAttempt``.
+        """
         request = context.request
         directory = self._databases.directory
         record, name = find_branch(change, directory, self._guard.home_database(request))
         self._databases.check_held(name)
         self._authorize(request, change, record, directory.named(name))
-        decided = decide_branch(change, record, name, directory, given)
-        if decided is None:
+        directory_change = decide_branch(change, record, name, directory, given)
+        if directory_change is None:
             self._answer(context, "unchanged")
             return
         if isinstance(change, BranchStatus):
@@ -159,7 +168,7 @@ class Branching:
         parent = self._databases.named(record.name)
         parent.check_not_moving()
         self._writer.run_pending()  # otherwise a stream of such statements would starve writes
-        if decided.stored:
+        if directory_change.stored:
             self._check_parent(parent)
         if isinstance(change, CreateBranch) and change.as_of:
             position = position_of(change.as_of)
@@ -167,12 +176,14 @@ class Branching:
                 self._states.request(context, parent, position, partial(self._resume, context))
                 return
             self._states.confirm(parent, prepared, position)
-            stored = tuple(structs.replace(one, is_of_past=True) for one in decided.stored)
-            decided = structs.replace(decided, stored=stored, as_of=prepared.last_index)
+            stored = tuple(structs.replace(one, is_of_past=True) for one in directory_change.stored)
+            directory_change = structs.replace(
+                directory_change, stored=stored, as_of=prepared.last_index
+            )
         if isinstance(change, _Merging):
-            self._merge(context, change, self._databases.named(name), decided, prepared)
+            self._merge(context, change, self._databases.named(name), directory_change, prepared)
         else:
-            changed = DatabasesChanged(decided, transaction_id(context))
+            changed = DatabasesChanged(directory_change, transaction_id(context))
             self._writer.propose_directory(log_commands.encode(changed), [done(context)])
 
     def drop_expired(self) -> None:
@@ -193,6 +204,7 @@ class Branching:
         parent: DatabaseRecord,
         branch: DatabaseRecord | None,
     ) -> None:
+        """Raise ``GraphError`` unless the user may run this statement on the parent and branch."""
         guard = self._guard
         if isinstance(change, BranchConflicts | BranchStatus):
             guard.authorize(request, parent, Right.READ)
@@ -209,6 +221,7 @@ class Branching:
         if branch is None or not discards:
             return
         is_frozen = branch.read_only and isinstance(change, DropBranch)
+        # Discarding another user's branch, or dropping a read-only one, needs DROP DATABASE.
         if is_frozen or branch.owner != guard.identity(request):
             guard.require(request, _P.DROP_DATABASE)
         self._databases.named(branch.name).check_not_read_only()
@@ -249,17 +262,21 @@ class Branching:
             check = self._background_work.limits_check(context)
             reviewer = self._reviewer(context.request, parent.record, check)
             start = base.recent_root()
-            own = diff.diff(start, theirs, check)
-            changes = reviewer.count(own)
-            behind = reviewer.count(diff.diff(start, ours, check))
-            behind += len(automation.differing_triggers(start, ours))
+            branch_changes = diff.diff(start, theirs, check)
+            changes = reviewer.count(branch_changes)
+            parent_change_count = reviewer.count(diff.diff(start, ours, check))
+            parent_change_count += len(automation.differing_triggers(start, ours))
             warnings = automation.warnings(ours, theirs, with_names=with_names)
-            if changes and behind and (count := reviewer.count_made_in(ours, own)):
+            if (
+                changes
+                and parent_change_count
+                and (count := reviewer.count_made_in(ours, branch_changes))
+            ):
                 warnings.append(
                     f"The parent already has {count:,} of the {changes:,} changes in this branch, "
                     "so a merge does not make those."
                 )
-            self._answer(context, [changes, behind, warnings, is_of_past])
+            self._answer(context, [changes, parent_change_count, warnings, is_of_past])
 
         if _is_large(parent, branch):
             self._background_work.run(context, work)
@@ -280,6 +297,15 @@ class Branching:
 
         ``earlier`` is the attempt that a query thread has computed, if any. It is used if it is
         still valid. ``renewal`` resets the branch after the merge.
+
+        The steps are:
+
+        1. Commit the earlier attempt, if its premises still hold.
+        2. Decide whether to compute the merge in a query thread (``is_beside``) or here.
+        3. In ``work``, check that the changes are those that were reviewed (``state`` is their
+           digest), and plan the merge. If the branch holds reverts, the plan must also respect the
+           parent's commits since those were checked (``later``).
+        4. Propose the result, or queue the statement again with the finished attempt.
         """
         parent = self._lead_both(change, branch)
         restrictions = self._guard.restrictions(context.request, _written(change, branch))
@@ -367,6 +393,8 @@ class Branching:
         work: Callable[[], PreparedMerge | None],
         attempt_of: Callable[[PreparedMerge], MergeAttempt],
     ) -> None:
+        """Run ``work`` in a query thread, and queue the statement again with its result."""
+
         def run() -> None:
             if (prepared := work()) is not None:
                 self._background_work.submit(partial(self._resume, context, attempt_of(prepared)))
@@ -411,10 +439,12 @@ class Branching:
         later: later_commits.LaterCommits | None,
         prepared: PreparedMerge,
     ) -> None:
+        """Propose the log entry of a prepared merge or update, which also resets the branch."""
         parent = branch.parent
         assert parent is not None, "it is a branch"
         window = self._states.window_of(parent)
         reverts = branch.record.reverts
+        # ``ranges`` are the parent's commits that the branch has reverted, as pairs of bookmarks.
         is_kept = reverts is not None and later_commits.kept_ranges(window, reverts)
         ranges = later.ranges_in_force if later is not None and is_kept else ()
         if isinstance(change, UpdateBranch) and reverts is not None and window is not None:

@@ -2,6 +2,9 @@
 
 Every server runs these handlers (``entry_handlers.py``). ``branching.py``, ``reverting.py`` and
 ``past_commands.py`` decide on the leader what the entries contain.
+
+``ours`` says that this server proposed the entry, and so has applied its writes already. A
+command's ``renewal`` is the change of the database directory that goes with it.
 """
 
 from itertools import repeat
@@ -57,6 +60,7 @@ def update_branch(replica: Replica, command: BranchUpdated, _ours: bool) -> None
 
 
 def change_pasts(replica: Replica, command: PastChanged, ours: bool) -> None:
+    """Apply an entry that shortens, ages or erases histories, or resets a database."""
     change = command.change
     for number, oldest in change.forgotten:
         if (past := replica.pasts.to_change(number)) is not None:
@@ -73,6 +77,7 @@ def change_pasts(replica: Replica, command: PastChanged, ours: bool) -> None:
         replica.pasts.note_clock_step(replica.time_ms, change.clock_step_ms)
     if change.erased is not None:
         replica.begin_past(change.erased)
+    # ``change.reset`` is (database number, log index of the state to return to).
     if change.reset is not None and (
         replica.has_branches or replica.databases.get(change.reset[0])
     ):

@@ -2,6 +2,11 @@
 
 A revert and the merge of a branch that holds one are planned in a query thread, which reads the
 past up to some state. The state machine's thread then adds what has been written since.
+
+A *range* is a pair of bookmarks around the reverted commits. ``Assignments`` are the values that
+commits have set or relied on. They are *incomplete* if some commit left no such record. For
+example, commit 5 sets ``n.x = 1``, and commit 8 sets it to 1 again. A revert of commit 5 must then
+leave ``n.x`` alone, although a diff shows no later change.
 """
 
 from collections.abc import Callable, Iterable

@@ -2,6 +2,10 @@
 
 ``graph/branches/merge.py`` plans the merge. Both MERGE BRANCH (``branching.py``) and REVERT
 DATABASE (``reverting.py``) commit through this module.
+
+A merge is planned on a snapshot of the parent while other writes go on. ``MergeAttempt.commit``
+then checks that none of those writes concerns it, and brings it up to the *head*, the leader's
+newest graph.
 """
 
 from __future__ import annotations
@@ -111,6 +115,7 @@ class MergePreparer:
         )
         # Change capture needs the head as of the commit, so no fork can be prepared for it.
         is_captured = ours.changes.mode != OFF
+        # With constraints, the write sets are still applied to a fork below, to find violations.
         if is_captured and not (planned.constraints or ours.schema.is_closed):
             return prepared
         merged = ours.fork()

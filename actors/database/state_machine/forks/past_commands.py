@@ -99,7 +99,11 @@ class PastCommands:
         )
 
     def sweep(self, *, may_propose: bool) -> None:
-        """Maintain the next few histories: measure them, age them, and expire old states."""
+        """Maintain the next few histories: measure them, age them, and expire old states.
+
+        To *age* a history is to log the time that has passed. Only with ``may_propose`` does this
+        method propose such an entry, which also names the states to forget.
+        """
         runtime = self._runtime
         self._started_ms = self._started_ms or int(runtime.time_of_day() * 1000)
         if not self._pasts:
@@ -114,10 +118,12 @@ class PastCommands:
         for past in pasts:
             database = self._databases.get(past.number)
             assert database is not None, "a past ends with its database"
+            # A history of a single state has nothing that could expire.
             if past.latest.log_index <= past.oldest.log_index:
                 past.stopwatch.stop()
                 continue
             period_ms = 1000 * database.record.past_seconds // _PERIODS_PER_RETENTION
+            # The time during which this server was down counts for at most one period.
             downtime_ms = min(max(self._started_ms - past.aged_ms, 0), period_ms)
             elapsed_ms = past.stopwatch.elapsed_ms(now, downtime_ms)
             if not may_propose:
@@ -154,5 +160,6 @@ class PastCommands:
             self._measure_at = runtime.clock() + _MEASURING_PAUSE * seconds
 
         if due:
+            # No further measurement starts until ``run`` has ended.
             self._measure_at = inf
             runtime.run_reads(run)

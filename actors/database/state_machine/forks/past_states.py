@@ -3,6 +3,9 @@
 States are built in a query thread, one at a time. So requests for the same state share one
 replay, and a request for a later state can begin from an earlier one. After a step of the clock, a
 moment is first resolved to a bookmark, in the same way.
+
+A *position* is a bookmark (a log index) or a *moment* (a timestamp). A *step* of the clock is a
+jump of the leader's wall clock, after which timestamps no longer order the states.
 """
 
 from collections import deque
@@ -73,8 +76,8 @@ class PastStates:
         window = self.window_of(database)
         if window is None or not (position.is_index or window.is_in_time_order):
             return False
-        own = window.past.translated(position, window.group)
-        return own is not None and not own.includes(*window.past.latest[:2])
+        translated = window.past.translated(position, window.group)
+        return translated is not None and not translated.includes(*window.past.latest[:2])
 
     def window(self, database: ServerDatabase) -> RetentionWindow:
         """A database's time-travel range. Raises ``GraphError`` if it keeps no history."""
@@ -108,6 +111,10 @@ class PastStates:
         self._serve(_PastStateRequest(context, database, position, then))
 
     def _serve(self, wanted: _PastStateRequest) -> None:
+        """Answer a request from the caches, or start the slow work that it needs.
+
+        It is called again after each piece of that work: resolving a moment, and building a state.
+        """
         context, database, position, then = wanted
         try:
             window = self.window(database)
@@ -120,12 +127,12 @@ class PastStates:
                     return
             position = window.translated(position)
             window.check_position(position, index)
-            found = self._pasts.find(window.past, position, database.view(), index)
-            if isinstance(found, PastState):
-                window.check_state(found, position)
-                then(found)
+            state_or_plan = self._pasts.find(window.past, position, database.view(), index)
+            if isinstance(state_or_plan, PastState):
+                window.check_state(state_or_plan, position)
+                then(state_or_plan)
             else:
-                self._start(wanted, partial(self._build, wanted, found))
+                self._start(wanted, partial(self._build, wanted, state_or_plan))
         except Exception as error:
             self._responder.fail(context, error)
 
@@ -156,7 +163,8 @@ class PastStates:
     def _on_resolved(
         self, wanted: _PastStateRequest, resolved: PastPosition | None, latest: str
     ) -> None:
-        if resolved is not None and resolved.text != latest:  # a write may still enter the latest
+        # The newest state is not cached, because a later write may change what the moment means.
+        if resolved is not None and resolved.text != latest:
             kept = dict(list(self._resolved.items())[1 - _RESOLVED_MAX :])
             until = self._runtime.clock() + _RESOLVED_SECONDS
             kept[wanted.database.record.number, wanted.position.value] = resolved, until

@@ -4,6 +4,11 @@ A revert is a merge whose base is the later of two past states, and whose branch
 It is computed in a query thread, and checked and repeated as any merge is (``branching.py``). It
 enters the log as an ordinary transaction, which names no past state. In a branch, its entry also
 notes the range in the branch's record, so that the merge checks the same conflicts again.
+
+For example, to undo the commits between the states A and B, the change from B back to A is merged
+into the present graph. The pair (A, B) is the *range*. ``execute`` is called several times for one
+statement: to get each of the two states, and after each attempt. An attempt's *premises* are the
+facts that must not have changed when it is committed.
 """
 
 from collections.abc import Callable
@@ -168,6 +173,7 @@ class Reverting:
         target = database
         if change.branch:
             name = f"{database.name}{SEPARATOR}{change.branch.rpartition(SEPARATOR)[2]}"
+            # The branch may be given by its full name, or without its database's name.
             is_own = change.branch.lower() in (name.lower(), name.lower().partition(SEPARATOR)[2])
             if not is_own or self._databases.directory.named(name) is None:
                 raise refused(
@@ -200,6 +206,8 @@ class Reverting:
         elif earlier is not None and earlier.commit(target.head, partial(self._propose, task)):
             return
         number = 1 if earlier is None else earlier.number + 1
+        # After too many attempts in a query thread, compute the revert here, where no write
+        # interferes.
         if earlier is not None and earlier.later is not None and number > ATTEMPTS_BESIDE_MAX:
             check = self._background_work.limits_check(context)
             assigned = earlier.later.up_to_head()
@@ -298,6 +306,7 @@ class Reverting:
         return self._preparer.prepare(request, task.target.record, planned, task.restrictions)
 
     def _propose(self, task: _Task, prepared: PreparedMerge) -> None:
+        """Propose a prepared revert, or answer "unchanged" if there is nothing to record."""
         context = task.context
         target = task.target
         window = task.past.window
@@ -317,6 +326,7 @@ class Reverting:
                 self._propose_in_branch(task, (before, after), encoded)
 
     def _propose_in_branch(self, task: _Task, ends: tuple[str, str], encoded: list[bytes]) -> None:
+        """Propose a revert in a branch, and add its range ``ends`` to the branch's record."""
         context = task.context
         branch = task.target
         reverts = branch.record.reverts or checked_now(task.past.window, ())
@@ -343,10 +353,15 @@ def _check_branch(branch: DatabaseRecord) -> None:
 
 def _check_backlogs(after: Root, present: Root) -> None:
     """Raise ``ConflictError`` if a trigger has yet to run for a commit up to the later state."""
-    for name, then in after.triggers.by_name.items():
-        now = present.triggers.by_name.get(name)
-        last = then.dequeued + len(then.backlog)
-        if now is not None and then.backlog and now.backlog and now.dequeued < last:
+    for name, earlier_trigger in after.triggers.by_name.items():
+        present_trigger = present.triggers.by_name.get(name)
+        queued_count = earlier_trigger.dequeued + len(earlier_trigger.backlog)
+        if (
+            present_trigger is not None
+            and earlier_trigger.backlog
+            and present_trigger.backlog
+            and present_trigger.dequeued < queued_count
+        ):
             raise ConflictError(
                 "A trigger has yet to run for commits up to the later state, and would write "
                 "after their revert. Nothing was done; try again. SHOW TRIGGERS shows the "
