@@ -1,4 +1,12 @@
-"""Evaluates a function call in the first way that takes its arguments, and last row by row.
+"""Evaluates a function call, by the fastest strategy that applies to its arguments.
+
+``CallNode`` lists the strategies, called *ways*, that suit its function. For each chunk they are
+tried in order, and a way returns None to pass to the next. The last resort is to call the
+function's plain Python implementation row by row. For example, ``toUpper(n.city)`` can be computed
+once for each distinct city.
+
+A function may have a *kernel* or a *vector form*, both of which process a whole column. Stored
+strings are dictionary-encoded: a column holds integer codes into a dictionary of strings.
 
 A null argument gives a null result, unless the function handles nulls itself.
 """
@@ -56,20 +64,22 @@ class CallNode(Compiled):
         self._derive_from(self.arguments)
         if function.reads == "graph":
             self.parameters |= {GRAPH_PARAMETER}
-        places = [place for place, each in enumerate(self.arguments) if not each.constant]
+        varying_positions = [
+            place for place, each in enumerate(self.arguments) if not each.constant
+        ]
         is_pure = not function.volatile and function.reads != "graph"
-        has_one_column = is_pure and len(places) == 1
-        has_form = bool(function.kernel or function.vector)
-        self.varying = places[0] if places else 0
+        has_one_column = is_pure and len(varying_positions) == 1
+        is_vectorized = bool(function.kernel or function.vector)
+        self.varying = varying_positions[0] if varying_positions else 0
         ways: list[tuple[object, _Way]] = [
             (has_one_column and function.implementation in CASES, CallNode._as_view),
             (has_one_column and function.kernel, CallNode._for_dictionary),
-            (places and function.kernel, CallNode._by_kernel),
+            (varying_positions and function.kernel, CallNode._by_kernel),
             (has_one_column, CallNode._once_for_each_text),
             (has_one_column and self.is_costly, CallNode._once_for_each_value),
             (function.vector, CallNode._by_vector),
             (has_one_column and not self.is_costly, CallNode._once_for_each_value),
-            (is_pure and has_form and len(places) > 1, CallNode._by_groups),
+            (is_pure and is_vectorized and len(varying_positions) > 1, CallNode._by_groups),
         ]
         self.ways = [way for applies, way in ways if applies]
 
@@ -88,6 +98,7 @@ class CallNode(Compiled):
     def _results(
         self, ways: Sequence[_Way], vectors: list[Vector], length: int, context: Context
     ) -> Vector:
+        """Return the result of the first of ``ways`` that applies, or else go row by row."""
         for way in ways:
             if (found := way(self, vectors, length, context)) is not None:
                 return found
@@ -98,10 +109,13 @@ class CallNode(Compiled):
         return [values if at == self.varying else v.slice(0, 1) for at, v in enumerate(vectors)]
 
     def _as_view(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
+        """Convert stored strings to lower or upper case lazily, when they are read."""
         case = CASES[self.function.implementation]
         return in_case(texts, case) if is_coded(texts := vectors[0]) else None
 
     def _for_dictionary(self, vectors: list[Vector], _: int, context: Context) -> Vector | None:
+        """Run the kernel once on the column's whole dictionary, and look up each row."""
+
         def computed(texts: Vector) -> Vector | None:
             found = self._by_kernel(self._with(vectors, texts), len(texts), context)
             return found.coded() if isinstance(found, ArrowTexts) else found
@@ -114,6 +128,7 @@ class CallNode(Compiled):
         return found[0] if found else None
 
     def _by_kernel(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
+        """Run the function's kernel on the chunk, if it has enough rows."""
         if length < KERNEL_ROWS_MIN:
             return None
         given = zip(vectors, self.arguments, strict=True)
@@ -125,6 +140,8 @@ class CallNode(Compiled):
         return kernels.called(name, context, vectors, handles_nulls=self.function.nulls, node=self)
 
     def _once_for_each_text(self, vectors: list[Vector], _: int, context: Context) -> Vector | None:
+        """Apply the later ways to the distinct strings of a dictionary-encoded column."""
+
         def called(some: Vector) -> Vector:
             later = self.ways[self.ways.index(CallNode._once_for_each_text) + 1 :]
             return self._results(later, self._with(vectors, some), len(some), context)
@@ -135,6 +152,7 @@ class CallNode(Compiled):
     def _once_for_each_value(
         self, vectors: list[Vector], length: int, context: Context
     ) -> Vector | None:
+        """Call the function once for each distinct value, if values repeat in the chunk."""
         if not (repeated := _repeated(vectors[self.varying])):
             return None
         values, places = repeated
@@ -142,11 +160,16 @@ class CallNode(Compiled):
         return (TextList().add(results) if results.kind is Kind.STRING else results).take(places)
 
     def _by_vector(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
+        """Apply the function's vector form, which may also return None."""
         form = self.function.vector
         return None if form is None else form(context, vectors, length)
 
     def _by_groups(self, vectors: list[Vector], length: int, context: Context) -> Vector | None:
-        """Use a form that needs constants for each group of rows with equal further arguments."""
+        """Split the rows into groups in which all arguments but one are constant.
+
+        Some kernels and vector forms need constants as their further arguments, such as the
+        precision of ``round(x, precision)``. They can then run once for each group.
+        """
         main = next((at for at, each in enumerate(vectors) if each.kind not in _KEY_KINDS), 0)
         column = vectors[main]
         keys = [each for at, each in enumerate(vectors) if at != main and len(each) > 1]
@@ -167,6 +190,7 @@ class CallNode(Compiled):
         return scatter(pieces, length)
 
     def _row_by_row(self, vectors: list[Vector], length: int, context: Context) -> Vector:
+        """Call the function's plain implementation for each row."""
         function = self.function
         call = function.implementation
         leading = (context,) if function.needs_context else ()

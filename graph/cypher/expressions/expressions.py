@@ -84,27 +84,35 @@ def compile_expression(expression: syntax.Expression, scope: Scope) -> Compiled:
     Raises:
         CypherSemanticError: unknown variable or function, wrong number of arguments.
         AssertionError: an aggregation or a pattern, which the planner should have replaced.
+
+    ``_COMPILERS`` has a function for each type of syntax node. Its result may be wrapped in a node
+    that saves repeated work, or that records what a write reads.
     """
     count_work(EXPRESSION_WORK)
     compiler = _COMPILERS.get(type(expression))
     assert compiler is not None, f"{type(expression).__name__} must be replaced by the planner"
+    # In a loop over a list, compute a costly part without the loop variable once for each row.
     if scope.element and isinstance(expression, _COSTLY):
         names = variables_in(expression)
         if scope.element not in names:
             node = compile_expression(expression, scope.child({}))
             return node if node.constant or node.volatile else OncePerRow(node, names)
     node = compiler(expression, scope)
+    # In a write, a read such as ``n.x`` is recorded for the row's own entity, so that rows with
+    # different entities do not conflict (``operators/writes/batches.py``).
     if scope.own and (read := _entity_read(expression, scope)) and read[0] in scope.own:
         return OwnReadNode(node, *read)
     if node.constant and not isinstance(node, (LiteralNode, ParameterNode, ConstantFold)):
         return ConstantFold(node)
-    is_candidate = isinstance(node, ComprehensionNode | QuantifierNode | ReduceNode) or (
+    # Work on a long list is done once for the rows that share the list, or once for the whole run
+    # if it reads no variable.
+    may_loop_over_list = isinstance(node, ComprehensionNode | QuantifierNode | ReduceNode) or (
         isinstance(node, CallNode) and OncePerRun in map(type, node.arguments)
     )
-    is_costly = is_candidate or (isinstance(node, CallNode) and node.is_costly)
+    is_costly = may_loop_over_list or (isinstance(node, CallNode) and node.is_costly)
     if is_costly and not node.volatile and (names := variables_in(expression)):
         return OncePerList(node, names)
-    return _once_per_run(node, expression, scope) if is_candidate else node
+    return _once_per_run(node, expression, scope) if may_loop_over_list else node
 
 
 def _once_per_run(node: Compiled, expression: syntax.Expression, scope: Scope) -> Compiled:
@@ -219,6 +227,7 @@ def _binary(expression: syntax.Binary, scope: Scope) -> Compiled:
         left = compile_expression(expression.left, scope)
         right = compile_expression(expression.right, scope)
     if operator in ("=", "<>", "<", "<=", ">", ">="):
+        # A comparison such as ``elementId(a) < elementId(b)`` has a node of its own.
         match [side.arguments[0] for side in children(expression) if is_element_id(side)]:
             case [syntax.Variable(one), syntax.Variable(other)]:
                 return ElementIdOrder(left, right, operator, (one, other))
@@ -290,6 +299,7 @@ def _either_form(expression: syntax.Binary, scope: Scope) -> Compiled:
 
 
 def _number_of(expression: syntax.Expression, scope: Scope) -> Compiled:
+    """Compile ``id(x)`` in place of the expression ``elementId(x)``."""
     assert isinstance(expression, syntax.FunctionCall)
     return _call(replace(expression, name="id"), scope)
 
@@ -373,16 +383,19 @@ def _quantifier(expression: syntax.Quantifier, scope: Scope) -> Compiled:
 
 def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
     """Rewrite a quantifier as an IN test, if its operands are safe to evaluate twice."""
-    found = as_membership(test)
-    plain = {syntax.Parameter, syntax.Property, syntax.Variable}
-    if found is None or not {*map(type, (*walk(test.source), *walk(found.left)))} <= plain:
+    membership = as_membership(test)
+    simple_types = {syntax.Parameter, syntax.Property, syntax.Variable}
+    if (
+        membership is None
+        or not {*map(type, (*walk(test.source), *walk(membership.left)))} <= simple_types
+    ):
         return None
-    return found if test.quantifier == "any" else syntax.Unary("NOT", found)
+    return membership if test.quantifier == "any" else syntax.Unary("NOT", membership)
 
 
 def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     inner = scope.child({expression.accumulator: None, expression.variable: None})
-    total = expression.accumulator
+    accumulator = expression.accumulator
     name = expression.variable
     names = variables_in(expression)
     initial, source = (
@@ -393,12 +406,18 @@ def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     match body:
         # For the body ``CASE WHEN test THEN ... ELSE accumulator END``, first filter the list by
         # ``test`` in one vectorized pass. The other elements would not change the accumulator.
-        case syntax.Case(None, ((test, then),), syntax.Variable(other)) if other == total != name:
-            if isinstance(step, CaseNode) and not step.volatile and total not in variables_in(test):
+        case syntax.Case(None, ((test, then),), syntax.Variable(other)) if (
+            other == accumulator != name
+        ):
+            if (
+                isinstance(step, CaseNode)
+                and not step.volatile
+                and accumulator not in variables_in(test)
+            ):
                 body, (passes, step) = then, step.branches[0]
                 source = ComprehensionNode(name, source, passes, None, names)
-    is_linear = [*walk(body)].count(syntax.Variable(total)) == 1
-    return ReduceNode(total, initial, name, source, step, names, is_linear)
+    is_linear = [*walk(body)].count(syntax.Variable(accumulator)) == 1
+    return ReduceNode(accumulator, initial, name, source, step, names, is_linear)
 
 
 def _call(expression: syntax.FunctionCall, scope: Scope) -> Compiled:
@@ -413,11 +432,11 @@ def _call(expression: syntax.FunctionCall, scope: Scope) -> Compiled:
     if function is None:
         raise CypherSemanticError(f"Unknown function `{name}`", detail="UnknownFunction")
     count = len(arguments)
-    most = function.max_args
-    if count < function.min_args or (most is not None and count > most):
+    count_max = function.max_args
+    if count < function.min_args or (count_max is not None and count > count_max):
         expected = str(function.min_args)
-        if most != function.min_args:
-            expected += " or more" if most is None else f" to {most}"
+        if count_max != function.min_args:
+            expected += " or more" if count_max is None else f" to {count_max}"
         raise CypherSemanticError(
             f"Function `{function.name}()` takes {expected} arguments but was given {count}",
             detail="InvalidNumberOfArguments",

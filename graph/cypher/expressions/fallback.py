@@ -4,6 +4,10 @@ An error aborts the evaluation of a whole chunk, so the failing rows must then b
 search begins with the innermost operands. The usual cause is an operand of the wrong type. One type
 error then shows that all rows with the same operand types fail. The rows that cause other errors
 are found by splitting the chunk repeatedly.
+
+For ``n.age * 2 > 60``, suppose that some nodes have a string as their age. The rows are grouped by
+the types of the operands. The group with integers is evaluated as one vector, and the group with
+strings fails as a whole, and gets the default.
 """
 
 from __future__ import annotations
@@ -42,6 +46,9 @@ class FallbackNode(Compiled):
     """Evaluates a filter predicate, and uses a default result for the rows in which it fails.
 
     After an error, entities with equal properties are evaluated only once.
+
+    ``first`` is the predicate, and ``names`` are its variables. ``properties`` are the properties
+    that it reads, if it uses its variables in no other way.
     """
 
     first: _FallibleExpression
@@ -71,13 +78,16 @@ class FallbackNode(Compiled):
         default = self.default
         if whole is not None:  # every row has a value, but some values are not booleans
             return Vector(Kind.BOOL, _truths(whole, default))
-        read = narrow(chunk, self.names)
-        equals = self._first_equals(read, context)
+        # Evaluate one row for each distinct input, and copy its result to the equal rows.
+        inputs = narrow(chunk, self.names)
+        representatives = self._first_equals(inputs, context)
         mask = np.full(chunk.length, default)
-        firsts = np.flatnonzero(equals == np.arange(chunk.length))
-        for rows, values in self.first.evaluate(read.take(firsts, len(firsts)), context)[0]:
-            mask[firsts[rows]] = _truths(values, default)
-        return Vector(Kind.BOOL, mask[equals])
+        distinct_rows = np.flatnonzero(representatives == np.arange(chunk.length))
+        for rows, values in self.first.evaluate(
+            inputs.take(distinct_rows, len(distinct_rows)), context
+        )[0]:
+            mask[distinct_rows[rows]] = _truths(values, default)
+        return Vector(Kind.BOOL, mask[representatives])
 
     def _first_equals(self, chunk: Chunk, context: Context) -> IntArray:
         """Map each row to the first row that is known to give the predicate the same inputs."""
@@ -113,6 +123,7 @@ def _equality_keys(values: list[object]) -> list[object]:
 
 
 def record_predicate_error(context: Context, error: GraphError) -> None:
+    """Store an error in the run's cache, for ``caught_predicate_error``."""
     context.cache[caught_predicate_error] = error.with_traceback(None)
 
 
@@ -139,6 +150,7 @@ class _FallibleExpression:
         self._expression = expression
         operands = _unconditional_operands(expression)
         self._operands = [_FallibleExpression(operand, compile_part) for operand in operands]
+        # An expression is strict if it always evaluates all of its operands.
         self._is_strict = len(operands) == len(children(expression))
 
     def evaluate(self, chunk: Chunk, context: Context) -> tuple[_Pieces, BoolArray]:
@@ -162,6 +174,7 @@ class _FallibleExpression:
         return pieces, failed
 
     def _attempt(self, chunk: Chunk, context: Context) -> Vector | GraphError:
+        """Evaluate a chunk, and return the error instead of raising it if a value is at fault."""
         context.deadline_check()
         try:
             return self.compiled.evaluate(chunk, context)

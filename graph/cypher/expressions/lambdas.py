@@ -6,6 +6,12 @@ pieces of bounded length, and nested comprehensions are vectorised as well. ``re
 processes the first element of every row, then the second, and so on, unless it only sums numbers. A
 call in a body that does not use the bound variable has one value for all elements of a row, and
 ``OncePerRow`` computes it once.
+
+For ``[x IN list | x * n]`` and the two rows ``list = [1, 2], n = 10`` and ``list = [3], n = 20``,
+the body sees one chunk with the columns ``x = [1, 2, 3]`` and ``n = [10, 10, 20]``. The column
+``ROW_COLUMN``, here ``[0, 0, 1]``, leads back to the input rows. In each class, ``names`` are the
+outer variables that the expression reads. ``budget.lend`` counts the memory of a large value that
+is created for the current chunk (``runtime/budget.py``).
 """
 
 from collections.abc import Iterator, Sequence
@@ -61,6 +67,7 @@ _SHARED_SIZE_MIN = 8  # randomized: 0..4
 
 
 def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, Vector]:
+    """The chunk's columns in ``names``, except for the one that the loop variable shadows."""
     return {
         name: vector for name, vector in chunk.columns.items() if name in names and name != bound
     }
@@ -167,13 +174,15 @@ class OncePerList(Compiled):
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         length = chunk.length
-        read = [chunk.columns[name] for name in self.names] if length >= NESTED_ROWS_MIN else []
-        if any(map(_has_shared_lists, read)):
-            grouper = Grouper(len(read), keeps_keys=False)
-            groups, count = grouper.assign(list(map(_identities, read)), length)
+        columns = [chunk.columns[name] for name in self.names] if length >= NESTED_ROWS_MIN else []
+        if any(map(_has_shared_lists, columns)):
+            grouper = Grouper(len(columns), keeps_keys=False)
+            groups, count = grouper.assign(list(map(_identities, columns)), length)
             if 2 * count <= length:
-                firsts = narrow(chunk, self.names).take(first_rows(groups, 0, count), count)
-                return self.inner.evaluate(firsts, context).take(groups)
+                first_of_each_group = narrow(chunk, self.names).take(
+                    first_rows(groups, 0, count), count
+                )
+                return self.inner.evaluate(first_of_each_group, context).take(groups)
         return self.inner.evaluate(chunk, context)
 
 
@@ -273,11 +282,13 @@ class QuantifierNode(Compiled):
             np.add.at(trues, rows.compress(true), 1)
             if valid is not None:
                 np.add.at(nulls, rows[~valid], 1)
-        # As in ``quantify``, nulls do not matter if the other elements determine the result.
+        # This is ``quantify`` for arrays. ``decided`` marks the rows whose result no null can
+        # change: those with a false element for ``all``, with two true ones for ``single``, and
+        # with a true one for ``any`` and ``none``. The other rows are null if an element is null.
         decided = trues + nulls < lists.sizes if name == "all" else trues > (name == "single")
-        found = trues == 1 if name == "single" else decided == (name == "any")
-        known = decided | (nulls == 0) if nulls.any() else None
-        return with_nulls(Vector(Kind.BOOL, found, known), lists.present)
+        results = trues == 1 if name == "single" else decided == (name == "any")
+        is_not_null = decided | (nulls == 0) if nulls.any() else None
+        return with_nulls(Vector(Kind.BOOL, results, is_not_null), lists.present)
 
 
 def quantify(quantifier: str, trues: int, falses: int, nulls: int) -> bool | None:
@@ -316,39 +327,49 @@ class ReduceNode(Compiled):
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         lists = _lists(self.source, chunk, context)
-        begun = context.budget.lent_bytes
-        totals = with_nulls(self.initial.evaluate(chunk, context), lists.present)
+        lent_before = context.budget.lent_bytes
+        accumulators = with_nulls(self.initial.evaluate(chunk, context), lists.present)
+        # A sum or a concatenation over longer lists needs no step for each position.
         is_long = lists.sizes.max(initial=0) > 4
-        if is_long and (sums := self._summed(chunk, lists, totals, context)) is not None:
+        if is_long and (sums := self._summed(chunk, lists, accumulators, context)) is not None:
             return sums
-        if is_long and (joined := self._joined(chunk, lists, totals, context)) is not None:
+        if is_long and (joined := self._joined(chunk, lists, accumulators, context)) is not None:
             return joined
-        used = _used_columns(chunk, self.names, self.variable)
+        outer_columns = _used_columns(chunk, self.names, self.variable)
         rows = np.arange(chunk.length)
         position = 0
-        done: list[tuple[IntArray, Vector]] = []
+        finished: list[tuple[IntArray, Vector]] = []
         while len(rows):
-            left = lists.sizes.take(rows) - position
-            if not left.all():
-                ended = np.flatnonzero(left == 0)
-                going = np.flatnonzero(left)
-                done.append((rows.take(ended), totals.take(ended)))
-                rows = rows.take(going)
-                totals = totals.take(going)
-                used = {name: vector.take(going) for name, vector in used.items()}
+            elements_left = lists.sizes.take(rows) - position
+            # Set aside the results of the rows whose lists have ended.
+            if not elements_left.all():
+                ended = np.flatnonzero(elements_left == 0)
+                continuing = np.flatnonzero(elements_left)
+                finished.append((rows.take(ended), accumulators.take(ended)))
+                rows = rows.take(continuing)
+                accumulators = accumulators.take(continuing)
+                outer_columns = {
+                    name: vector.take(continuing) for name, vector in outer_columns.items()
+                }
                 continue
+            # Read the next ``steps`` elements of each row's list into ``block``, row after row.
+            # Then apply the body once for each of these positions.
             count = len(rows)
-            steps = min(int(left.min()), PIECE_ROWS // len(rows) or 1)
+            steps = min(int(elements_left.min()), PIECE_ROWS // len(rows) or 1)
             numbers = lists.numbers.take(rows)
             block = lists.table.read(numbers, np.full(count, position), np.full(count, steps))
             if isinstance(block, NestedVector) and count < NESTED_ROWS_MIN:
                 block = Vector(Kind.OBJECT, block.data)
             for place in range(steps):
                 elements = block.take(cast(Any, slice(place, None, steps)))
-                columns = {**used, self.variable: tightened(elements), self.accumulator: totals}
+                columns = {
+                    **outer_columns,
+                    self.variable: tightened(elements),
+                    self.accumulator: accumulators,
+                }
                 position += 1
-                totals = self._step(Chunk(columns, count), position, begun, context)
-        return done[0][1] if len(done) == 1 else scatter(done, chunk.length)
+                accumulators = self._step(Chunk(columns, count), position, lent_before, context)
+        return finished[0][1] if len(finished) == 1 else scatter(finished, chunk.length)
 
     def _step(self, step: Chunk, position: int, begun: int, context: Context) -> Vector:
         """Compute the next values of the accumulator, and release the memory of the old values.
@@ -359,8 +380,10 @@ class ReduceNode(Compiled):
         lent = budget.lent_bytes
         totals = tightened(self.body.evaluate(step, context))
         if budget.lent_bytes > lent:
-            gone = large_vector_bytes(step.columns[self.accumulator])
-            budget.spent(max(min(gone, budget.lent_bytes - begun - large_vector_bytes(totals)), 0))
+            old_bytes = large_vector_bytes(step.columns[self.accumulator])
+            budget.spent(
+                max(min(old_bytes, budget.lent_bytes - begun - large_vector_bytes(totals)), 0)
+            )
             context.deadline_check()
         if position % 64 == 0 or step.length > 64:
             context.deadline_check()
@@ -406,7 +429,7 @@ class ReduceNode(Compiled):
             return None
         sums = None
         valid = ~initial.null_mask()
-        bound = float(np.abs(initial.data * 1.0).max())
+        magnitude_bound = float(np.abs(initial.data * 1.0).max())
         bodies = [term for _, term in self.terms]
         for rows, piece in _pieces(chunk, lists, self.names, self.variable, context, bodies):
             terms = [body.evaluate(piece, context) for body in bodies]
@@ -416,8 +439,10 @@ class ReduceNode(Compiled):
             kind = max(kind, initial.kind)
             sums = sums or Vector.of(kind, initial.data.copy())
             if kind is Kind.INT:
-                bound += len(rows) * sum(max(int(t.data.max()), -int(t.data.min())) for t in terms)
-            if kind is not sums.kind or (kind is Kind.INT and bound > _SAFE_SUM):
+                magnitude_bound += len(rows) * sum(
+                    max(int(t.data.max()), -int(t.data.min())) for t in terms
+                )
+            if kind is not sums.kind or (kind is Kind.INT and magnitude_bound > _SAFE_SUM):
                 return None
             _add_terms(sums, rows, [sign for sign, _ in self.terms], terms)
             for term in terms:
@@ -427,6 +452,7 @@ class ReduceNode(Compiled):
         sums = sums if valid.all() else sums.with_nulls(valid)
         if sums.kind is initial.kind or lists.sizes.all():
             return sums
+        # Float terms were added to integers. A row with an empty list keeps its integer.
         empty = np.flatnonzero(lists.sizes == 0)
         filled = np.flatnonzero(lists.sizes)
         return scatter([(empty, initial.take(empty)), (filled, sums.take(filled))], chunk.length)

@@ -1,4 +1,10 @@
-"""Evaluates ``value IN list`` with a hash set, or vectorized (``membership_columns.py``)."""
+"""Evaluates ``value IN list`` with a hash set, or vectorized (``membership_columns.py``).
+
+IN has three results. It is true if an element equals the value. Otherwise it is null if a
+comparison gave null, as in ``1 IN [2, null]`` or ``null IN [2]``, and false if none did. For an
+empty list it is always false. ``is_member`` is the plain definition, and all other code here gives
+the same result faster.
+"""
 
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -44,9 +50,11 @@ class MemberSet:
         self._check = check
         self.size = len(items)
         self.keys: set[Any] = set()
+        # ``others`` are the members that are lists or maps.
         self.others: list[Any] = []
         # The members of ``others`` that are not in ``keys``; None until a list or map is looked up.
         self._unhashed: list[Any] | None = None
+        # Whether null is a member.
         self.null = False
         self._integers: IntArray | None = None
         for item in items:
@@ -60,6 +68,7 @@ class MemberSet:
                 self.keys.add(semantics.group_key(item))
 
     def of_type(self, cls: type) -> list[Any]:
+        """The members whose keys have exactly the Python type ``cls``."""
         return [key for key in self.keys if type(key) is cls]
 
     def integers(self) -> IntArray:
@@ -71,6 +80,7 @@ class MemberSet:
         return self._integers
 
     def contains(self, value: Any) -> bool | None:
+        """Evaluate ``value IN`` the list. None stands for null."""
         if type(value) in _OWN_KEYS:
             return True if value in self.keys else None if self.null else False
         if value is None:
@@ -83,6 +93,7 @@ class MemberSet:
         return None if self.null else False
 
     def _contains_nested(self, value: Any) -> bool | None:
+        """Like ``contains`` for a list or map, except that a null member is ignored."""
         check_size(value)
         if not self.others or not semantics.equals(value, value):
             return is_member(value, self.others, self._check)
@@ -114,20 +125,21 @@ class MembershipNode(BinaryNode):
         try:
             left = self.left.operand(chunk, context)
         except CypherArgumentError, CypherTypeError:
+            # The error counts only in rows whose list has elements.
             lists = boxed(self.right.evaluate(chunk, context), length)
             if all(items not in (None, [], ()) for items in lists):
                 raise
             return self._where_needed(chunk, lists, context)
         right = self.right.operand(chunk, context)
-        is_fixed = self.right.constant
+        is_constant_list = self.right.constant
         # For integers and strings, a lookup in a constant list by value or code is faster.
-        if not is_fixed or left.kind not in (Kind.INT, Kind.STRING):
+        if not is_constant_list or left.kind not in (Kind.INT, Kind.STRING):
             found = members_by_columns(self, left, right, length, context)
             if found is not None:
                 return found
-        if length and is_fixed:
-            hashed, members = context.cache.get((self, "members"), (None, None))
-            if hashed is not right:  # a ``ConstantFold`` may have been computed again
+        if length and is_constant_list:
+            hashed_list, members = context.cache.get((self, "members"), (None, None))
+            if hashed_list is not right:  # a ``ConstantFold`` may have been computed again
                 if (items := self.right.value(context)) is None:
                     return Vector.nulls(Kind.BOOL, length)
                 members = MemberSet(semantics.as_list(items), context.deadline_check)
@@ -154,20 +166,20 @@ class MembershipNode(BinaryNode):
         self, values: list[Any], lists: list[Any], context: Context
     ) -> list[bool | None]:
         """Evaluate ``value IN items`` by row. A list that consecutive rows share is hashed once."""
-        found: list[bool | None] = []
-        before, members = context.cache.get((self, "latest"), (None, None))
+        results: list[bool | None] = []
+        previous_list, members = context.cache.get((self, "latest"), (None, None))
         for piece in in_pieces(zip(values, lists, strict=True), context):
             for value, items in piece:
-                if items is None or items is not before:
-                    before = items
+                if items is None or items is not previous_list:
+                    previous_list = items
                     members = None
-                    found.append(is_member(value, items, context.deadline_check))
+                    results.append(is_member(value, items, context.deadline_check))
                     continue
                 if members is None:
                     members = MemberSet(semantics.as_list(items), context.deadline_check)
-                found.append(members.contains(value))
-        context.cache[(self, "latest")] = before, members
-        return found
+                results.append(members.contains(value))
+        context.cache[(self, "latest")] = previous_list, members
+        return results
 
     def _by_codes(self, left: Vector, members: MemberSet, context: Context) -> Vector | None:
         """Evaluate IN for many integers, or strings that are not objects; None for other values."""
@@ -195,12 +207,13 @@ class MembershipNode(BinaryNode):
         return Vector(Kind.BOOL, found, None if valid.all() or not members.size else valid)
 
     def _constant(self, left: Vector, members: MemberSet, length: int, context: Context) -> Vector:
+        """Evaluate IN for a constant list, by looking up each value of ``left`` in ``members``."""
         if left.kind is Kind.INT or left.kind is Kind.STRING:
             keys = members.keys  # ints and strings are their own keys
-            otherwise = None if members.null else False
-            null = None if members.size else False
+            if_absent = None if members.null else False
+            if_null = None if members.size else False
             found = [
-                null if value is None else True if value in keys else otherwise
+                if_null if value is None else True if value in keys else if_absent
                 for value in left.to_list()
             ]
         else:
@@ -209,6 +222,7 @@ class MembershipNode(BinaryNode):
 
 
 def _among_texts(values: Vector, members: MemberSet) -> Vector | None:
+    """Evaluate IN for strings with a kernel; None if the kernel does not apply."""
     # The kernel hashes the members for each chunk.
     if not is_for_kernels(values) or members.size > len(values):
         return None

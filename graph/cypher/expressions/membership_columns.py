@@ -4,6 +4,10 @@ Short lists, and lists that few rows share, are compared with their row's value 
 Other lists are hashed once, as pairs of (list number, element), and each row looks up its pair of
 (list number, value). Hashing gives the same result as ``=``, except for null and NaN. So lists and
 maps that contain null or NaN are evaluated row by row.
+
+A ``ListVector`` stores its lists in a *table*, and each row holds the *number* of its list in that
+table. So many rows can share one list. ``members_by_columns`` chooses between ``_compared`` and an
+``_ElementIndex``, which is cached for the later chunks of the run.
 """
 
 import itertools
@@ -48,6 +52,7 @@ def members_by_columns(
         return None
     if left.kind is Kind.STRING and type(right) is Vector:  # Python's own ``in`` is faster
         return None
+    # ``x IN [a, b]`` is ``x = a OR x = b``.
     if isinstance(right, TupleVector) and len(right) == length:
         fields = [compare_vectors("=", left, field, length, context) for field in right.fields]
         return with_nulls(junction(fields, conjunction=False), right.present)
@@ -60,6 +65,7 @@ def members_by_columns(
         index = context.cache[node, _ElementIndex] = _ElementIndex(lists.table)
     if (found := index.find_entities(left, lists, context)) is not None:
         return repeat(found, length)
+    # Keep comparing until that has cost as much as building the index is expected to.
     index.credit -= total
     if index.credit >= 0:
         return _compared(left, lists, context)
@@ -74,8 +80,8 @@ def _lists(node: Compiled, right: Vector, length: int, context: Context) -> List
     if type(right) is not Vector or right.kind is not Kind.OBJECT:
         return as_lists(repeat(right, length))
     values, places = distinct_objects(right.data)
-    before, lists = context.cache.get((node, _lists), ((), None))
-    if len(before) != len(values) or not all(map(is_, before, values)):
+    cached_values, lists = context.cache.get((node, _lists), ((), None))
+    if len(cached_values) != len(values) or not all(map(is_, cached_values, values)):
         lists = as_lists(Vector(Kind.OBJECT, values))
         lists = flattened(lists) if 2 * len(values) <= length else lists
         context.cache[node, _lists] = values, lists
@@ -83,6 +89,7 @@ def _lists(node: Compiled, right: Vector, length: int, context: Context) -> List
 
 
 def _compared(left: Vector, lists: ListVector, context: Context) -> Vector:
+    """Evaluate IN by comparing each row's value with every element of its list."""
     found = np.zeros(len(lists), np.bool_)
     unknown = lists.null_mask()
     for rows, elements in lists.pieces(itertools.repeat(4 * CHUNK_ROWS)):
@@ -107,6 +114,7 @@ class _EntityMask(NamedTuple):
 
 
 def _entity_mask(one_list: ListVector, context: Context) -> _EntityMask | None:
+    """Build the mask for a list of only nodes or only relationships; None if it is unsuitable."""
     bytes_max = _PAIR_BYTES * int(one_list.sizes.sum())
     context.budget.expect(bytes_max)
     parts = [elements for _, elements in one_list.pieces(itertools.repeat(16 * CHUNK_ROWS))]
@@ -174,6 +182,7 @@ class _ElementIndex:
         return Vector(Kind.BOOL, self._entities.mask.take(places, mode="clip"))
 
     def find(self, values: Vector, lists: ListVector, context: Context) -> Vector | None:
+        """Evaluate IN for each row by a lookup; None if values or elements cannot be hashed."""
         if not self._is_usable or not _is_hashable(values):
             return None
         missing = lists.numbers[~self._is_entered.take(lists.numbers)]
@@ -210,6 +219,7 @@ class _ElementIndex:
         return True
 
     def _groups(self, numbers: IntArray, values: Vector) -> IntArray:
+        """Number each (list number, value) pair. A new pair is added as a non-member."""
         groups, count = self._grouper.assign([Vector(Kind.INT, numbers), values], len(numbers))
         self._is_member = grown(self._is_member, count)
         return groups

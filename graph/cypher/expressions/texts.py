@@ -5,6 +5,13 @@ results are kept for the later chunks of the run, unless a write may change thos
 
 Equality and IN compare codes, and substring tests search the stored bytes
 (``storage/cells/heap_texts.py``).
+
+A ``TextVector`` holds an integer *code* for each row, and a *dictionary* that maps codes to
+strings. The code 0 means null. So ``toUpper(n.city)`` over a million rows with fifty cities needs
+only fifty conversions. ``HeapTexts`` is the dictionary of a stored column.
+
+The caches are in ``context.cache``. Their keys pair the expression ``node`` with the function or
+class that owns the entry. ``context.may_hold_entities`` says that a write could change a constant.
 """
 
 from collections.abc import Callable, Hashable, Sequence
@@ -68,9 +75,9 @@ def text_codes(
     dictionary = vector.dictionary
     if not isinstance(dictionary, HeapTexts) or not dictionary.is_distinct:
         return None
-    known, count, codes = context.cache.get((node, text_codes), (None, 0, None))
+    cached_dictionary, count, codes = context.cache.get((node, text_codes), (None, 0, None))
     # The statement itself may have added one of the strings since they were looked up.
-    is_stale = known != dictionary or int(vector.codes.max()) >= count
+    is_stale = cached_dictionary != dictionary or int(vector.codes.max()) >= count
     if is_stale or context.may_hold_entities(node.parameters):
         count = dictionary.heap.filled()
         codes = dictionary.codes_of(texts())
@@ -121,14 +128,14 @@ def for_each_text(
     """Apply an operation once per distinct string. Its result must depend only on that string."""
     if context.may_hold_entities(node.parameters):
         return _once_each(vector, operation)
-    kept: _Results | None = context.cache.get((node, _Results))
-    if kept is None or kept.dictionary != vector.dictionary:
+    cached_results: _Results | None = context.cache.get((node, _Results))
+    if cached_results is None or cached_results.dictionary != vector.dictionary:
         if _is_small(node, vector, context):
             return operation(Vector(Kind.STRING, vector.data))
         if not _may_hold(node, vector, 4 * vector.dictionary.code_count + _KEPT_BYTES, context):
             return _once_each(vector, operation)
-        kept = context.cache[node, _Results] = _Results(vector.dictionary)
-    return kept.of(vector, operation)
+        cached_results = context.cache[node, _Results] = _Results(vector.dictionary)
+    return cached_results.of(vector, operation)
 
 
 def for_dictionaries[Table](
@@ -146,8 +153,8 @@ def for_dictionaries[Table](
     if len(coded) < len(vectors):
         return None
     sizes = {vector.dictionary: vector.dictionary.code_count - 1 for vector in coded}
-    known, rows, table = context.cache.get((node, for_dictionaries), (None, 0, None))
-    if known != list(sizes.items()):
+    cached_sizes, rows, table = context.cache.get((node, for_dictionaries), (None, 0, None))
+    if cached_sizes != list(sizes.items()):
         rows = 0
         table = None
     rows += sum(map(len, coded))
@@ -155,10 +162,12 @@ def for_dictionaries[Table](
     if table is None and rows >= _ROWS_PER_CODE * count and 0 < count <= _WHOLE_CODES_MAX:
         room = min(_HELD_BYTES_MAX, context.budget.left_bytes)
         texts = _may_hold(node, coded[0], _CODE_BYTES * count, context, room) and _all_texts(sizes)
+        # False records a failed attempt, so that it is not repeated. None means not tried yet.
         table = (texts and kernel(texts)) or False
     context.cache[node, for_dictionaries] = list(sizes.items()), rows, table
     if not table:
         return None
+    # The table has the results for one dictionary after another, without the code 0.
     starts = dict(zip(sizes, accumulate(sizes.values(), initial=-1), strict=False))
     found = [table.take(vector.codes + starts[vector.dictionary]) for vector in coded]
     return [
@@ -205,6 +214,7 @@ def _may_hold(
 
 
 def _once_each(vector: TextVector, operation: Operation) -> Vector:
+    """Apply an operation to the distinct strings of one chunk, without any cache."""
     codes, places = distinct_codes(vector.codes)
     return operation(vector.decoded(codes)).take(places)
 
@@ -224,6 +234,7 @@ class _Results:
         self._is_full = False
 
     def of(self, vector: TextVector, operation: Operation) -> Vector:
+        """The operation's result for each row. Only strings that are not cached are computed."""
         codes = vector.codes
         if not self._is_full:
             self._make_places()
@@ -239,6 +250,7 @@ class _Results:
         return _once_each(vector, operation)
 
     def _make_places(self) -> None:
+        """Grow ``_places``, so that it has an entry for every code of the dictionary."""
         count = self.dictionary.code_count
         if len(self._places) < count:
             places = np.zeros(count + count // 8, dtype=np.int32)

@@ -54,7 +54,13 @@ class AccessUnionOperator(UnaryOperator):
                 yield from self._rows(execution, chunk, waiting)
 
     def _pairs(self, execution: Execution, chunk: Chunk) -> Iterator[IntArray]:
-        """Yield the results of the parts, each encoded as ``id * chunk.length + row``."""
+        """Yield the results of the parts, each encoded as ``id * chunk.length + row``.
+
+        In a lookup that was moved early, a part may raise an error for a row that would never match
+        (``deferred_errors.py``). Its rows are then bisected to find those at fault. If such a row
+        may match the rest of the pattern, it is joined with all candidates by the *fallback scan*,
+        so that a later filter raises the error.
+        """
         budget = execution.budget
         seen = np.zeros(0, dtype=np.int64)
         # Each task is a part, or None for the fallback scan, and a range of the chunk's rows.

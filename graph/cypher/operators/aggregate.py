@@ -3,6 +3,11 @@
 In an inner plan (``Execution.partition``), the number of the outer row is an additional key, so
 that groups never mix outer rows. An aggregation without keys returns one row for each outer row,
 even if that has no input.
+
+``AggregationOperator.run`` adds each input chunk to a ``_Groups``, which numbers the distinct keys
+and updates an ``Accumulator`` for each aggregate. If the keys outgrow their memory, ``_Groups``
+*spills*: further rows are *deferred* to temporary files, and are aggregated in sorted order at the
+end. ``_kept_counts`` and ``ordered_groups.py`` are shortcuts.
 """
 
 from __future__ import annotations
@@ -69,6 +74,9 @@ class AggregationOperator(UnaryOperator):
     aggregates: tuple[AggregateColumn, ...]
     subject: str | None = None
     # The other fields are derived from those above.
+    # ``inputs`` maps a hidden column to each distinct argument, and ``arguments`` lists the columns
+    # of each aggregate. ``counted`` is the result of ``_counted``. ``order`` is set if the input
+    # may arrive sorted by a node on which the groups depend.
     inputs: dict[str, Compiled] = field(default_factory=dict)
     arguments: list[list[str]] = field(default_factory=list)
     counted: tuple[str | None, str] | None = None
@@ -84,24 +92,34 @@ class AggregationOperator(UnaryOperator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         execution.budget.check()
-        known = _kept_counts(self.counted, execution)
-        if known is not None:
-            counted = {name: known[0] for name, _ in self.keys}
-            counted |= {column.name: Vector(Kind.INT, known[1]) for column in self.aggregates}
-            yield from slices(Chunk(counted, len(known[1])), execution.chunk_rows)
+        # The store may already know the answer, as for ``RETURN n.city, count(*)``.
+        stored_counts = _kept_counts(self.counted, execution)
+        if stored_counts is not None:
+            counted = {name: stored_counts[0] for name, _ in self.keys}
+            counted |= {
+                column.name: Vector(Kind.INT, stored_counts[1]) for column in self.aggregates
+            }
+            yield from slices(Chunk(counted, len(stored_counts[1])), execution.chunk_rows)
             return
         groups = _Groups(self, execution)
         order = self.order
         rows = self.input.stream(execution.in_bulk(self.bulk_keys))
         last_node = -1
         for chunk in by_bytes(rows, self.keys_read, execution):
+            # If no two rows can have the same keys, each row is a group, and needs no hashing.
             if order is not None and not groups.count and (places := order.row_keys(execution)):
-                single = _Groups(self, execution, RowGrouper)
-                single.add(chunk)
-                if all(order.are_unique(single.grouper.pieces(place)[0]) for place in places):
-                    yield from single.finish()
+                group_per_row = _Groups(self, execution, RowGrouper)
+                group_per_row.add(chunk)
+                if all(
+                    order.are_unique(group_per_row.grouper.pieces(place)[0]) for place in places
+                ):
+                    yield from group_per_row.finish()
                     continue
-                deque(single.finish(), 0)  # discard the result, to release the groups' memory
+                deque(
+                    group_per_row.finish(), 0
+                )  # discard the result, to release the groups' memory
+            # With sorted input, the groups of earlier nodes are complete. Output them to free their
+            # memory, provided that a key identifies the node.
             if order is not None and groups.count > _HELD_GROUPS:
                 cut = order.first_row_after(chunk, last_node)
                 if cut < chunk.length:
@@ -167,6 +185,7 @@ class _Groups:
         return keys + [chunk.columns[name] for name in execution.carried]
 
     def _grouped(self, chunk: Chunk) -> IntArray:
+        """The group number of each row. New keys get new groups."""
         return self.grouper.assign(self._keys(chunk), chunk.length)[0]
 
     def _arguments(self, chunk: Chunk) -> Chunk:
@@ -179,6 +198,7 @@ class _Groups:
             state.update(groups, self.count, [arguments.columns[name] for name in names])
 
     def add(self, chunk: Chunk) -> None:
+        """Add a chunk's rows to their groups, or defer them if the aggregation has spilled."""
         budget = self._execution.budget
         entities = self._by_entity
         budget.check()
@@ -230,25 +250,31 @@ class _Groups:
 
     def _finish_deferred(self, rows: Sorter, keys: Iterator[Chunk]) -> Iterator[Chunk]:
         """Finish the groups that existed before spilling, and then the later groups in batches."""
-        known = self.count
+        known_groups = self.count
         for begins, chunk in batches(rows.drain(), ROW):
-            numbers = chunk.columns[ROW].data
-            if cut := int(numbers.searchsorted(known)):
-                self._update(numbers[:cut], chunk.slice(0, cut))
+            group_numbers = chunk.columns[ROW].data
+            # The rows are sorted by group, and those of the groups from before spilling come first.
+            if cut := int(group_numbers.searchsorted(known_groups)):
+                self._update(group_numbers[:cut], chunk.slice(0, cut))
                 chunk = chunk.slice(cut, chunk.length)
-                numbers = numbers[cut:]
+                group_numbers = group_numbers[cut:]
+            # A batch begins with a new group: output the previous groups, and start new states.
+            # Otherwise the chunk continues the last group.
             if chunk.length and begins:
                 yield from self._rows(keys)
-                is_first = np.diff(numbers, prepend=-1) > 0
+                is_first = np.diff(group_numbers, prepend=-1) > 0
                 self._states, self.count = self._new_states(), int(is_first.sum())
-                own = Chunk({name: chunk.columns[name] for name in self._names}, chunk.length)
-                keys = iter([own.take(is_first, self.count)])
+                key_columns = Chunk(
+                    {name: chunk.columns[name] for name in self._names}, chunk.length
+                )
+                keys = iter([key_columns.take(is_first, self.count)])
                 self._update(is_first.cumsum() - 1, chunk)
             elif chunk.length:
                 self._update(np.full(chunk.length, self.count - 1), chunk)
         yield from self._rows(keys)
 
     def _rows(self, keys: Iterator[Chunk]) -> Iterator[Chunk]:
+        """Yield the result rows: the groups' ``keys``, and the final value of each aggregate."""
         budget = self._execution.budget
         states = self._states
         pairs = zip(self._operator.aggregates, states, strict=True)
@@ -331,8 +357,14 @@ def _counted(
     value = keys[0][1]
     if not isinstance(value, PropertyNode) or not isinstance(value.subject, VariableNode):
         return None
-    rows = all(isinstance(a.aggregate, CountAggregate) and not a.arguments for a in aggregates)
-    return (input.label, value.key) if rows and value.subject.name == input.variable else None
+    only_counts_rows = all(
+        isinstance(a.aggregate, CountAggregate) and not a.arguments for a in aggregates
+    )
+    return (
+        (input.label, value.key)
+        if only_counts_rows and value.subject.name == input.variable
+        else None
+    )
 
 
 class DistinctOperator(UnaryOperator):
@@ -350,9 +382,11 @@ class DistinctOperator(UnaryOperator):
         if not names:  # rows without columns are equal
             yield from (Chunk({}, 1) for _ in islice(self.input.stream(execution), 1))
             return
-        known = _kept_counts(self.counted, execution)
-        if known is not None:
-            yield from slices(Chunk({names[0]: known[0]}, len(known[1])), execution.chunk_rows)
+        stored_counts = _kept_counts(self.counted, execution)
+        if stored_counts is not None:
+            yield from slices(
+                Chunk({names[0]: stored_counts[0]}, len(stored_counts[1])), execution.chunk_rows
+            )
             return
         distinct = DistinctRows(names, execution.budget, execution.soon)
         for chunk in self.input.stream(execution):

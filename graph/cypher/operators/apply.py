@@ -3,6 +3,8 @@
 The inner plan runs once for a whole chunk. Its argument is the chunk with a hidden column that
 numbers the rows; every row that the inner plan gives back carries the number of the row it belongs
 to, so that existence, counts and lists are scatter operations.
+
+In each operator, ``inner`` is the inner plan, and ``row`` is the name of that hidden column.
 """
 
 from collections.abc import Iterable, Iterator
@@ -45,7 +47,10 @@ def _inner(execution: Execution, inner: Operator, row: str, chunk: Chunk) -> Ite
 
 
 class OptionalOperator(UnaryOperator):
-    """A left outer join with the inner plan: an input row without a match is padded with nulls."""
+    """A left outer join with the inner plan: an input row without a match is padded with nulls.
+
+    ``nulls`` has the name and kind of each column that the inner plan adds.
+    """
 
     inner: Operator
     row: str
@@ -54,72 +59,84 @@ class OptionalOperator(UnaryOperator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
-            found = np.zeros(chunk.length, dtype=np.bool_)
-            last: Chunk | None = None
+            has_match = np.zeros(chunk.length, dtype=np.bool_)
+            pending_output: Chunk | None = None
             for inner in _inner(execution, self.inner, self.row, chunk):
-                if last is not None:
-                    yield last
+                if pending_output is not None:
+                    yield pending_output
                 rows = inner.columns[self.row].data
-                found[rows] = True
+                has_match[rows] = True
                 added = {name: inner.columns[name] for name, _ in self.nulls}
-                last = pick(chunk, rows, added)
+                pending_output = pick(chunk, rows, added)
             # The last matches and the unmatched rows become one chunk, if they fit.
-            rest = [] if last is None else [last]
-            if not found.all():
-                missing = np.flatnonzero(~found)
+            final_chunks = [] if pending_output is None else [pending_output]
+            if not has_match.all():
+                missing = np.flatnonzero(~has_match)
                 nulls = {name: Vector.nulls(kind, len(missing)) for name, kind in self.nulls}
-                rest.append(pick(chunk, missing, nulls))
-            if len(rest) == 2 and rest[0].length + rest[1].length <= execution.chunk_rows:
-                rest = [concat_chunks(rest)]
-            yield from rest
+                final_chunks.append(pick(chunk, missing, nulls))
+            if (
+                len(final_chunks) == 2
+                and final_chunks[0].length + final_chunks[1].length <= execution.chunk_rows
+            ):
+                final_chunks = [concat_chunks(final_chunks)]
+            yield from final_chunks
 
 
 class KeepOrderOperator(UnaryOperator):
-    """Runs the inner plan, and sorts its results by the input row that they belong to."""
+    """Runs the inner plan, and sorts its results by the input row that they belong to.
+
+    The results are buffered for sorting. If there are too many, the inner plan runs again for a
+    quarter of the input rows. The results of a single input row need no buffer.
+    """
 
     inner: Operator
     row: str
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        size = execution.chunk_rows
+        batch_rows = execution.chunk_rows
         for chunk in growing(self.input.stream(execution), execution):
             while chunk.length:
-                some = chunk.slice(0, min(size, chunk.length))
-                if (ordered := self._ordered(execution, some)) is None:
-                    size = max(some.length // 4, 1)
+                batch = chunk.slice(0, min(batch_rows, chunk.length))
+                if (ordered := self._ordered(execution, batch)) is None:
+                    batch_rows = max(batch.length // 4, 1)
                     continue
-                chunk = chunk.slice(some.length, chunk.length)
-                rows = 0
+                chunk = chunk.slice(batch.length, chunk.length)
+                output_rows = 0
                 for found in ordered:
-                    rows += found.length
+                    output_rows += found.length
                     yield found.without(self.row)
-                size = max(size, 2 * some.length) if 4 * rows < _ORDERED_ROWS_MAX else size
+                batch_rows = (
+                    max(batch_rows, 2 * batch.length)
+                    if 4 * output_rows < _ORDERED_ROWS_MAX
+                    else batch_rows
+                )
 
     def _ordered(self, execution: Execution, chunk: Chunk) -> Iterable[Chunk] | None:
         """Run the inner plan for a chunk and sort by input row; None if the buffer overflows."""
         if chunk.length == 1:
             return _inner(execution, self.inner, self.row, chunk)
         budget = execution.budget
-        held = []
-        used = budget.used_bytes
+        buffered = []
+        used_bytes_before = budget.used_bytes
         rows = 0
         is_full = False
         for found in _inner(execution.limited(0), self.inner, self.row, chunk):
             budget.check()
             budget.charge(chunk_bytes(found))
-            held.append(found)
+            buffered.append(found)
             rows += found.length
             is_tight = (
-                execution.soon or (budget.used_bytes - used) * _MEMORY_SHARE > budget.left_bytes
+                execution.soon
+                or (budget.used_bytes - used_bytes_before) * _MEMORY_SHARE > budget.left_bytes
             )
             if is_full := rows > _ORDERED_ROWS_MAX * (1 if is_tight else _ROOMY_FACTOR):
                 break
-        budget.release(budget.used_bytes - used)
+        budget.release(budget.used_bytes - used_bytes_before)
         if is_full:
             return None
-        if not held:
+        if not buffered:
             return ()
-        return slices(sorted_by(concat_chunks(held), self.row), execution.chunk_rows)
+        return slices(sorted_by(concat_chunks(buffered), self.row), execution.chunk_rows)
 
 
 def sorted_by(rows: Chunk, column: str) -> Chunk:
@@ -183,31 +200,32 @@ def exists(
     begins with small batches.
     """
     budget = execution.budget
-    found = np.zeros(chunk.length, dtype=np.bool_)
+    has_match = np.zeros(chunk.length, dtype=np.bool_)
     start = 0
-    used = budget.used_bytes
-    many = min(_RESTART_ROWS, execution.chunk_rows // 2)
+    used_bytes_before = budget.used_bytes
+    restart_rows_min = min(_RESTART_ROWS, execution.chunk_rows // 2)
     while start < chunk.length:
         part = chunk.slice(start, chunk.length) if start else chunk
-        begun = start
-        last = -1
+        offset = start
+        last_row_seen = -1
         soon = start > 0 or part.length == 1
         for result in _inner(execution.limited(int(soon)), inner, row, part):
             budget.check()
             rows = result.columns[row].data
-            found[rows + begun] = True
-            if found.all():
-                start = begun
+            has_match[rows + offset] = True
+            if has_match.all():
+                start = offset
                 break
-            if ordered and rows[0] == last == rows[-1] and len(rows) >= many:
-                start = begun + last + 1
+            if ordered and rows[0] == last_row_seen == rows[-1] and len(rows) >= restart_rows_min:
+                start = offset + last_row_seen + 1
                 break
-            last = int(rows[-1])
-        if start == begun:
+            last_row_seen = int(rows[-1])
+        # The plan has ended, or every row has a match. Otherwise it restarts at ``start``.
+        if start == offset:
             break
     # Operators that were stopped early have not released their memory.
-    budget.release(budget.used_bytes - used)
-    return found
+    budget.release(budget.used_bytes - used_bytes_before)
+    return has_match
 
 
 class RollUpOperator(UnaryOperator):
@@ -252,6 +270,7 @@ class RollUpOperator(UnaryOperator):
         return self._lists(execution, chunk)
 
     def _lists(self, execution: Execution, chunk: Chunk) -> Vector:
+        """Collect the inner plan's column ``value`` into a list for each row of ``chunk``."""
         assert self.value is not None
         pieces: list[tuple[IntArray, Vector]] = []
         for result in _inner(execution, self.inner, self.row, chunk):

@@ -8,6 +8,13 @@ fault. It notes in the run's context that it has kept such rows. Until then, eve
 pass without evaluating anything.
 
 Generated code never keeps a failed row. It falls back to the operators.
+
+In ``MATCH (a)-->(b:Shop) WHERE 10 / a.size > 1``, the filter may run before the expansion. A node
+with size 0 that leads to no shop must not make the statement fail.
+
+A predicate's ``Timing`` says how its errors are handled. WRITTEN raises them. EARLY keeps the row.
+RECHECK raises them, but is evaluated only after an early step has failed. CAUGHT drops the row. The
+*remainder* is the part of the pattern that is still unmatched at a step.
 """
 
 from collections import deque
@@ -42,6 +49,7 @@ def defer_error(execution: Execution) -> None:
     """Count an error of an early step, which turns on the rechecks of this run."""
     execution.budget.before_long_step()  # generated code has no rechecks, so it falls back here
     cache = execution.context.cache
+    # The function itself is the key under which the run's cache counts these errors.
     cache[defer_error] = cache.get(defer_error, 0) + 1
 
 
@@ -106,6 +114,11 @@ def passing_rows(
 def _passing_without_error(
     test: Callable[[Chunk], BoolArray], chunk: Chunk, execution: Execution
 ) -> BoolArray:
+    """The mask of the rows that pass ``test``. A row that raises is dropped.
+
+    Its error is recorded in the run's context.
+    """
+
     def recording(rows: Chunk) -> BoolArray:
         try:
             return test(rows)

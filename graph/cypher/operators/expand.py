@@ -3,6 +3,10 @@
 The store expands many nodes in one call. The number of output rows is known only afterwards, so an
 input chunk whose nodes have many relationships is split first, by degree. The arrays of one call
 stay below ``PIECE_ENTRIES_MAX``, unless a single node has more relationships than that.
+
+``distinct_from`` names the columns with the pattern's earlier relationships, which a match must not
+use again: in ``(a)-[r]-(b)-[s]-(c)``, s must differ from r. A *hub* is a node with very many
+relationships.
 """
 
 from collections.abc import Iterator
@@ -68,17 +72,21 @@ def differs(
         if vector.kind is Kind.RELATIONSHIP:
             # NumPy broadcasts a single input row, so its value need not be repeated.
             vector = vector if chunk.length == 1 else vector.take(rows)
-            other = vector.data != relationships
+            is_different = vector.data != relationships
             if vector.valid is not None:
-                other |= ~vector.valid
+                is_different |= ~vector.valid
         else:
-            held = [_held(value) for value in boxed(vector)]
+            ids_by_row = [_held(value) for value in boxed(vector)]
             # Most relationships occur in no list at all. Only the rest are checked row by row.
-            other = ~among(relationships, distinct(np.fromiter(chain(*held), np.int64)))
-            doubted = np.flatnonzero(~other)
-            found = zip(rows[doubted].tolist(), relationships[doubted].tolist(), strict=True)
-            other[doubted] = [r not in held[row] for row, r in found]
-        mask = other if mask is None else mask & other
+            is_different = ~among(
+                relationships, distinct(np.fromiter(chain(*ids_by_row), np.int64))
+            )
+            suspects = np.flatnonzero(~is_different)
+            suspect_pairs = zip(
+                rows[suspects].tolist(), relationships[suspects].tolist(), strict=True
+            )
+            is_different[suspects] = [r not in ids_by_row[row] for row, r in suspect_pairs]
+        mask = is_different if mask is None else mask & is_different
     return mask
 
 
@@ -91,6 +99,7 @@ def _by_position(vector: Vector) -> list[Vector]:
 
 
 def _held(value: Any) -> frozenset[int]:
+    """The relationship ids in a value, which is null, a relationship or a list of them."""
     if value is None:
         return frozenset()
     if isinstance(value, RelationshipRef):
@@ -122,12 +131,12 @@ class ExpandOperator(UnaryOperator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root = execution.context.root
         sizes = page_sizes(execution)
-        for given in growing(self.input.stream(execution), execution):
+        for input_chunk in growing(self.input.stream(execution), execution):
             execution.budget.check()
-            for chunk, ids, types in self._by_types(execution, *self._begin(given)):
-                for found in expand_pieces(root, ids, self.direction, types):
-                    for page in pages(len(found[0]), sizes):
-                        output = self._output(chunk, *[array[page] for array in found])
+            for chunk, ids, types in self._by_types(execution, *self._begin(input_chunk)):
+                for expanded in expand_pieces(root, ids, self.direction, types):
+                    for page in pages(len(expanded[0]), sizes):
+                        output = self._output(chunk, *[array[page] for array in expanded])
                         if output.length:
                             yield output
 
@@ -163,6 +172,7 @@ class ExpandOperator(UnaryOperator):
     def _output(
         self, chunk: Chunk, rows: IntArray, relationships: IntArray, neighbours: IntArray
     ) -> Chunk:
+        """Join the input rows with their relationships and neighbours, except for reused ones."""
         if self.distinct_from:
             mask = differs(chunk, self.distinct_from, rows, relationships)
             if mask is not None and np.count_nonzero(mask) < len(rows):
@@ -201,12 +211,12 @@ class DegreeOperator(UnaryOperator):
             counts = root.degree(ids, self.direction, self.types)
             if valid is not None:
                 counts = np.where(valid, counts, 0)
-            found = chunk.with_columns({self.name: Vector(Kind.INT, counts)})
-            some = np.flatnonzero(counts)
-            if not self.every and len(some) < chunk.length:
-                found = found.take(some, len(some))
-            if found.length:
-                yield found
+            output = chunk.with_columns({self.name: Vector(Kind.INT, counts)})
+            nonzero_rows = np.flatnonzero(counts)
+            if not self.every and len(nonzero_rows) < chunk.length:
+                output = output.take(nonzero_rows, len(nonzero_rows))
+            if output.length:
+                yield output
 
 
 class ExpandIntoOperator(UnaryOperator):
@@ -256,32 +266,43 @@ def relationships_between(
     direction: str,
     types: tuple[str, ...] | None,
 ) -> Iterator[tuple[IntArray, IntArray]]:
-    """Find the relationships from each source to its target, as (positions, ids)."""
+    """Find the relationships from each source to its target, as (positions, ids).
+
+    A position is an index into ``sources`` and ``targets``. The work depends on which end is
+    expanded, so one of four strategies is chosen by the number of pairs and by their degrees.
+    """
+    # 1. Look up a few pairs one by one.
     if len(sources) <= _FEW_PAIRS:
-        each = map(root.connector(direction, types), sources.tolist(), targets.tolist())
-        pairs = [(row, id) for row, (between, _) in enumerate(each) for id in between]
+        connections = map(root.connector(direction, types), sources.tolist(), targets.tolist())
+        pairs = [(row, id) for row, (between, _) in enumerate(connections) for id in between]
         if pairs:
             rows, relationships = np.array(pairs, dtype=np.int64).T.copy()
             yield rows, relationships
         return
     opposite = FLIPPED[direction]
+    # 2. If the sources have few relationships, expand them all, and compare the neighbours.
     degrees = root.degree_bounds(sources, direction, types)
     if int(degrees.sum()) <= max(_FEW_ROWS, min(_LOW_DEGREE * len(sources), PIECE_ENTRIES_MAX)):
         rows, relationships, neighbours = root.expand(sources, direction, types)
         hits = np.flatnonzero(neighbours == targets[rows])
         yield rows[hits], relationships[hits]
         return
-    there = root.degree_bounds(targets, opposite, types)
+    # 3. If one side has long runs of the same node, expand that node once for each run.
+    target_degrees = root.degree_bounds(targets, opposite, types)
     for begin, end, way, entries in (
         (sources, targets, direction, degrees),
-        (targets, sources, opposite, there),
+        (targets, sources, opposite, target_degrees),
     ):
-        heads = np.flatnonzero(np.concatenate((_FIRST, begin[1:] != begin[:-1])))
-        walked = int(entries[heads].sum())
-        if walked * _SORTED < int(np.minimum(degrees, there).sum()) and walked < PIECE_ENTRIES_MAX:
-            yield _by_runs(root, begin, end, heads, way, types)
+        run_starts = np.flatnonzero(np.concatenate((_FIRST, begin[1:] != begin[:-1])))
+        entries_read = int(entries[run_starts].sum())
+        if (
+            entries_read * _SORTED < int(np.minimum(degrees, target_degrees).sum())
+            and entries_read < PIECE_ENTRIES_MAX
+        ):
+            yield _by_runs(root, begin, end, run_starts, way, types)
             return
-    from_target = there < degrees
+    # 4. Otherwise choose the end to expand by its degree.
+    from_target = target_degrees < degrees
     if from_target.any() and not from_target.all():
         # Expand each row from its end with the lower degree, to avoid walking a hub.
         found: list[tuple[IntArray, IntArray]] = []
@@ -318,12 +339,12 @@ def _by_runs(
     if len(heads) * nodes >= 2**63:  # the combined key ``run * nodes + id`` would overflow
         ids, numbers = numbered(np.concatenate([neighbours, end]))
         nodes, neighbours, end = len(ids), numbers[: len(neighbours)], numbers[len(neighbours) :]
-    found = runs * nodes + neighbours
-    order = np.argsort(found, kind="stable")
-    found = found[order]
-    wanted = np.repeat(np.arange(len(heads)), np.diff(heads, append=len(begin))) * nodes + end
-    first = np.searchsorted(found, wanted)
-    counts = np.searchsorted(found, wanted, "right") - first
+    neighbour_keys = runs * nodes + neighbours
+    order = np.argsort(neighbour_keys, kind="stable")
+    neighbour_keys = neighbour_keys[order]
+    wanted_keys = np.repeat(np.arange(len(heads)), np.diff(heads, append=len(begin))) * nodes + end
+    first = np.searchsorted(neighbour_keys, wanted_keys)
+    counts = np.searchsorted(neighbour_keys, wanted_keys, "right") - first
     rows = np.flatnonzero(counts)
     return np.repeat(rows, counts[rows]), relationships[order[spans(first[rows], counts[rows])]]
 
@@ -335,6 +356,7 @@ def _between(
     direction: str,
     types: tuple[str, ...] | None,
 ) -> Iterator[tuple[IntArray, IntArray]]:
+    """Expand ``begin``, and yield the (positions, ids) that lead to the node in ``end``."""
     for rows, relationships, neighbours in expand_pieces(root, begin, direction, types):
         mask = neighbours == end[rows]
         yield rows[mask], relationships[mask]
@@ -368,6 +390,7 @@ class BoundRelationshipOperator(UnaryOperator):
             if self.direction is Direction.IN:
                 starts, ends = ends, starts
             elif self.direction is Direction.BOTH:
+                # Without a direction, a relationship matches both ways, except for a self-loop.
                 other = np.flatnonzero(starts != ends)
                 rows = np.concatenate((rows, rows[other]))
                 starts, ends = (
@@ -402,6 +425,9 @@ class BoundRelationshipsOperator(UnaryOperator):
     """Matches a variable-length pattern against an already bound list of relationships.
 
     The relationships must form a chain.
+
+    ``ends`` are the columns of the pattern's first and last node, and ``bound`` says for each
+    whether the input has it already.
     """
 
     variable: str
@@ -433,6 +459,7 @@ class BoundRelationshipsOperator(UnaryOperator):
             yield pick(chunk, rows, added)
 
     def _accepts(self, chunk: Chunk, row: int, start: int, end: int) -> bool:
+        """Whether a chain from ``start`` to ``end`` agrees with the row's bound end nodes."""
         for name, bound, found in zip(self.ends, self.bound, (start, end), strict=True):
             if bound:
                 ids, valid = entity_ids(chunk.columns[name], Kind.NODE)

@@ -7,6 +7,9 @@ itself if a worker has returned the morsel unfinished, or if there is no worker.
 The memory of all morsels counts towards the statement's limit. While the statement waits, it sums
 their memory. If the sum exceeds its remaining budget, it stops the workers and runs the rest
 itself.
+
+``_Gathering.rows`` has the main loop: it cuts the ids into ranges, waits for each morsel in turn
+(``_await``), and yields its rows. ``_supply`` puts further morsels into the workers' queue.
 """
 
 from collections.abc import Callable, Iterator
@@ -132,8 +135,10 @@ class _GatherMorsel:
         self._gathering = gathering
         self._run: MorselRun | None = None
         self._outcome: MorselOutcome | None = None
+        # The encoded outcome, if a worker in another process ran the morsel.
         self._sent = b""
         self.ids = ids
+        # Whether the morsel was put into the workers' queue, and whether it has come back.
         self.is_put = self.is_back = False
         self.worker = ""
 
@@ -143,6 +148,7 @@ class _GatherMorsel:
         return len(self._sent) + (0 if run is None else run.budget.used_bytes)
 
     def run(self, worker: str) -> None:
+        """Run the morsel on a worker thread of this process."""
         gathering = self._gathering
         self.worker = worker
         if gathering.is_stopped():
@@ -154,9 +160,11 @@ class _GatherMorsel:
             self._run = None
 
     def task(self) -> bytes:
+        """Serialize the morsel for a worker in another process."""
         return msgpack.encode(structs.replace(self._gathering.task, ids=self.ids))
 
     def finish(self, worker: str, outcome: bytes) -> None:
+        """Receive the encoded outcome from a worker in another process."""
         self.worker = worker
         self._sent = outcome
 
@@ -190,6 +198,7 @@ class _Gathering:
             memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
         )
         self._morsels: list[_GatherMorsel] = []  # the morsels whose rows have not been yielded yet
+        # The number of morsels that workers have returned unfinished.
         self._undone = 0
 
     @cached_property
@@ -230,6 +239,7 @@ class _Gathering:
                 self._supply(None)
                 yield from self._rows_of(outcome, worker)
                 continue
+            # No worker has delivered this range, so run it in this thread.
             began = shared.thread_seconds()
             yield from in_range(self.input, execution, ids)
             if execution.profile is not None:
@@ -237,6 +247,7 @@ class _Gathering:
                 execution.profile.add_morsel(self._operator.number, "", seconds)
 
     def _try(self, trial: ParallelTrial, morsels: list[_GatherMorsel]) -> None:
+        """Wait for the middle morsel, and let ``trial`` decide whether to stay parallel."""
         middle = morsels[len(morsels) // 2]
         plan = self._operator.plan
         now = self._execution.budget.seconds
@@ -262,6 +273,7 @@ class _Gathering:
                         raise SerialFallback
 
     def _rows_of(self, outcome: MorselOutcome, worker: str) -> Iterator[Chunk]:
+        """Yield the rows of a finished morsel, and account for its time and memory."""
         budget = self._execution.budget
         profile = self._execution.profile
         self.shared.workers_seconds += outcome.seconds
@@ -317,6 +329,7 @@ class _Gathering:
             budget.release(charged)
         outcome = needed.outcome()
         self._undone += outcome is None
+        # Workers that keep returning morsels unfinished only waste time.
         if self._undone > 2 * self._size:
             self.stop_workers()
         return outcome

@@ -82,7 +82,12 @@ class IndexTarget(Struct, eq=False):
 
 
 class _RowsOperator(UnaryOperator):
-    """Base of the operators that do a separate index lookup for each input row."""
+    """Base of the operators that do a separate index lookup for each input row.
+
+    ``members`` describes the index, and ``given`` are the expressions for the values to look up. If
+    one of them fails in a lookup that was moved early, the row is joined with all ``candidates``,
+    and a later filter raises the error if it matters (``deferred_errors.py``).
+    """
 
     members: IndexTarget
     given: tuple[Compiled, ...]
@@ -149,7 +154,10 @@ def _worth_paging(execution: Execution, index: IndexInfo, keys: int) -> bool:
 
 
 class IndexSeekOperator(_RowsOperator):
-    """Looks up entities by equality on all keys of an index, once for each input row."""
+    """Looks up entities by equality on all keys of an index, once for each input row.
+
+    ``estimate`` is the planner's expectation, to which a very different number of rows is reported.
+    """
 
     estimate: PredicateEstimate | None = None
 
@@ -238,6 +246,7 @@ class IndexRangeOperator(_RowsOperator):
         self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
         shape = replace(self.shape, branches=())
+        # These are the values of the range itself. The others belong to ``shape.branches``.
         own = values[: shape.equal + shape.low + shape.high + shape.prefix]
         if _has_failed(own):  # no row will pass the recheck, so the order does not matter
             return _everything(execution, index)

@@ -3,6 +3,9 @@
 Each distinct key gets an integer code, and the rows are sorted by that code. NumPy computes the
 codes for a column of integers, dates, nodes or relationships, and Arrow for many strings. Other
 columns use a Python dictionary. With several columns, each pair of codes is numbered again.
+
+For the table keys ``[7, 5, 7]``, the value 5 has the code 0, and 7 has the code 1. The rows sorted
+by code are ``[1, 0, 2]``, so the matches of one probe key are a contiguous range of that array.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -68,10 +71,12 @@ class _Codes:
             pays = len(texts) <= _HASHED_PER_KEY * len(keys)
             if pays and (found := where_present([keys], partial(kernels.text_places, texts))):
                 return np.where(found.null_mask(), _NO_CODE, found.data)
+            # Fill the Python dictionary on its first use. It starts with only the entry for null.
             if len(self._objects) == 1:
                 _mapped(self._objects.setdefault, texts.to_list(), count())
         if (known := self._integers) is None:
             return _mapped(self._objects.get, _hashable(keys), repeat(_NO_CODE))
+        # Convert probe keys of another type, so that 1.0 finds 1, for example.
         if keys.kind is not known.kind or _integers(keys) is None:
             keys = tighten([_as_kind(value, known.kind) for value in boxed(keys)])
             keys = as_cells(keys) or keys
@@ -97,6 +102,10 @@ class JoinTable:
         self._starts = self._counts.cumsum() - self._counts
 
     def _coded(self, keys: Sequence[Vector], code: Callable[..., IntArray]) -> IntArray:
+        """Combine all key columns into one code for each row.
+
+        ``code`` is ``_Codes.assign`` for the table's own rows, and ``_Codes.find`` for probe rows.
+        """
         codes, *others = map(code, self._columns, keys)
         for pairs, more in zip(self._pairs, others, strict=True):
             exist = np.minimum(codes, more) != _NO_CODE

@@ -2,6 +2,9 @@
 
 ``join_table.py`` has the hash table, and ``spilling/join.py`` takes over when it does not fit in
 memory.
+
+Both joins read their right input completely, which is the *build side*, and then stream their left
+input. The right input is *uncorrelated*: it reads no column of the left one.
 """
 
 from __future__ import annotations
@@ -119,7 +122,7 @@ class CartesianOperator(UnaryOperator):
     right: Operator
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        held: _BuildSide | None = None
+        build_side: _BuildSide | None = None
         first = execution.soon > 0 and (self.right, "held") not in execution.context.cache
         try:
             for whole in self.input.stream(execution):
@@ -130,19 +133,19 @@ class CartesianOperator(UnaryOperator):
                     first, chunk = False, whole.slice(1, whole.length)
                 if not chunk.length and execution.partition is None:
                     continue
-                held = held or _hold(self.right, execution)
-                if held.spilled is not None:
+                build_side = build_side or _hold(self.right, execution)
+                if build_side.spilled is not None:
                     for row in slices(chunk, 1):
-                        for part in lent(held.spilled.rows(), execution.budget):
+                        for part in lent(build_side.spilled.rows(), execution.budget):
                             yield from cross(row, part, execution.chunk_rows)
                     continue
-                if held.rows is None:
+                if build_side.rows is None:
                     break
-                for found in cross(chunk, held.rows, execution.chunk_rows):
+                for found in cross(chunk, build_side.rows, execution.chunk_rows):
                     execution.budget.check()
                     yield found
         finally:  # a LIMIT or EXISTS may abandon this generator, and start another
-            execution.budget.release(0 if held is None else held.size_bytes)
+            execution.budget.release(0 if build_side is None else build_side.size_bytes)
 
 
 class HashJoinOperator(UnaryOperator):
@@ -160,26 +163,31 @@ class HashJoinOperator(UnaryOperator):
     remainder: RemainderCheck | None
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        held: _BuildSide | None = None
-        failed: list[Chunk] = []
-        keys = self._keys(self.left_keys, execution, failed)
+        build_side: _BuildSide | None = None
+        failed_left_rows: list[Chunk] = []
+        keys = self._keys(self.left_keys, execution, failed_left_rows)
         for chunk in (chunks := self.input.stream(execution)):
             execution.budget.check()
-            held = held or self._build(execution)
-            if held.spilled is not None:
-                asking = by_hash(chain([chunk], () if held.failed else chunks), keys, execution)
-                yield from joined(asking, held.spilled, len(keys), execution)
-            elif held.rows is None or held.table is None:
+            build_side = build_side or self._build(execution)
+            if build_side.spilled is not None:
+                left_sorter = by_hash(
+                    chain([chunk], () if build_side.failed else chunks), keys, execution
+                )
+                yield from joined(left_sorter, build_side.spilled, len(keys), execution)
+            elif build_side.rows is None or build_side.table is None:
                 break
             else:
                 values = [key.evaluate(chunk, execution.context) for key in keys]
-                for left, right in held.table.matches(values, execution.chunk_rows):
+                for left, right in build_side.table.matches(values, execution.chunk_rows):
                     execution.budget.check()
-                    yield pick(chunk, left, held.rows.take(right, len(right)).columns)
-            yield from _products(chunk, held.failed, execution)
-            while failed:
-                yield from _products(failed.pop(), self.right.stream(execution.alone()), execution)
-        execution.budget.release(0 if held is None else held.size_bytes)
+                    yield pick(chunk, left, build_side.rows.take(right, len(right)).columns)
+            # Pair each row whose key raised an error with all rows of the other side.
+            yield from _products(chunk, build_side.failed, execution)
+            while failed_left_rows:
+                yield from _products(
+                    failed_left_rows.pop(), self.right.stream(execution.alone()), execution
+                )
+        execution.budget.release(0 if build_side is None else build_side.size_bytes)
 
     def _build(self, execution: Execution) -> _BuildSide:
         """Materialize the right side, and build its hash table unless it is empty or spilled."""
@@ -199,12 +207,14 @@ class HashJoinOperator(UnaryOperator):
     def _keys(
         self, keys: tuple[Compiled, ...], execution: Execution, failed: list[Chunk]
     ) -> tuple[Compiled, ...]:
+        """Wrap the keys of an early join, so that failing rows are added to ``failed``."""
         if self.timing is not Timing.EARLY:
             return keys
         return tuple(_EarlyKey(key, self.remainder, execution, failed) for key in keys)
 
 
 def _products(left: Chunk, rights: Iterable[Chunk], execution: Execution) -> Iterator[Chunk]:
+    """Yield the Cartesian product of ``left`` with each of the chunks ``rights``."""
     for right in rights:
         for found in cross(left, right, execution.chunk_rows):
             execution.budget.check()

@@ -4,6 +4,10 @@ Nodes are found by the ordinary scans and index lookups, with one for each label
 node with several of the labels is returned only for the first: later scans skip the nodes that have
 an earlier label, so no set of seen nodes is needed. If the rows ask for many different names, they
 share one scan.
+
+A label or type is *dynamic* if an expression computes it, as in ``MATCH (n:$all(row.labels))`` or
+``MATCH (n:$any(row.labels))``. In both operators, ``names`` is that expression, and ``every`` says
+that an entity must have all of the names, instead of any.
 """
 
 from collections.abc import Iterator, Mapping
@@ -88,26 +92,28 @@ class DynamicLabelOperator(UnaryOperator):
                 yield from self._nodes(execution, chunk.take(rows, len(rows)), names)
 
     def _nodes(self, execution: Execution, chunk: Chunk, names: tuple[str, ...]) -> Iterator[Chunk]:
+        """Join rows that ask for the same label ``names`` with the nodes that match them."""
         root = execution.context.root
-        known = tuple(name for name in names if counts_of(root).label_count(name))
+        used_labels = tuple(name for name in names if counts_of(root).label_count(name))
         if not self.every:
-            yield from self._alternatives(execution, chunk, known)
+            yield from self._alternatives(execution, chunk, used_labels)
             return
-        if len(known) < len(names):
+        if len(used_labels) < len(names):
             return
         index = index_for(root, names, self.values)
         rarest = min(names, key=counts_of(root).label_count) if names else None
-        first = rarest if index is None else index[0]
-        for found in self._labelled(execution, chunk, first):
+        scanned_label = rarest if index is None else index[0]
+        for found in self._labelled(execution, chunk, scanned_label):
             ids = found.columns[self.variable].data
             mask = np.ones(len(ids), dtype=np.bool_)
-            for label in set(names) - {first}:
+            for label in set(names) - {scanned_label}:
                 mask &= root.has_label(ids, label)
             yield from _kept(found, mask)
 
     def _alternatives(
         self, execution: Execution, chunk: Chunk, names: tuple[str, ...]
     ) -> Iterator[Chunk]:
+        """Join each row with the nodes that have any of the labels ``names``, once each."""
         root = execution.context.root
         if len(names) > _LABELS_MAX:
             for found in self._labelled(execution, chunk, None):
@@ -139,16 +145,16 @@ class DynamicLabelOperator(UnaryOperator):
         context = execution.context
         size = execution.chunk_rows
         columns = {key: value.evaluate(chunk, context) for key, value in self.values.items()}
-        wanted: dict[Any, list[int]] = {}
+        rows_by_key: dict[Any, list[int]] = {}
         for row, key in enumerate(row_keys(columns, chunk.length)):
             if key is not None:
-                wanted.setdefault(key, []).append(row)
+                rows_by_key.setdefault(key, []).append(row)
         for ids in all_ids(execution, Kind.NODE, label):
-            held = {key: context.root.node_property(ids, key) for key in columns}
+            stored_values = {key: context.root.node_property(ids, key) for key in columns}
             rows: list[int] = []
             nodes: list[int] = []
-            for node, key in zip(ids.tolist(), row_keys(held, len(ids)), strict=True):
-                for row in wanted.get(key, ()):
+            for node, key in zip(ids.tolist(), row_keys(stored_values, len(ids)), strict=True):
+                for row in rows_by_key.get(key, ()):
                     rows.append(row)
                     nodes.append(node)
             found = Vector.of(Kind.NODE, nodes)
@@ -198,6 +204,8 @@ def _by_one_scan(
         else:
             numbers, places = np.unique(root.relationship_types(ids), return_inverse=True)
             sets = [(root.type_name(number),) for number in numbers.tolist()]
+        # ``sets`` are the distinct sets of names, and entity i has ``sets[places[i]]``. List the
+        # input rows that ask for each set.
         of_sets = [[row for name in names for row in wanted.get(name, ())] for names in sets]
         rows = np.fromiter(chain(*of_sets), np.int64)
         lengths = np.array([*map(len, of_sets)])

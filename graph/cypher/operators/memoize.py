@@ -6,6 +6,10 @@ statement's memory, and is cleared when it is full.
 
 Keys are the same only if no expression can tell them apart: 1 is not 1.0, and lists and other
 objects are compared by identity.
+
+In ``MATCH (o:Order)-->(c:Customer)``, many rows have the same customer. An inner plan that reads
+only ``c`` then runs once for each customer. ``_looked_up`` gives each row's key an integer code,
+``_fill`` computes the results of the new codes, and ``_joined`` reads them from the cache.
 """
 
 from __future__ import annotations
@@ -52,6 +56,10 @@ class MemoShape:
     """The compiled settings of ``plan.Memoize``.
 
     ``is_single`` says that the inner plan gives at most one row per key.
+
+    ``keys`` are the input columns that the inner plan reads, and ``names`` the columns that it
+    adds. ``row`` is the hidden column that numbers its input rows. ``equal`` is an equality
+    condition: an expression over the input row, and one over a cached row.
     """
 
     row: str
@@ -80,6 +88,7 @@ class _Memo:
         self.is_given_up = False
         # For each code, the number of its cached rows plus 1, or 0 if it is not cached.
         self.known: IntArray = np.zeros(0, np.int64)
+        # For each bucket, the range of its rows in the concatenation of ``_pieces``.
         self._starts: IntArray = np.zeros(0, np.int64)
         self._counts: IntArray = np.zeros(0, np.int64)
         self._pieces: list[Chunk] = []  # each at least twice as long as the next
@@ -89,9 +98,11 @@ class _Memo:
         return self.rows_bytes + _KEY_BYTES * (self.keys.group_count + self.pairs.group_count)
 
     def holds_for(self, basis: Sequence[Any], writes: int) -> bool:
+        """Whether the cache is still valid: nothing was written, and the basis is the same."""
         return writes == self.writes and [*map(id, basis)] == [*map(id, self.basis)]
 
     def buckets(self, codes: IntArray, values: Vector | None) -> IntArray:
+        """The bucket of each pair of a code and a join value. New pairs get new buckets."""
         count = self.keys.group_count
         if values is not None:
             codes, count = self.pairs.assign([Vector(Kind.INT, codes), values], len(codes))
@@ -118,6 +129,7 @@ class _Memo:
             yield owners, self._taken(spans(starts[some] + offsets, counts))
 
     def _taken(self, places: IntArray) -> Chunk:
+        """The cached rows at the indexes ``places``, which count through all pieces."""
         if len(self._pieces) > 1 and self._pieces[0].length <= 16 * len(places):
             self._pieces = [concat_chunks(self._pieces)]
         if len(self._pieces) == 1:
@@ -196,6 +208,7 @@ class MemoizeOperator(UnaryOperator):
                 return self._joined(execution, chunk, codes, memo)
         elif memo.size_bytes <= room_bytes // 2:
             return None
+        # Give up: either the results do not fit, or many keys were seen and few of them repeat.
         memos[self] = _Memo(len(keys), (), writes)
         memos[self].is_given_up = True
         return None
@@ -210,15 +223,15 @@ class MemoizeOperator(UnaryOperator):
         missing = np.flatnonzero(memo.known.take(codes) == 0)
         if not len(missing):
             return True
-        new, first = np.unique(codes.take(missing), return_index=True)
+        new_codes, first_rows = np.unique(codes.take(missing), return_index=True)
         used_bytes = budget.used_bytes
         lent_bytes = budget.lent_bytes
-        held = []
-        size_bytes = _KEY_BYTES * len(new)
-        asked = chunk.take(missing.take(first), len(new))
-        for owners, found in self._computed(execution.limited(0), asked):
+        results = []
+        size_bytes = _KEY_BYTES * len(new_codes)
+        rows_to_compute = chunk.take(missing.take(first_rows), len(new_codes))
+        for owners, found in self._computed(execution.limited(0), rows_to_compute):
             budget.check()
-            held.append((owners, found))
+            results.append((owners, found))
             size_bytes += chunk_bytes(found) + found.length * (16 if equal is None else _KEY_BYTES)
             if size_bytes + budget.lent_bytes - lent_bytes > room_bytes:
                 break
@@ -228,27 +241,30 @@ class MemoizeOperator(UnaryOperator):
         if size_bytes > room_bytes:
             return False
         memo.rows_bytes += size_bytes
-        memo.known[new] = 1
-        if held:
-            owners = np.concatenate([owners for owners, _ in held])
-            rows = concat_chunks([found for _, found in held])
-            memo.known[new] += np.bincount(owners, minlength=len(new))
+        memo.known[new_codes] = 1
+        if results:
+            owners = np.concatenate([owners for owners, _ in results])
+            rows = concat_chunks([found for _, found in results])
+            memo.known[new_codes] += np.bincount(owners, minlength=len(new_codes))
             values = None if equal is None else equal[1].evaluate(rows, execution.context)
-            memo.add(memo.buckets(new.take(owners), values), rows)
+            memo.add(memo.buckets(new_codes.take(owners), values), rows)
         return True
 
     def _joined(
         self, execution: Execution, chunk: Chunk, codes: IntArray, memo: _Memo
     ) -> Iterator[tuple[IntArray, Chunk]]:
-        some = np.flatnonzero(memo.known.take(codes) > 1)
+        """Yield the cached results for a chunk, in the same form as ``_computed``."""
+        rows_with_results = np.flatnonzero(memo.known.take(codes) > 1)
         values = None
-        if not len(some):
+        if not len(rows_with_results):
             return
         if self.shape.equal is not None:
-            values = self.shape.equal[0].evaluate(chunk.take(some, len(some)), execution.context)
-        buckets = memo.buckets(codes.take(some), values)
+            values = self.shape.equal[0].evaluate(
+                chunk.take(rows_with_results, len(rows_with_results)), execution.context
+            )
+        buckets = memo.buckets(codes.take(rows_with_results), values)
         for owners, rows in memo.rows(buckets, page_sizes(execution, FEW_ROWS)):
-            yield some.take(owners), rows
+            yield rows_with_results.take(owners), rows
 
 
 def _identities(vector: Vector, basis: list[Any]) -> Vector:

@@ -34,6 +34,7 @@ ROWS_BYTES_MAX = 16 << 20  # randomized: 200..1e5
 _SAMPLED_ROWS = 8
 _SAMPLED_LEVELS = 3
 _PAGE_IDS = 1 << 17  # randomized: 1..16
+# A bound above all ids, which ends the last range.
 _END = 1 << 62
 
 
@@ -93,6 +94,7 @@ def id_ranges(execution: Execution, entity: str, label: str | None, count: int) 
         total = counts.node_count if label is None else counts.label_count(label)
     else:
         total = counts.relationship_count if label is None else counts.type_count(label)
+    # ``-(-a // b)`` divides and rounds up. Every ``size``-th id begins a range.
     size = max(-(-total // count), 1)
     seen = 0
     firsts = list[int]()

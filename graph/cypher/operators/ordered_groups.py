@@ -9,6 +9,9 @@ is its own group, and no hash table is needed.
 
 A uniqueness constraint lets many nodes lack the property. Once such a node has a group, all groups
 are kept until the end.
+
+In ``MATCH (a:User)-->(b) RETURN a, b.city, count(*)``, the scan gives the users in the order of
+their ids. Once the next user appears, all groups of the previous one are complete.
 """
 
 from __future__ import annotations
@@ -46,6 +49,7 @@ class _IdentifyingKeys(NamedTuple):
     keys: tuple[tuple[int, str | None], ...]
 
     def unique_key(self, schema: Schema) -> int | None:
+        """The position of a key that is the node itself or a unique property of it, or None."""
         rules = schema.rules_on((NODE, label) for label in self.labels)
         unique = {rule.properties for rule in rules if rule.indexed}
         return next((at for at, key in self.keys if key is None or (key,) in unique), None)
@@ -65,6 +69,7 @@ class NodeOrder:
     of_row: tuple[_IdentifyingKeys, ...]
 
     def _holds(self, execution: Execution) -> bool:
+        """Whether the rows really are sorted by the node in this run."""
         if execution.writer is not None or execution.carried or execution.argument.length != 1:
             return False
         return type(self.source) is not CountMatchesOperator or self.source in execution.ascending
@@ -100,30 +105,31 @@ class NodeOrder:
 
 def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeOrder | None:
     """Find a node by which an aggregation's input is sorted, and which a key may identify."""
-    replaced: set[str] = set()
+    rebound_names: set[str] = set()
     only_filters = True
+    # Descend through the operators that keep the order, to the one that produces it.
     while isinstance(input, _ORDER_KEEPING):
         if isinstance(input, MemoizeOperator) and not input.shape.keeps_order:
             return None
         if isinstance(input, ExtendOperator):
-            replaced.update(name for name, _ in input.items)
+            rebound_names.update(name for name, _ in input.items)
         only_filters = only_filters and isinstance(input, _FILTERING)
         input = input.input
     labels: Sequence[tuple[str, str]]
     if isinstance(input, NodeScanOperator) and input.equal is None:
         node = input.variable
-        counted = list[str]()
+        row_nodes = list[str]()
         labels = [] if input.label is None else [(node, input.label)]
     elif isinstance(input, CountMatchesOperator) and input.plan.outputs and not input.plan.apart:
-        counted = list(input.plan.outputs)
+        row_nodes = list(input.plan.outputs)
         labels = input.plan.pattern.labels
-        node = counted[0]
+        node = row_nodes[0]
     else:
         return None
     below = input.input
     if type(below) is NodeScanOperator and below.variable == node and below.equal is None:
         below = below.input  # a count that starts from a scan, as in a parallel read
-    if type(below) is not ArgumentOperator or node in replaced:
+    if type(below) is not ArgumentOperator or node in rebound_names:
         return None
 
     def identity(variable: str) -> _IdentifyingKeys:
@@ -138,5 +144,9 @@ def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeO
             tuple(label for name, label in labels if name == variable), tuple(found)
         )
 
-    of_row = tuple(map(identity, counted)) if only_filters and replaced.isdisjoint(counted) else ()
+    of_row = (
+        tuple(map(identity, row_nodes))
+        if only_filters and rebound_names.isdisjoint(row_nodes)
+        else ()
+    )
     return NodeOrder(input, node, identity(node), of_row) if identity(node).keys else None

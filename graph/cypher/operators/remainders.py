@@ -4,6 +4,9 @@ That rest is called the *remainder* (``planner/matching/remainders.py``).
 
 Nothing here runs before an expression has failed. The search for a match has a limit of work. If it
 reaches that limit, it assumes a match, so that an error is reported and no row is lost silently.
+
+In ``MATCH (a)-[r* WHERE 10 / r.size > 1]->(b:Shop)``, a relationship with size 0 raises an error.
+That error counts only if the relationship lies on a path to a shop.
 """
 
 from collections.abc import Callable, Iterator
@@ -27,7 +30,12 @@ _WORK_MAX = 1 << 24
 
 
 class RemainderQuery(Enum):
-    """Selects the method of ``RemainderPlanner`` whose plan is to be run."""
+    """Selects the method of ``RemainderPlanner`` whose plan is to be run.
+
+    MATCHING_ROWS gives the numbers of the input rows that may match. FAILING_WALKS gives a row if
+    some walk may have a failing step. CHECKED_PATHS enumerates the paths, and evaluates the
+    predicate for them, which raises the error if it matters.
+    """
 
     MATCHING_ROWS = auto()
     FAILING_WALKS = auto()
@@ -39,7 +47,10 @@ class _WorkExceededError(Exception):
 
 
 class _WorkLimit(Profile):
-    """Stops a plan when its operators have given too many rows."""
+    """Stops a plan when its operators have given too many rows.
+
+    It takes the place of a ``Profile``, because that sees the chunks of every operator.
+    """
 
     __slots__ = ("_left",)
 
@@ -84,6 +95,7 @@ class RemainderCheck(Struct, eq=False):
         """
         cache = execution.context.cache
         paths = RemainderQuery.CHECKED_PATHS
+        # This chunk has been checked already.
         if cache.get(self) is chunk:
             return
         # First try to enumerate the paths, which is fastest if they are few. Once a chunk has had

@@ -4,6 +4,8 @@ Similarities are estimated with the 32 bits in which vectors are stored, with a 
 rounding error that holds in the worst case (Higham, "Accuracy and Stability of Numerical
 Algorithms", 3.1). A row that cannot be estimated stays. The steps above then compute the exact
 scores, and raise the errors.
+
+This speeds up ``ORDER BY vector.similarity.cosine(n.embedding, $query) DESC LIMIT 10``.
 """
 
 from collections.abc import Iterator
@@ -54,6 +56,8 @@ class ShortlistOperator(UnaryOperator):
             yield chunk
 
     def _shortened(self, chunk: Chunk, wanted: int, execution: Execution) -> Chunk:
+        """Keep the rows of a chunk that may be among its ``wanted`` most similar ones."""
+        # The bounds on each row's distance from the query vector. NaN means unknown.
         low, high = np.full((2, chunk.length), np.nan)
         first_query = None
         for start in range(0, chunk.length, _READ_ROWS):
@@ -71,8 +75,9 @@ class ShortlistOperator(UnaryOperator):
                 execution.budget.check()
                 if (matrix := lists.table.matrix(lists.numbers[some])) is not None:
                     low[start + some], high[start + some] = _bounds(matrix, query, self.is_cosine)
-        reach = np.partition(high, wanted - 1)[wanted - 1]  # NaN sorts last
-        kept = np.flatnonzero(~(low > reach))
+        # At least ``wanted`` rows are within the cutoff, so a row that is surely beyond it can go.
+        cutoff = np.partition(high, wanted - 1)[wanted - 1]  # NaN sorts last
+        kept = np.flatnonzero(~(low > cutoff))
         return chunk.take(kept, len(kept))
 
     def _operands(self, rows: Chunk, execution: Execution) -> tuple[ListVector, FloatArray] | None:

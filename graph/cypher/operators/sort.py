@@ -66,6 +66,8 @@ class TopOperator(UnaryOperator):
 
     ``plan.Top`` explains ``presorted`` and ``exhaust``. With ``streams``, the input may be run for
     each outer row alone.
+
+    ``presorted`` is the number of leading sort items by which the input is sorted already.
     """
 
     items: SortItems
@@ -84,17 +86,18 @@ class TopOperator(UnaryOperator):
             return
         wanted = max(limits, default=0) + max(skips or (), default=0)
         sorter = _sorter(self.items, execution)
-        last: Chunk | None = None  # the last of the top rows so far
+        last_top_row: Chunk | None = None  # the last of the top rows so far
         for chunk in self._candidates(execution, wanted):
             execution.budget.check()
+            # The buffer is large, so keep only its first ``wanted`` rows.
             if sorter.count > max(2 * wanted, _TOP_ROWS_HELD) and partition is None:
-                before = sorter
+                full_sorter = sorter
                 sorter = _sorter(self.items, execution)
-                for best in _first_rows(before, wanted):
+                for best in _first_rows(full_sorter, wanted):
                     sorter.add(best)
-                    last = best.slice(best.length - 1, best.length)
-            if last is not None:
-                better = _maybe_before(chunk, last, self.items)
+                    last_top_row = best.slice(best.length - 1, best.length)
+            if last_top_row is not None:
+                better = _maybe_before(chunk, last_top_row, self.items)
                 if not len(better):
                     continue
                 chunk = chunk if len(better) == chunk.length else chunk.take(better, len(better))
@@ -220,7 +223,11 @@ def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None
 
 
 class Window:
-    """Applies SKIP and LIMIT to a stream of chunks, separately for each outer row."""
+    """Applies SKIP and LIMIT to a stream of chunks, separately for each outer row.
+
+    ``skips`` and ``limits`` have a number for each outer row, or are None without that clause.
+    ``apply`` counts both lists down in place.
+    """
 
     def __init__(self, skips: list[int] | None, limits: list[int] | None) -> None:
         self.skips = skips
@@ -259,9 +266,9 @@ class Window:
     def _apply_each(self, chunk: Chunk, numbers: IntArray) -> Chunk | None:
         if not chunk.length:
             return None
-        met, places = distinct_codes(numbers)
+        outer_rows, places = distinct_codes(numbers)
         counts = np.bincount(places)
-        bounds = [*map(self._bounds, met.tolist(), counts.tolist())]
+        bounds = [*map(self._bounds, outer_rows.tolist(), counts.tolist())]
         ranks = np.empty(chunk.length, dtype=np.int64)  # each row's rank within its partition
         ranks[stable_order([places])] = spans(np.zeros_like(counts), counts)
         starts, stops = np.array(bounds).T.take(places, axis=1)
@@ -295,6 +302,8 @@ class LimitOperator(UnaryOperator):
 
     ``ordered`` says that the input processes the outer rows in order. If an outer row has reached
     its limit and fills another whole chunk, the input is restarted at the next one.
+
+    With ``exhaust``, the input is read to its end even after the limit is reached.
     """
 
     limit: Compiled | None
@@ -308,18 +317,18 @@ class LimitOperator(UnaryOperator):
         )
         if window.finished() and not self.exhaust:
             return
-        rest: Execution | None = execution.limited(self._wanted(window, execution))
-        while rest is not None:
-            begun = rest
-            rest = None
-            for chunk in self.input.stream(begun):
+        next_run: Execution | None = execution.limited(self._wanted(window, execution))
+        while next_run is not None:
+            current_run = next_run
+            next_run = None
+            for chunk in self.input.stream(current_run):
                 execution.budget.check()
-                cut = window.apply(chunk, execution.partition)
-                if cut is not None:
-                    yield cut
+                passed = window.apply(chunk, execution.partition)
+                if passed is not None:
+                    yield passed
                 elif self.ordered and execution.partition is not None:
-                    rest = _behind(begun, chunk, window)
-                    if rest is not None:
+                    next_run = _behind(current_run, chunk, window)
+                    if next_run is not None:
                         break
                 if window.finished() and not self.exhaust:
                     return

@@ -57,6 +57,7 @@ def sorting_bytes(columns: list[Vector]) -> int:
 
 def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
     """Convert a column to NumPy sort keys that give Cypher's order, the most significant first."""
+    # Temporal values have numeric keys of their own.
     if cells := cell_operands(vector):
         keys: Keys = [vector.null_mask(), *order_keys(cells[0])]
         return [~key for key in keys] if descending else keys
@@ -79,6 +80,7 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
         # null is larger than any value: last ascending, first descending.
         absent = vector.valid if descending else ~vector.valid
         return [absent, np.where(vector.valid, key, np.zeros_like(key))]
+    # All other columns become Python values, and their sort key is each value's rank.
     values = boxed(vector)
     types = set(map(type, values))
     if types == {str}:
@@ -132,21 +134,21 @@ def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
     A sort key is as large as its value. So if many rows share a value, its key is built and
     compared only once.
     """
-    rows: list[int] = []
+    key_numbers: list[int] = []
     keys: list[Any] = []
-    known: dict[int, int] = {}
+    key_by_identity: dict[int, int] = {}
     charged = 0
     for value in values:
-        number = known.get(id(value))
+        number = key_by_identity.get(id(value))
         if number is None:
-            number = known[id(value)] = len(keys)
+            number = key_by_identity[id(value)] = len(keys)
             work = Work(budget.check)
             keys.append(order_key(value, work))
             if work.elements > LARGE_VALUE:
                 budget.charge(_KEY_BYTES * work.elements)
                 charged += _KEY_BYTES * work.elements
                 budget.check()
-        rows.append(number)
-    ranks = ranks_in_pieces(keys, check=budget.check)[np.array(rows, dtype=np.int64)]
+        key_numbers.append(number)
+    ranks = ranks_in_pieces(keys, check=budget.check)[np.array(key_numbers, dtype=np.int64)]
     budget.release(charged)
     return ranks

@@ -36,6 +36,11 @@ class ApplyShape:
     """The compiled settings of ``plan.Apply``.
 
     ``constant`` says that the inner plan gives the same rows for every outer row.
+
+    ``imports`` are the outer columns that it reads, and ``names`` the columns that it returns.
+    ``row`` is the hidden column that numbers the outer rows. A ``unit`` subquery returns nothing,
+    so each outer row passes once. With ``optional``, an outer row without results is padded with
+    nulls.
     """
 
     row: str
@@ -56,18 +61,18 @@ class ApplyOperator(UnaryOperator):
     shape: ApplyShape
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        held: list[Chunk] | None = None
-        may_hold = self.shape.constant
+        cached_rows: list[Chunk] | None = None
+        may_cache = self.shape.constant
         for chunk in self.input.stream(execution):
-            if may_hold and chunk.length > 1:
-                held = self._cached(execution)
-                may_hold = False
-            if held is None:
+            if may_cache and chunk.length > 1:
+                cached_rows = self._cached(execution)
+                may_cache = False
+            if cached_rows is None:
                 yield from applied(self.inner, self.shape, execution, chunk)
             elif self.shape.unit:
                 yield chunk
-            elif held:
-                for found in cross(chunk, concat_chunks(held), execution.chunk_rows):
+            elif cached_rows:
+                for found in cross(chunk, concat_chunks(cached_rows), execution.chunk_rows):
                     execution.budget.check()
                     yield found
             elif self.shape.optional:
@@ -113,19 +118,19 @@ def applied(
     columns = {name: chunk.columns[name] for name in (*shape.imports, *execution.carried)}
     columns[shape.row] = Vector(Kind.INT, np.arange(chunk.length))
     argument = Chunk(columns, chunk.length)
-    seen: BoolArray = np.zeros(chunk.length, dtype=np.bool_)
+    has_result: BoolArray = np.zeros(chunk.length, dtype=np.bool_)
     for found in inner.stream(execution.inner(argument, shape.row)):
         execution.budget.check()
         if shape.unit:
             continue
         rows = found.columns[shape.row].data
-        seen[rows] = True
+        has_result[rows] = True
         added = {name: found.columns[name] for name, _ in shape.names}
         yield pick(chunk, rows, added)
     if shape.unit:
         yield chunk
-    elif shape.optional and not seen.all():
-        missing = np.flatnonzero(~seen)
+    elif shape.optional and not has_result.all():
+        missing = np.flatnonzero(~has_result)
         yield pick(chunk, missing, shape.nulls(len(missing)))
 
 

@@ -14,6 +14,14 @@ stay counted. The other temporary memory of an operation is only checked against
 
 A statement also draws on the memory of the whole server (``SharedMemory``). It reports its usage
 whenever that changes by a MiB, and periodically in a long run. A small statement never reports.
+
+In short, these methods of ``Budget`` count memory:
+
+* ``charge`` and ``release``: memory that an operator holds, which may include its input's values.
+* ``keep`` and ``release``: memory that an operator holds, but that refers to no lent value.
+* ``lend``, and ``spent`` or ``returned``: a large value that lives only as long as its chunk.
+* ``expect``: a temporary allocation, which is checked but not counted.
+* ``admit``: the growth of the graph by a write.
 """
 
 from __future__ import annotations
@@ -47,8 +55,9 @@ _REPORT_CHECKS = 8
 # ``_SPILLED_BYTES``.
 _SPILLED_DIVISOR = 64
 _SPILLED_BYTES = 4 << 20
-# What an algorithm may hold for each node and relationship of its graph, if the limit is no
-# operator's choice. It suffices for a packed projection, and for the algorithms that read in pages.
+# If the memory limit is only a default, an algorithm may hold this much for each node and
+# relationship of its graph (``Budget.allow_for_graph``). That suffices for a packed projection, and
+# for the algorithms that read in pages.
 _NODE_BYTES = 64
 _RELATIONSHIP_BYTES = 4
 _MEMORY_ADVICE = "Return or collect less, split it into batches, or raise --query_memory_limit."
@@ -153,8 +162,9 @@ class QueryLimits(Struct, eq=False, frozen=True):
     restrictions: Restrictions | None = None
     # Whether the statement may store maps and nested lists as property values.
     nested_properties: bool = False
-    # If the past is kept: what the transaction has found to be right, for later reverts. Its write
-    # sets must then also name the values that are stored already.
+    # Set if the database retains its history. It collects the data that the transaction relied on
+    # without changing it, such as a node that MERGE matched, which a later revert must keep. The
+    # transaction's write sets must then also include the values that are stored already.
     read_dependencies: ReadDependencies | None = None
     # The workers for a parallel read (``parallel_execution.py``). With None, reads run serially.
     workers: Workers | None = None
@@ -211,6 +221,7 @@ class Budget:
     def __init__(self, limits: QueryLimits) -> None:
         self._authorize = limits.authorize
         self._caller = limits.caller
+        # ``_time`` measures durations. ``_clock`` is the same clock, but only with a deadline.
         self._time = limits.clock
         self._clock = limits.clock if limits.deadline_s is not None else None
         self._deadline = limits.deadline_s or 0.0
@@ -231,6 +242,8 @@ class Budget:
         self._files: StatementFiles | None = None
         self.may_spill = self._disk is not None and self._disk_bytes_max > 0
         self.reservation: MemoryReservation | None = None
+        # ``_reported`` is the usage at the last report to the shared memory, and ``_written`` the
+        # growth of the graph by this statement.
         self.used_bytes = self._reported = self._written = 0
         self.checks = 0  # the calls of ``check``: a rough measure of work that needs no clock
         # The remedy to show if a limit is exceeded. An operator sets it while it knows the likely
@@ -347,6 +360,10 @@ class Budget:
             self._before_long_step()
 
     def _report(self) -> None:
+        """Resize the statement's reservation of shared memory. Raises if the server refuses.
+
+        The error then gets the current ``advice`` as its remedy.
+        """
         self._reported = self.used_bytes
         if self._memory is not None:
             self.reservation = self.reservation or self._memory.open_reservation(self._owner)
@@ -487,6 +504,7 @@ class Budget:
             self.release(size_bytes)
 
     def _count(self, size_bytes: int) -> None:
+        """Add to the usage. Raises ``LimitError`` if the statement or the server has no room."""
         self.used_bytes += size_bytes
         if self.used_bytes > self._max:
             raise LimitError(

@@ -21,7 +21,8 @@ class DeletedRelationships:
 
     def __init__(self, root: GraphReads) -> None:
         self._root = root
-        # Each entry has the names of the types, since a dropped batch takes back its new ones.
+        # The deletions that are not yet indexed in ``_known``. Each has its own list of type names,
+        # because undoing a batch of writes removes the types that the batch has added to the graph.
         self._buried: list[tuple[Sequence[str], tuple[IntArray, ...]]] = []
         self._known: dict[int, tuple[str, int, int]] = {}
 
@@ -38,8 +39,10 @@ class DeletedRelationships:
     def _find(self, id: int) -> tuple[str, int, int] | None:
         """The type, source and target of a deleted relationship, indexed on first use."""
         for names, columns in self._buried:
-            for buried, number, source, target in zip(*(c.tolist() for c in columns), strict=True):
-                self._known[buried] = (names[number], source, target)
+            for deleted_id, type_number, source, target in zip(
+                *(c.tolist() for c in columns), strict=True
+            ):
+                self._known[deleted_id] = (names[type_number], source, target)
         self._buried.clear()
         return self._known.get(id)
 

@@ -8,6 +8,10 @@ the chunk. If the value is the same for every row (literals, parameters, and exp
 
 ``Context`` holds what belongs to one run: the root, the parameters, the statement's clock and
 random source, the limits.
+
+A *root* is one version of the graph. A *kernel* is the vectorized form of an operation. The rest of
+this module has helpers for the subclasses of ``Compiled``: loops that check the deadline and the
+memory budget (``counted``, ``in_pieces``), and functions that build vectors (``scatter``).
 """
 
 from __future__ import annotations
@@ -169,8 +173,9 @@ class Context:
     is_read_only: bool = False
     # Set in a statement that writes.
     outside_calls: OutsideCalls | None = None
-    # Set while a write evaluates its expressions for a batch. It records a read of a variable's
-    # key or part for the batch's rows, and returns the context for that read; None for this one.
+    # Set while a write evaluates its expressions for many rows together (a batch). It is called
+    # with a variable and the property key or part that is read of it, and records that read for the
+    # detection of conflicts. It returns the context to read in, or None for this context.
     own_read: Callable[[str, str | EntityPart], Context | None] | None = None
 
     def real_now(self) -> Moment:
@@ -183,7 +188,11 @@ class Context:
         return compute(self) if calls is None else calls.once(call, compute, self)
 
     def before_outside_effect(self) -> None:
-        """End the running batch, if any, because it might have to repeat what follows."""
+        """Announce an effect outside the graph, such as a call of a user's function.
+
+        A batch of writes may be undone and repeated, but such an effect cannot. So this raises an
+        error that abandons the running batch, if there is one.
+        """
         if self.outside_calls is not None:
             self.outside_calls.announce()
 
@@ -333,14 +342,14 @@ def counted(values: Iterable[Any], context: Context) -> list[Any]:
     Long strings and lists are counted individually. The memory of other values is estimated from a
     sample of each batch.
     """
-    found: list[Any] = []
-    rest = iter(values)
+    results: list[Any] = []
+    remaining = iter(values)
     budget = context.budget
     made_bytes = 0
     lent = budget.lent_bytes
     for size in _piece_sizes(context):
         piece = []
-        for value in islice(rest, size):
+        for value in islice(remaining, size):
             cls = type(value)
             if (cls is str or cls is list) and len(value) > LARGE_VALUE:
                 budget.lend(large_bytes(value))
@@ -349,10 +358,10 @@ def counted(values: Iterable[Any], context: Context) -> list[Any]:
         if len(piece) == size or budget.lent_bytes > lent:
             made_bytes += own_bytes(piece)
             budget.expect(made_bytes - (budget.lent_bytes - lent))
-        found += piece
+        results += piece
         if len(piece) < size:
             break
-    return found
+    return results
 
 
 def in_pieces[Row](rows: Iterable[Row], context: Context) -> Iterator[Sequence[Row]]:
@@ -440,9 +449,13 @@ def scatter(pieces: Sequence[tuple[IntArray, Vector]], length: int) -> Vector:
     """Merge (row numbers, values) pairs into one vector. Rows that no pair covers are null.
 
     A vector may be a constant of length 1.
+
+    For example, the pairs ``([0, 2], ["a", "b"])`` and ``([3], ["c"])`` give ``["a", null, "b",
+    "c"]``.
     """
     kinds = {vector.kind for _, vector in pieces}
     covered = sum(len(rows) for rows, _ in pieces)
+    # The kinds below STRING are held in plain NumPy arrays, which can be filled directly.
     if len(kinds) == 1 and (kind := next(iter(kinds))) < Kind.STRING:
         data = np.zeros(length, dtype=pieces[0][1].data.dtype)
         valid = np.zeros(length, dtype=np.bool_)

@@ -7,6 +7,10 @@ vectors. Ids, numbers and stored strings are handled as integers (``integer_code
 strings need one dictionary lookup in C per row.
 
 Used for GROUP BY (implicit in Cypher's projections), DISTINCT, UNION and aggregates over DISTINCT.
+
+For the keys ``["b", "a", "b"]``, ``Grouper.assign`` returns the groups ``[0, 1, 0]``. A next chunk
+``["a", "c"]`` gets ``[1, 2]``. Start reading at ``Grouper``, and then at ``_Coder.assign``, which
+chooses a table by the type of the column.
 """
 
 from collections.abc import Iterator, Sequence
@@ -99,6 +103,8 @@ class _PairCodes:
             if width > _NARROW_WIDTH and width * group_count > _SMALL_CELLS:
                 width = _FULL_WIDTH
             self._width = width
+            # The width has changed, so encode the known pairs anew. If there was only one group so
+            # far, its pairs were never entered, and each keeps its code.
             if before:
                 self._pairs.renumber(lambda pair: pair // before * width + pair % before)
             elif self._counter.count:
@@ -153,9 +159,11 @@ class _Composites:
     def __init__(self, first: Vector) -> None:
         self.model: Any = first
         self.count = 0
+        # The first occurrence of each distinct value, in the order of their numbers.
         self._met: list[Vector] = []
 
     def takes(self, vector: Vector) -> bool:
+        """Whether ``vector`` has the layout of ``model``, so that this object can number it."""
         raise NotImplementedError
 
     def _numbers(self, vector: Any) -> tuple[IntArray, int]:
@@ -325,12 +333,14 @@ class _Coder:
         return distinct
 
     def _of(self, kind: Kind) -> IntegerCodes:
+        """The table of codes for the integers of one kind, which is created on first use."""
         codes = self._integers.get(kind)
         if codes is None:
             codes = self._integers[kind] = IntegerCodes(self._counter)
         return codes
 
     def _by_source(self, vector: Vector, new_source: Any) -> IntArray:
+        """Assign codes through ``_source``. The class ``new_source`` replaces one that is unfit."""
         source = self._source
         if source is None or not source.takes(vector) or self._was_distinct():
             if self._decoded is None:
@@ -374,6 +384,7 @@ class _Coder:
         return np.fromiter(map(codes.__getitem__, map(id, values)), np.int64, len(values))
 
     def _booleans(self, vector: Vector) -> IntArray:
+        """Assign codes to booleans. False, true and null are numbered 0, 1 and 2 on the way."""
         numbers = vector.data.astype(np.int64)
         if vector.valid is not None:
             numbers[~vector.valid] = 2
@@ -383,23 +394,30 @@ class _Coder:
         return codes.take(numbers)
 
     def _floats(self, vector: Vector) -> IntArray:
+        """Assign codes to floats.
+
+        A whole number is entered as an integer, so that 1.0 and 1 get the same code. Other numbers
+        are entered by their bits. NaN and null each have one entry in ``others``.
+        """
         data = vector.data
         present: BoolArray = np.ones(len(data), np.bool_) if vector.valid is None else vector.valid
-        whole = (np.abs(data) < 2.0**63) & (np.floor(data) == data) & present
+        is_whole = (np.abs(data) < 2.0**63) & (np.floor(data) == data) & present
         nan = np.isnan(data) & present
-        others = present & ~whole & ~nan
+        is_other_number = present & ~is_whole & ~nan
         codes = np.empty(len(data), dtype=np.int64)
         before = self.count
         parts = (
-            (whole, self._of(Kind.INT), data[whole].astype(np.int64)),
-            (others, self._of(Kind.FLOAT), data[others].view(np.int64)),
+            (is_whole, self._of(Kind.INT), data[is_whole].astype(np.int64)),
+            (is_other_number, self._of(Kind.FLOAT), data[is_other_number].view(np.int64)),
         )
-        single = [(rows, key) for rows, key in ((nan, NAN_KEY), (~present, None)) if rows.any()]
+        special_keys = [
+            (rows, key) for rows, key in ((nan, NAN_KEY), (~present, None)) if rows.any()
+        ]
         for rows, table, values in parts:
             codes[rows] = table.assign(values)
-        for rows, key in single:
+        for rows, key in special_keys:
             codes[rows] = self.others[key]
-        if self.count - before < 2 or whole.all() or others.all():
+        if self.count - before < 2 or is_whole.all() or is_other_number.all():
             return codes
         # New codes were assigned table by table. Renumber them in order of first appearance.
         first = first_rows(codes, before, self.count)
@@ -408,10 +426,11 @@ class _Coder:
         codes[is_new] = is_first.cumsum().take(first).take(codes[is_new] - before) + (before - 1)
         for rows, table, values in parts:
             table.recode(values[is_first[rows]], codes[rows & is_first])
-        self.others.update((key, codes.item(rows.argmax())) for rows, key in single)
+        self.others.update((key, codes.item(rows.argmax())) for rows, key in special_keys)
         return codes
 
     def _typed(self, codes: IntegerCodes, vector: Vector) -> IntArray:
+        """Assign codes to integers or entity ids from the table ``codes``, and one to null."""
         valid = vector.valid
         if valid is None or valid.all():
             return codes.assign(vector.data)
@@ -424,6 +443,7 @@ class _Coder:
         return found
 
     def _code(self, value: Any) -> int:
+        """The code of one Python value, from the same table as in a column of its type."""
         cls = type(value)
         if cls is int:
             return self._of(Kind.INT).code(value)
@@ -497,6 +517,7 @@ class Grouper:
         return _NO_CODES if after == before else first_rows(groups, before, after)
 
     def _remember(self, keys: Sequence[Vector], groups: IntArray, before: int) -> None:
+        """Charge the memory of the groups from number ``before`` on, and store their keys."""
         size = sum([_CODED_KEY_BYTES if _is_coded(key) else _KEY_BYTES for key in keys])
         self._charge((self.group_count - before) * size)
         if not self._keeps_keys:

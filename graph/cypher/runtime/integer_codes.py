@@ -4,6 +4,8 @@ A few integers are kept in a dictionary. With many, each has a *slot* in an arra
 integers lie close together, the slot is the integer minus a base. Otherwise the array is a hash
 table with open addressing. All rows of a chunk probe the table together, so no Python code runs per
 row.
+
+For example, ``assign([70, 5, 70, 9])`` returns ``[0, 1, 0, 2]``.
 """
 
 from collections.abc import Callable
@@ -72,7 +74,10 @@ class IntegerCodes:
         self._few = Codes(counter)  # maps integers to codes while ``_table`` is None
         self._table: npt.NDArray[np.int32] | None = None  # per slot: the code + 1, or 0 if empty
         self._keys: IntArray | None = None  # the integer in each slot; None unless hashing is used
+        # ``_base`` is the integer of slot 0 if there is no hashing. ``_low`` and ``_high`` bound
+        # the integers in the table, ``_size`` counts them, and ``_rows`` counts all rows seen.
         self._base = self._low = self._high = self._rows = self._size = 0
+        # Set once ``code`` was called. From then on only the dictionary is used.
         self._singly = False
 
     def code(self, value: int) -> int:
@@ -131,10 +136,12 @@ class IntegerCodes:
             self._rebuild(values, codes, 0)
 
     def _is_dense(self) -> bool:
+        """Whether the integers lie close enough together to index the table directly."""
         by_rows = min(_SPAN_PER_ROW * self._rows, _SPAN_BY_ROWS_MAX)
         return self._high - self._low < max(_SPAN_MIN, by_rows, _SPAN_PER_INTEGER * self._size)
 
     def _has_room(self, rows: int) -> bool:
+        """Whether the table can stay as it is for a chunk of ``rows`` more integers."""
         if self._table is None:
             return False
         if self._keys is None:
@@ -151,10 +158,12 @@ class IntegerCodes:
             self._low = min(self._low, int(values.min()))
             self._high = max(self._high, int(values.max()))
         if self._is_dense():
+            # Leave room around the present range, so that nearby integers need no rebuild.
             span = self._high - self._low + 1
             self._base = 0 if 0 <= self._low <= span else max(self._low - span // 2, _EMPTY)
             length = self._high + 1 - self._base + span
         else:
+            # A power of two, plus the reserved slot for the integer ``_EMPTY``.
             length = (1 << (3 * (len(values) + rows)).bit_length()) + 1
             self._keys = np.full(length, _EMPTY, dtype=np.int64)
         self._table = np.zeros(length, dtype=np.int32)
@@ -163,6 +172,7 @@ class IntegerCodes:
             self._table[self._slots(values[piece])] = codes[piece] + 1
 
     def _slots(self, values: IntArray) -> IntArray:
+        """Return the slot of each integer. With hashing, a new integer claims an empty slot."""
         if self._keys is None:
             return values - self._base if self._base else values
         keys = self._keys
@@ -170,30 +180,31 @@ class IntegerCodes:
         slots = _hashed(values, mask.bit_length())
         if self._low == _EMPTY:
             slots[values == _EMPTY] = mask + 1
-        held = keys.take(slots)
-        rows = np.flatnonzero(held != values)
-        tried = slots.take(rows)
+        occupants = keys.take(slots)
+        rows = np.flatnonzero(occupants != values)
+        probed_slots = slots.take(rows)
         values = values.take(rows)
-        held = held.take(rows)
+        occupants = occupants.take(rows)
         step = 0
         while len(rows):
             # If several integers collide on an empty slot, the last write wins.
-            keys[tried] = np.where(held == _EMPTY, values, held)
-            missed = np.flatnonzero(keys.take(tried) != values)
+            keys[probed_slots] = np.where(occupants == _EMPTY, values, occupants)
+            missed = np.flatnonzero(keys.take(probed_slots) != values)
             step += 1  # steps of 1, 2, 3 ... visit every slot
             rows = rows.take(missed)
             values = values.take(missed)
-            slots[rows] = tried = (tried.take(missed) + step) & mask
-            held = keys.take(tried)
+            slots[rows] = probed_slots = (probed_slots.take(missed) + step) & mask
+            occupants = keys.take(probed_slots)
         return slots
 
     def _by_slots(self, slots: IntArray) -> IntArray:
+        """Return the code in each slot. Empty slots get new codes, in order of appearance."""
         table = self._table
         counter = self._few.counter
         assert table is not None
-        found = table.take(slots)
-        if not found.all():
-            rows = np.flatnonzero(found == 0)
+        codes_plus_one = table.take(slots)
+        if not codes_plus_one.all():
+            rows = np.flatnonzero(codes_plus_one == 0)
             missing = new = slots.take(rows)
             if not (missing[1:] > missing[:-1]).all():
                 places = np.arange(-len(missing), 0, dtype=np.int32)
@@ -203,11 +214,12 @@ class IntegerCodes:
             table[new] = np.arange(counter.count + 1, counter.count + len(new) + 1, dtype=np.int32)
             counter.count += len(new)
             self._size += len(new)
-            found[rows] = table.take(missing)
-        return np.subtract(found, 1, dtype=np.int64)
+            codes_plus_one[rows] = table.take(missing)
+        return np.subtract(codes_plus_one, 1, dtype=np.int64)
 
 
 def _hashed(values: IntArray, bits: int) -> IntArray:
+    """Hash each integer to a number of ``bits`` bits."""
     mixed = values.view(np.uint64) * _FIRST_FACTOR
     mixed ^= mixed >> np.uint64(31)
     mixed *= _SECOND_FACTOR

@@ -4,6 +4,9 @@ Nothing is unpickled. A plan is rebuilt from a fixed list of frozen classes, and
 or ids is sent as its array. Within values, MessagePack extension types carry entity references, and
 values such as dates that need the store's own encoding. Columns of dates, lists and maps stay
 columnar.
+
+A *morsel* is the range of ids that one worker scans in a parallel read. The worker receives the
+plan (``pack_tree``) and the parameters (``pack_value``), and sends back rows (``pack_chunk``).
 """
 
 from __future__ import annotations
@@ -26,6 +29,7 @@ from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Wor
 from rayft.graph.values.temporal.wide_dates import refuse_wide
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
+# The MessagePack extension types. ``_STORED`` is any value in the store's own encoding.
 _STORED, _NODE, _RELATIONSHIP, _PATH = range(4)
 _PLAIN = frozenset((type(None), bool, int, float, str))
 _DTYPES = {Kind.BOOL: "?", Kind.FLOAT: "<f8"}
@@ -70,6 +74,7 @@ def unpack_chunk(packed: PackedChunk) -> Chunk:
 
 
 def _packed(vector: Vector) -> _EncodedColumn:
+    """Encode a column as an array of numbers, or else as a list of its values."""
     kind = vector.kind
     if vector.typed:
         valid = None if vector.valid is None else vector.valid.tobytes()
@@ -81,6 +86,7 @@ def _packed(vector: Vector) -> _EncodedColumn:
 
 
 def _in_its_form(vector: Vector) -> _EncodedColumn:
+    """Encode any column. Dates, lists and maps keep their columnar layout (``form``)."""
     if (cells := encoded_cells(vector)) is not None:
         return _EncodedColumn(Kind.OBJECT, cells, values=[len(vector)], form="dates")
     keys: tuple[str, ...] = ()
@@ -101,6 +107,7 @@ def _in_its_form(vector: Vector) -> _EncodedColumn:
 
 
 def _of_form(column: _EncodedColumn) -> Vector:
+    """Decode a column that has a ``form``. Raises ``ValueError`` if its parts do not agree."""
     children = list(map(_vector, column.children))
     present = None if column.valid is None else np.frombuffer(column.valid, np.bool_)
     lengths = set() if present is None else {len(present)}
@@ -109,18 +116,20 @@ def _of_form(column: _EncodedColumn) -> Vector:
             if (found := decoded_cells(column.numbers, 0, count)) is not None:
                 return found[0]
         case "lists", [], [places, sizes, elements] if places.kind is sizes.kind is Kind.INT:
-            fit = sizes.data.min() >= 0 and sum(sizes.data.tolist()) == len(elements)
-            are_known = places.data.min() >= 0 and places.data.max() < len(sizes)
-            if fit and are_known and lengths <= {len(places)}:
+            sizes_add_up = sizes.data.min() >= 0 and sum(sizes.data.tolist()) == len(elements)
+            places_are_valid = places.data.min() >= 0 and places.data.max() < len(sizes)
+            if sizes_add_up and places_are_valid and lengths <= {len(places)}:
                 return ListVector(places.data, FlatLists(sizes.data, elements), present)
         case form, keys, [_, *_] if form in _STRUCTS:
-            are_named = list(map(type, keys)) == [str] * len(children) * (form == "maps")
-            if are_named and len(lengths | set(map(len, children))) == 1:
+            # A map has one string key for each field. Tuples and paths have no keys.
+            keys_are_valid = list(map(type, keys)) == [str] * len(children) * (form == "maps")
+            if keys_are_valid and len(lengths | set(map(len, children))) == 1:
                 return _STRUCTS[form](children, tuple(keys), present)
     raise ValueError("a column of dates, lists or maps is malformed")
 
 
 def _vector(column: _EncodedColumn) -> Vector:
+    """Decode any column."""
     if column.form:
         return _of_form(column)
     kind = column.kind

@@ -1,8 +1,12 @@
-"""Makes each call that has an effect outside the graph happen once.
+"""Makes each call that has an effect outside the graph happen exactly once.
 
-A write may run its rows in a faster way first, and drop that run. A user's function, a counter or a
-procedure cannot be taken back. So a batch ends before such a call. Generated code makes the calls
-that running row by row would make, so their results are kept for the run that replaces it.
+A write may first try a faster way to run its rows, and then undo that run and repeat it row by row.
+But a call of a user's function, which might send an email, cannot be undone. The two faster ways
+handle this differently:
+
+* A *batch* writes many rows together. ``announce`` abandons it before any such call is made.
+* *Generated code* makes the same calls as a run row by row. If it is abandoned, ``kept_if_raised``
+  keeps their results, and ``once`` returns those to the repeated run instead of calling again.
 """
 
 from collections.abc import Callable, Iterator
@@ -52,6 +56,7 @@ class OutsideCalls:
         return made.result
 
     def _take_unused(self, call: object) -> _MadeCall | None:
+        """Remove and return the earliest call of an abandoned run that equals ``call``."""
         for place in reversed(range(len(self._unused))):
             if self._unused[place].call == call:
                 return self._unused.pop(place)

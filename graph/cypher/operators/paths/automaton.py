@@ -4,6 +4,10 @@ The search is breadth first over pairs of a node and a state. It reaches each pa
 is linear in the graph, whereas the number of trails is exponential. A second search goes backwards
 from the targets while it has the smaller frontier. Once the two have met, each skips the pairs that
 are too far from the other end. So the time depends only on the neighbourhoods of the two ends.
+
+The automaton's states are positions in the pattern. A transition either follows one relationship,
+or stays at a node and may test it. The search starts in state 0, and a walk is *accepted* if it
+ends in the highest state. Unlike a trail, a walk may use a relationship twice.
 """
 
 from __future__ import annotations
@@ -35,11 +39,12 @@ class Automaton:
     def shortest(self, execution: Execution, chunk: Chunk, rows: IntArray) -> dict[int, list[int]]:
         """Map each of ``rows`` that has an accepted walk to the relationships of a shortest one."""
         sources, targets = (entity_ids(chunk.columns[name], Kind.NODE)[0] for name in self.ends)
+        # Rows with the same source share a search, unless the allowed steps depend on the row.
         shared = all(steps.alike for _, steps in self.transitions)
         groups: dict[int, list[int]] = {}
         for row in rows.tolist():
             groups.setdefault(sources.item(row) if shared else row, []).append(row)
-        found = {}
+        walks = {}
         for group in groups.values():
             source = sources[group[:1]]
             goals = targets[group]
@@ -49,6 +54,8 @@ class Automaton:
             )
             if (goals == goals[0]).all() and _meet(search, back):
                 search.bound = back, search.depth + back.depth
+            # Only the forward search gives walks. The backward one is advanced while it is
+            # narrower, since it shows that no walk exists if it runs out of nodes.
             while search.width and not search.has_accepted(goals):
                 if search.bound or back.has_accepted(source) or search.width <= back.width:
                     search.grow()
@@ -59,8 +66,8 @@ class Automaton:
             for row in group:
                 execution.budget.check()
                 if (walk := search.walk_to(targets.item(row))) is not None:
-                    found[row] = walk
-        return found
+                    walks[row] = walk
+        return walks
 
     def relationships(self, execution: Execution, chunk: Chunk, row: int, length: int) -> IntArray:
         """A superset of the relationships on a row's accepted walks of up to ``length`` hops."""
@@ -158,6 +165,7 @@ class _AutomatonSearch:
         self._enter([_Reached(first, origins, None, np.arange(len(origins)), None)])
 
     def has_accepted(self, nodes: IntArray) -> bool:
+        """Whether all ``nodes`` have been reached in the search's final state."""
         return bool(self._seen[self._last].of(nodes).all())
 
     def touches(self, other: _AutomatonSearch) -> bool:
@@ -176,6 +184,7 @@ class _AutomatonSearch:
         self._enter([new for each in self._level for new in self._following(each, walking=True)])
 
     def _enter(self, level: list[_Reached]) -> None:
+        """Make ``level`` the frontier, along with all that it reaches without taking a hop."""
         for reached in level:  # the loop also visits the items that it appends
             level += self._following(reached, walking=False)
         self._accepted += [reached for reached in level if reached.state == self._last]

@@ -11,6 +11,10 @@ decided by enumerating all trails, but only through pairs from which an undecide
 reached.
 
 ``rules/ends.py`` chooses this operator, and names the statement that needs it.
+
+An example is ``MATCH (a)-[r]-()-[s]-(b) RETURN DISTINCT b``. The walk that goes out and back over
+one relationship reaches ``a`` itself, but is no witness, since r and s must differ. ``width``
+exceeds every node id, so ``row * width + node`` encodes a pair as one integer.
 """
 
 from __future__ import annotations
@@ -123,19 +127,20 @@ class _EndNodeSearch:
         return [level.take(slice(cut, None)), level.take(slice(0, cut))]
 
     def _next(self, level: _HopLevel) -> _HopLevel:
+        """Take one more hop, and keep one walk for each pair that it reaches."""
         hop = self.hops[len(level.ways)]
-        found: list[_HopLevel] = []
+        parts: list[_HopLevel] = []
         for places, relationships, pairs in self._expand(level.pairs, hop):
             sure = level.sure[places] & _fresh(level.ways, hop, places, relationships)
             best = _best(pairs, sure)
             ways = _longer(level.ways, places[best], relationships[best])
-            found.append(_HopLevel(pairs[best], ways, sure[best]))
-        if len(found) == 1:
-            return found[0]
+            parts.append(_HopLevel(pairs[best], ways, sure[best]))
+        if len(parts) == 1:
+            return parts[0]
         whole = _HopLevel(
-            np.concatenate([part.pairs for part in found]),
-            np.concatenate([part.ways for part in found], axis=1),
-            np.concatenate([part.sure for part in found]),
+            np.concatenate([part.pairs for part in parts]),
+            np.concatenate([part.ways for part in parts], axis=1),
+            np.concatenate([part.sure for part in parts]),
         )
         return whole.take(_best(whole.pairs, whole.sure))
 
@@ -146,20 +151,20 @@ class _EndNodeSearch:
         a valid trail for it.
         """
         hop = self.hops[-1]
-        known: list[IntArray] = []
-        others: list[IntArray] = []
+        witnessed: list[IntArray] = []
+        unwitnessed: list[IntArray] = []
         for places, relationships, pairs in self._expand(level.pairs, hop):
             sure = level.sure[places] & _fresh(level.ways, hop, places, relationships)
             if np.count_nonzero(sure) < len(sure):
-                others.append(distinct(pairs[~sure]))
+                unwitnessed.append(distinct(pairs[~sure]))
                 pairs = pairs[sure]
-            known.append(distinct(pairs))
-            self.budget.charge(known[-1].nbytes)
-            yield known[-1]
-        self.budget.release(sum(found.nbytes for found in known))
-        if others:
-            undecided = distinct(np.concatenate(others))
-            for found in known:
+            witnessed.append(distinct(pairs))
+            self.budget.charge(witnessed[-1].nbytes)
+            yield witnessed[-1]
+        self.budget.release(sum(found.nbytes for found in witnessed))
+        if unwitnessed:
+            undecided = distinct(np.concatenate(unwitnessed))
+            for found in witnessed:
                 undecided = without(undecided, found)
             if len(undecided):
                 yield from self._decide(undecided)
@@ -181,11 +186,12 @@ class _EndNodeSearch:
         for hop in self.hops[:0:-1]:
             before = [distinct(pairs) for _, _, pairs in self._expand(goals[0], hop, back=True)]
             goals.insert(0, distinct(np.concatenate(before)))
+        # Enumerate the trails of these rows depth first, but only through the pairs in ``goals``.
         rows = distinct(undecided // self.width)
-        begun = self.origins[among(self.origins // self.width, rows)]
-        stack = [(begun, np.zeros((0, len(begun)), dtype=np.int64))]
-        held = sum(goal.nbytes for goal in goals)
-        self.budget.charge(held)
+        start_pairs = self.origins[among(self.origins // self.width, rows)]
+        stack = [(start_pairs, np.zeros((0, len(start_pairs)), dtype=np.int64))]
+        held_bytes = sum(goal.nbytes for goal in goals)
+        self.budget.charge(held_bytes)
         while stack and len(goals[-1]):
             self.budget.check()
             pairs, ways = stack.pop()
@@ -204,10 +210,10 @@ class _EndNodeSearch:
                     longer = _longer(ways, places[part], relationships[part])
                     stack.append((reached[part], longer))
                     self.budget.charge(longer.nbytes)
-                    held += longer.nbytes
+                    held_bytes += longer.nbytes
             self.budget.release(ways.nbytes)
-            held -= ways.nbytes
-        self.budget.release(held)
+            held_bytes -= ways.nbytes
+        self.budget.release(held_bytes)
 
 
 def _fresh(ways: IntArray, hop: Hop, places: IntArray, relationships: IntArray) -> BoolArray:
@@ -219,6 +225,7 @@ def _fresh(ways: IntArray, hop: Hop, places: IntArray, relationships: IntArray) 
 
 
 def _longer(ways: IntArray, places: IntArray, relationships: IntArray) -> IntArray:
+    """The walks ``places`` of ``ways``, each extended by one of ``relationships``."""
     return np.concatenate((ways[:, places], relationships[None]))
 
 

@@ -50,6 +50,8 @@ class Histories:
         length = self.length + len(steps)
         if len(some.recent) < _RECENT_STEPS_MAX:
             return Histories(np.concatenate((some.recent, steps)), length, some.older, some.links)
+        # The recent steps become an older segment. Record the bounds of all older ids, and merge
+        # the segment with earlier ones that are no longer than it.
         low = some.recent.min(axis=0)
         high = some.recent.max(axis=0)
         if some.links is not None:

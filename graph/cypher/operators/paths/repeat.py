@@ -6,6 +6,10 @@ that it contains: several relationships, predicates and subqueries.
 
 A trail uses no relationship twice. The inner plan enforces that within a repetition, and this
 operator across repetitions.
+
+In ``(a) ((x)-[r]->(y) WHERE x.age < y.age){1,3} (b)``, the part in parentheses is the inner plan.
+The base class in ``blocks.py`` drives the enumeration, and calls ``following`` for each *block* of
+partial trails.
 """
 
 from __future__ import annotations
@@ -30,7 +34,12 @@ _PAIR_BYTES = 80
 
 @dataclass(frozen=True, slots=True)
 class RepeatPlan:
-    """The repeated part of a quantified path. ``plan.Repeat`` describes the fields."""
+    """The repeated part of a quantified path. ``plan.Repeat`` describes the fields.
+
+    ``begin`` and ``end`` are the columns of a repetition's first and last node, and ``steps`` those
+    of its relationships. ``row`` numbers the trails that the inner plan gets. ``lists`` are the
+    variables that collect a value from each repetition. With ``reach``, only the end nodes matter.
+    """
 
     inner: Operator
     row: str
@@ -78,30 +87,32 @@ class RepeatOperator(TrailsOperator, kw_only=True):
             plan.begin: Vector(Kind.NODE, block.nodes),
         }
         argument = pick(chunk, block.rows, added)
-        for found in plan.inner.stream(execution.inner(argument, plan.row)):
+        for repetitions in plan.inner.stream(execution.inner(argument, plan.row)):
             execution.budget.check()
             self._check_failures(execution, chunk)
-            positions = found.columns[plan.row].data
-            steps = [found.columns[name].data for name in plan.steps]
-            fresh = np.ones(len(positions), dtype=np.bool_)
+            positions = repetitions.columns[plan.row].data
+            steps = [repetitions.columns[name].data for name in plan.steps]
+            is_allowed = np.ones(len(positions), dtype=np.bool_)
             root = execution.context.root
             rows = block.rows[positions]
-            ends = block.nodes[positions], found.columns[plan.end].data
+            ends = block.nodes[positions], repetitions.columns[plan.end].data
             for step in steps:
-                fresh &= self.fresh(root, block.trail, positions, step, ends)
+                is_allowed &= self.fresh(root, block.trail, positions, step, ends)
                 others = differs(chunk, plan.distinct_from, rows, step)
                 if others is not None:
-                    fresh &= others
-            kept = np.flatnonzero(fresh)
+                    is_allowed &= others
+            kept = np.flatnonzero(is_allowed)
             walked = np.stack(steps)
             for start in range(0, len(kept), _BLOCK_ROWS):
-                some = kept[start : start + _BLOCK_ROWS]
+                block_part = kept[start : start + _BLOCK_ROWS]
                 lists = tuple(
-                    ids.longer(positions[some], found.columns[name].data[some][None])
+                    ids.longer(
+                        positions[block_part], repetitions.columns[name].data[block_part][None]
+                    )
                     for ids, (name, _) in zip(block.lists, plan.lists, strict=True)
                 )
-                trail = block.trail.longer(positions[some], walked[:, some])
-                yield TrailBlock(rows[some], ends[1][some], trail, lists)
+                trail = block.trail.longer(positions[block_part], walked[:, block_part])
+                yield TrailBlock(rows[block_part], ends[1][block_part], trail, lists)
         self._check_failures(execution, chunk)
 
     def _check_failures(self, execution: Execution, chunk: Chunk) -> None:

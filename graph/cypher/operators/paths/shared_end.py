@@ -2,6 +2,10 @@
 
 For many pairs, that search pays off however much it reaches. For fewer, it is tried with a limit on
 its work, which suffices for a user's groups or a document's folders.
+
+An example is a chunk of documents that are each tested for ``(user)-[:CAN_READ*]->(doc)`` with the
+same user. ``PairsWithEnd`` decides when to search from the user, and ``SharedEnd`` holds the
+result.
 """
 
 from collections.abc import Callable

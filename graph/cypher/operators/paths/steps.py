@@ -3,6 +3,12 @@
 A pattern of several relationships may be traversed from either end, or from both at once. A step's
 test and weight always refer to the pattern as written, from left to right. So the step's node
 (``STEP``) is the one at the right end of the relationship, whichever way the search goes.
+
+In ``(a)-[r:ROAD*1..5 WHERE r.open]->(b)``, the ``Steps`` have the type ROAD, a direction, the
+bounds 1 and 5, and the test ``r.open``. A test or weight reads these hidden columns: ``EDGE`` is
+the relationship, ``FROM`` its left node, ``STEP`` its right node, ``WALKED`` the path so far, and
+``WEIGHT`` that path's total weight. ``network`` and ``stepper`` hand these rules to the searches in
+``graph/traversal``.
 """
 
 from __future__ import annotations
@@ -70,7 +76,12 @@ class StepRecovery:
 
 @dataclass(frozen=True, slots=True)
 class Steps:
-    """The rules for the hops of a path: their types, direction, number, predicates and weight."""
+    """The rules for the hops of a path: their types, direction, number, predicates and weight.
+
+    ``distinct_from`` names the columns with relationships that the path must not use again.
+    ``longest`` is a limit on the length from a later filter, and whether that limit is inclusive.
+    ``pair_test`` is a predicate on each two consecutive relationships.
+    """
 
     types: tuple[str, ...] | None
     direction: Direction

@@ -32,7 +32,12 @@ _TRAILS_PER_NODE_MAX = 8
 
 
 class VariableExpandOperator(TrailsOperator, kw_only=True):
-    """Enumerates all trails of a variable-length relationship, such as ``-[*1..5]->``."""
+    """Enumerates all trails of a variable-length relationship, such as ``-[*1..5]->``.
+
+    The base class drives the enumeration, and calls ``following`` to extend a *block* of partial
+    trails by one relationship. ``goal`` says where the trails must end, if that is known. A
+    ``Corridor`` then prunes the trails that can no longer get there.
+    """
 
     steps: Steps
     goal: Goal | None
@@ -80,7 +85,7 @@ class VariableExpandOperator(TrailsOperator, kw_only=True):
         for positions, relationships, neighbours in self._steps(execution, block.nodes):
             here = block.nodes[positions]
             rows = block.rows[positions]
-            fresh = self.fresh(root, block.trail, positions, relationships, (here, neighbours))
+            is_allowed = self.fresh(root, block.trail, positions, relationships, (here, neighbours))
             # A test sees the step's two nodes in pattern order, whichever way the search goes.
             ends = (neighbours, here) if self.reverse else (here, neighbours)
             more = None
@@ -88,21 +93,24 @@ class VariableExpandOperator(TrailsOperator, kw_only=True):
                 more = {WALKED: self._walked(execution, chunk, block, positions, relationships)}
             allowed = steps.allowed(execution, chunk, rows, relationships, ends, more)
             if allowed is not None:
-                fresh &= allowed
-            kept = fresh.nonzero()[0]
+                is_allowed &= allowed
+            kept = is_allowed.nonzero()[0]
+            # Test each new relationship together with the one before it.
             if steps.pair_test is not None and block.trail.length and len(kept):
                 pair = block.trail.recent[-1].take(positions[kept]), relationships[kept]
                 names = (EDGE, PREVIOUS) if self.reverse else (PREVIOUS, EDGE)
-                both = {
+                pair_columns = {
                     n: Vector(Kind.RELATIONSHIP, ids) for n, ids in zip(names, pair, strict=True)
                 }
                 kept = kept[
-                    accepted_rows(steps.pair_test.vector(execution, chunk, rows[kept], both))
+                    accepted_rows(
+                        steps.pair_test.vector(execution, chunk, rows[kept], pair_columns)
+                    )
                 ]
             for start in range(0, len(kept), size):
-                some = kept[start : start + size]
-                trail = block.trail.longer(positions[some], relationships[some][None])
-                yield TrailBlock(rows[some], neighbours[some], trail)
+                block_part = kept[start : start + size]
+                trail = block.trail.longer(positions[block_part], relationships[block_part][None])
+                yield TrailBlock(rows[block_part], neighbours[block_part], trail)
 
     def _steps(self, execution: Execution, nodes: IntArray) -> Iterator[Found]:
         """Expand some nodes. Under a LIMIT, their relationships come in growing batches."""

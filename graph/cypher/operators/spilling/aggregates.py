@@ -3,6 +3,11 @@
 Most states take a few numbers for each group. Two kinds grow with the rows, and can spill. DISTINCT
 passes its values through ``DistinctRows``. The values of ``collect`` and the percentiles wait in a
 ``Sorter``, and become lists for a few groups at a time. One group's list must fit in memory.
+
+To *spill* is to write to temporary files what does not fit in memory. Values pass through up to
+three stages: ``_distinct`` removes duplicates, ``_waiting`` buffers them by group, and ``_state``
+aggregates them. The chunks in between have the group number in the column ``_GROUP``, and the
+aggregate's arguments in the columns "0", "1" and so on.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -60,6 +65,7 @@ class Accumulator:
             self._pass_on(new, count)
 
     def _pass_on(self, chunk: Chunk, count: int) -> None:
+        """Give rows to the aggregate's state, or buffer their non-null values in ``_waiting``."""
         if self._waiting is None:
             self._update(chunk.columns[_GROUP].data, count, _arguments(chunk))
         else:
@@ -87,20 +93,24 @@ class Accumulator:
         if waiting is None:
             yield Chunk({name: self._aggregate.finish(self._state, count)}, count)
             return
-        first = 0  # the number of the first group in the current state
+        first_group = 0  # the number of the first group in the current state
         codec = ColumnCodec(budget)
         pieces = _pieces(waiting, budget)
         for begins, chunk in pieces:
             groups = chunk.columns[_GROUP].data
-            if begins and (done := groups.item(0) - first):
-                yield from self._lists(name, done)
-                first += done
-            self._update(groups - first, count - first, _arguments(chunk))
+            # A new batch begins, so the groups before it are complete, and can be output.
+            if begins and (complete_groups := groups.item(0) - first_group):
+                yield from self._lists(name, complete_groups)
+                first_group += complete_groups
+            self._update(groups - first_group, count - first_group, _arguments(chunk))
             self._state.charge(codec.large_bytes(chunk.columns["0"]))
         codec.close()
-        yield Chunk({name: self._aggregate.finish(self._state, count - first)}, count - first)
+        yield Chunk(
+            {name: self._aggregate.finish(self._state, count - first_group)}, count - first_group
+        )
 
     def _lists(self, name: str, count: int) -> Iterator[Chunk]:
+        """Yield the results of the first ``count`` groups of the state, and start a new state."""
         state = self._state
         self._state = self._aggregate.create_in(self._execution)
         yield Chunk({name: self._aggregate.finish(state, count)}, count)
@@ -112,7 +122,10 @@ class Accumulator:
 
 
 def _pieces(waiting: Sorter, budget: Budget) -> Iterable[tuple[bool, Chunk]]:
-    """The buffered values in batches of whole groups; a single batch if they all fit in memory."""
+    """The buffered values in batches of whole groups; a single batch if they all fit in memory.
+
+    Each chunk comes with a flag that says whether it begins a new batch.
+    """
     if budget.should_spill(VALUE_BYTES * waiting.count, 0):  # other aggregates have used the memory
         waiting.spill()
     if waiting.has_spilled:

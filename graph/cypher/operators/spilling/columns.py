@@ -5,6 +5,10 @@ dates, lists and maps as their component vectors. Only the statement that wrote 
 them. So the bytes may refer to objects that stay in memory, which are *pinned*: dictionaries of
 strings, time zones, large values that many rows share, and the few values that cannot be
 serialized, such as virtual nodes.
+
+``ColumnCodec`` has two halves. ``weigh`` estimates memory, and pins large shared values as a side
+effect. ``encode`` and ``decode`` convert a chunk to bytes and back. A column is encoded as a list
+that begins with the name of its layout, such as ``["numbers", kind, data, valid]``.
 """
 
 from contextlib import suppress
@@ -70,6 +74,7 @@ class ColumnCodec:
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
         self._pinned: list[Any] = []
+        # Maps the key of each pinned object, often its ``id``, to its index in ``_pinned``.
         self._numbers: dict[object, int] = {}
         # For each ``ListTable``, the number of its lists that a chunk uses, summed over all chunks.
         self._weighed: WeakKeyDictionary[ListTable, int] | None = None
@@ -82,6 +87,7 @@ class ColumnCodec:
         self.pinned_bytes = 0
 
     def _pin(self, key: object, value: Any, size_bytes: int = 0) -> int:
+        """Keep ``value`` in memory under ``key``, and return the number that refers to it."""
         if key not in self._numbers:
             self._budget.keep(size_bytes)
             self.pinned_bytes += size_bytes
@@ -124,10 +130,10 @@ class ColumnCodec:
             return size + _STRING_BYTES * rows + int(lengths[~is_large].sum())
         small = vector.take(~is_large)
         # Several rows may refer to the same large object, so count each object only once.
-        if (each := self.mean_bytes(small)) > _VECTOR_BYTES:
+        if (value_bytes := self.mean_bytes(small)) > _VECTOR_BYTES:
             small = Vector(small.kind, distinct_objects(small.data)[0])
-            each = self.mean_bytes(small)
-        return size + 8 * rows + len(small) * each
+            value_bytes = self.mean_bytes(small)
+        return size + 8 * rows + len(small) * value_bytes
 
     def large_bytes(self, vector: Vector) -> int:
         """The estimated size of a column if its values are large on average, and else 0."""
@@ -140,29 +146,41 @@ class ColumnCodec:
         return self._values_bytes(values) // max(len(values), 1)
 
     def _lists_bytes(self, vector: ListVector) -> int:
+        """Estimate the memory of a column's list elements; 0 if their table is or gets pinned."""
         if isinstance(vector, LazyLists):
             return _ELEMENT_BYTES * int(vector.sizes.sum())
         table = vector.table
         if id(table) in self._numbers:
             return 0
-        firsts = _sample(table.elements if isinstance(table, FlatLists) else _sample(vector).at(0))
-        each = self.vector_bytes(firsts) // max(len(firsts), 1)
-        each = max(each, _ELEMENT_BYTES) if isinstance(table, FlatLists) else each
+        sampled_elements = _sample(
+            table.elements if isinstance(table, FlatLists) else _sample(vector).at(0)
+        )
+        element_bytes = self.vector_bytes(sampled_elements) // max(len(sampled_elements), 1)
+        element_bytes = (
+            max(element_bytes, _ELEMENT_BYTES) if isinstance(table, FlatLists) else element_bytes
+        )
         lists = vector.distinct()[0]
-        many = _SHARING_ROWS * len(table.sizes)
+        shared_uses_min = _SHARING_ROWS * len(table.sizes)
         weighed = self._weighed = self._weighed or WeakKeyDictionary()
         weighed[table] = weighed.get(table, 0) + len(lists)
-        if weighed[table] >= many or (len(vector) >= many and table.sizes.max() > LARGE_VALUE):
+        if weighed[table] >= shared_uses_min or (
+            len(vector) >= shared_uses_min and table.sizes.max() > LARGE_VALUE
+        ):
             weighed[table] = 0
-            if self._share(table, each * int(table.sizes.sum())):
+            if self._share(table, element_bytes * int(table.sizes.sum())):
                 return 0
-        return each * int(lists.sizes.sum())
+        return element_bytes * int(lists.sizes.sum())
 
     def _values_bytes(self, values: list[Any]) -> int:
         seen: set[int] = set()
         return sum([self._value_bytes(value, seen, _SAMPLED_LEVELS) for value in values])
 
     def _value_bytes(self, value: Any, seen: set[int], levels: int) -> int:
+        """Estimate a value's memory, by sampling its members up to ``levels`` deep.
+
+        ``seen`` has the ids of the large values so far. One that occurs again is pinned, if it
+        fits.
+        """
         cls = type(value)
         if id(value) in self._numbers:
             return 8
@@ -198,6 +216,7 @@ class ColumnCodec:
         )
 
     def _packed(self, vector: Vector) -> list[Any]:
+        """Encode a column as a list: the name of its layout, and then its parts."""
         if vector.typed:
             return ["numbers", vector.kind, _bytes(vector.data), _bytes(vector.valid)]
         if isinstance(vector, TextVector) and is_stored_text(vector):
@@ -226,6 +245,7 @@ class ColumnCodec:
         return ["objects", vector.kind, packed, _bytes(places.astype(np.int32))]
 
     def _vector(self, packed: list[Any]) -> Vector:
+        """Decode the result of ``_packed``."""
         match packed:
             case "numbers", kind, data, valid:
                 return Vector(Kind(kind), _array(data), _array(valid))
@@ -245,9 +265,11 @@ class ColumnCodec:
                 return ListVector(_array(numbers), table, _array(present))
             case "strings", data:
                 return objects(msgpack.decode(data), Kind.STRING)
+        # The remaining layout is ["objects", kind, distinct values, each row's index into them].
         return objects(self._value(packed[2]), Kind(packed[1])).take(_array(packed[3]))
 
     def _packed_value(self, value: Any, work: Work) -> Any:
+        """Encode a value for MessagePack. One that cannot be serialized is pinned instead."""
         cls = type(value)
         if cls in _NUMBERS:
             return value
@@ -273,6 +295,7 @@ class ColumnCodec:
         return dict(zip(value, members, strict=True)) if is_map else members
 
     def _value(self, packed: Any) -> Any:
+        """Decode the result of ``_packed_value``."""
         cls = type(packed)
         if cls is list:
             return list(map(self._value, packed))
@@ -297,6 +320,7 @@ def _sample(vector: Vector) -> Any:
 
 
 def _bytes(array: npt.NDArray[Any] | None) -> list[Any] | None:
+    """Encode an array as [bytes, dtype, shape]. ``_array`` decodes that."""
     return None if array is None else [array.tobytes(), array.dtype.str, array.shape]
 
 

@@ -7,6 +7,9 @@ the order of those first rows.
 
 Below a LIMIT, DISTINCT processes its deferred rows whenever their number has doubled, so that it
 need not read the whole input.
+
+The placeholder rows are added first, so a known group's row number is its group number. For
+DISTINCT, a group with a placeholder has been output already.
 """
 
 from collections.abc import Iterator, Sequence
@@ -53,12 +56,12 @@ class KeyTable:
         budget = self._budget
         grouper = self.grouper
         if budget.may_spill:
-            loose = [key for key in new_keys if not key.typed and not is_stored_text(key)]
-            self._values_bytes += sum(map(self._codec.vector_bytes, loose))
+            object_keys = [key for key in new_keys if not key.typed and not is_stored_text(key)]
+            self._values_bytes += sum(map(self._codec.vector_bytes, object_keys))
         size = grouper.size_bytes + self._values_bytes
-        sizes = size + self._group_bytes * grouper.group_count, self._charged_bytes
-        if budget.should_spill(*sizes) and (
-            not may_stop or budget.should_spill(*sizes, _LIMITED_SHARE)
+        needed_and_charged = size + self._group_bytes * grouper.group_count, self._charged_bytes
+        if budget.should_spill(*needed_and_charged) and (
+            not may_stop or budget.should_spill(*needed_and_charged, _LIMITED_SHARE)
         ):
             return False
         if more := size - self._charged_bytes:
@@ -109,6 +112,7 @@ class DeferredRows:
             and key.dictionary.is_distinct
             and (not count or key.dictionary == self._coded.get(name))
         }
+        # A column has stopped using its dictionary, so its hashes change. Hash all rows again.
         if coded != self._coded:
             self._coded, before, self._sorter = coded, self._sorter, Sorter(self._budget, BY_HASH)
             for earlier in before.drain():
@@ -129,10 +133,10 @@ class DeferredRows:
 
     def first_rows_so_far(self, sizes: Iterator[int]) -> Iterator[Chunk]:
         """Yield the first row of each new group. Those groups are known from then on."""
-        given = self._known
+        known_count = self._known
         self._known = 0
         for chunk in self.by_group(only_first=True).drain(sizes):
-            cut = int(chunk.columns.pop(ROW).data.searchsorted(given))
+            cut = int(chunk.columns.pop(ROW).data.searchsorted(known_count))
             self.add_known(chunk, chunk)
             if cut < chunk.length:
                 yield chunk.slice(cut, chunk.length)
@@ -142,12 +146,12 @@ class DeferredRows:
 
         A group from ``add_known`` keeps its number, and new groups get higher numbers.
         """
-        found = Sorter(self._budget, BY_ROW)
+        result = Sorter(self._budget, BY_ROW)
         for begins, chunk in batches(self._sorter.drain(), HASH):
             if begins:
                 grouper = Grouper(len(self._keys), keeps_keys=False)
-                firsts = np.zeros(0, np.int64)
-            numbers = chunk.columns[ROW].data
+                first_row_of_group = np.zeros(0, np.int64)
+            input_rows = chunk.columns[ROW].data
             hashed = chunk.columns.pop(HASH).data
             # A row with a unique hash is a group of its own. The last row is not known to be
             # unique, because the next chunk may continue with its hash.
@@ -155,14 +159,19 @@ class DeferredRows:
             rows = np.flatnonzero(repeats | np.append(False, repeats[:-1]))
             keys = [key.take(rows) for key in self._keys_of(chunk)]
             groups, count = grouper.assign(keys, len(rows))
-            if count > len(firsts):
-                firsts = np.append(firsts, numbers[rows[first_rows(groups, len(firsts), count)]])
-            leaders = numbers.copy()
-            leaders[rows] = firsts.take(groups)
-            is_kept = numbers >= self._known
-            kept = np.flatnonzero(is_kept & (leaders == numbers) if only_first else is_kept)
-            found.add(chunk.with_columns({ROW: Vector(Kind.INT, leaders)}).take(kept, len(kept)))
-        return found
+            if count > len(first_row_of_group):
+                first_row_of_group = np.append(
+                    first_row_of_group,
+                    input_rows[rows[first_rows(groups, len(first_row_of_group), count)]],
+                )
+            # A row's leader is the number of the first row with the same keys. The placeholders are
+            # dropped, since they hold no data.
+            leaders = input_rows.copy()
+            leaders[rows] = first_row_of_group.take(groups)
+            is_kept = input_rows >= self._known
+            kept = np.flatnonzero(is_kept & (leaders == input_rows) if only_first else is_kept)
+            result.add(chunk.with_columns({ROW: Vector(Kind.INT, leaders)}).take(kept, len(kept)))
+        return result
 
 
 class DistinctRows:
@@ -178,6 +187,7 @@ class DistinctRows:
         self._budget = budget
         self._due_rows = wanted
         self._table = KeyTable(Grouper(len(keys), keeps_keys=False), budget, 8 * len(keys))
+        # The rows that were output so far. They become the placeholders if the table spills.
         self._seen: list[Chunk] = []
         self._deferred: DeferredRows | None = None
 

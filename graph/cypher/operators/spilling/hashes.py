@@ -40,6 +40,7 @@ def hashes(keys: Sequence[Vector], budget: Budget) -> Vector:
 
 
 def _integers(vector: Vector, budget: Budget) -> IntArray:
+    """Map each value to an integer, so that equivalent values such as 1 and 1.0 get the same."""
     data = vector.slice(0, len(vector)).data  # slice, so that ``vector`` does not cache the objects
     if vector.kind is Kind.STRING:
         return np.fromiter(map(hash, data.tolist()), np.int64, len(data))
@@ -51,6 +52,7 @@ def _integers(vector: Vector, budget: Budget) -> IntArray:
 
 
 def _of_floats(data: Any) -> IntArray:
+    """Map floats to integers: a whole number to its value, NaN to 0, and others to their bits."""
     data = np.where(np.isnan(data), 0.0, data)
     is_whole = (data >= -(2.0**63)) & (data < 2.0**63) & (np.floor(data) == data)
     hashes: IntArray = np.where(
@@ -60,6 +62,7 @@ def _of_floats(data: Any) -> IntArray:
 
 
 def _integer(value: Any, budget: Budget) -> int:
+    """Like ``_integers``, for one Python value."""
     cls = type(value)
     if cls is int or cls is bool:
         return int(value)

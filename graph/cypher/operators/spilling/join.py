@@ -45,30 +45,31 @@ def by_hash(chunks: Iterable[Chunk], keys: Sequence[Compiled], execution: Execut
 def joined(left: Sorter, right: Sorter, key_count: int, execution: Execution) -> Iterator[Chunk]:
     """Join two hash-sorted sides, giving the row order of an in-memory join. Closes ``left``."""
     budget = execution.budget
-    found = Sorter(budget, BY_ROW)
-    asking = _Ascending(left.drain())
+    output = Sorter(budget, BY_ROW)
+    left_cursor = _Ascending(left.drain())
     again = Sorter(budget)  # left rows to probe again, as the next right chunk may share their hash
-    for held in right.rows():
-        last = held.columns[HASH].data.item(-1)
-        held, keys = _without_keys(held, key_count)
-        del held.columns[ROW]
+    for right_rows in right.rows():
+        last_hash = right_rows.columns[HASH].data.item(-1)
+        right_rows, keys = _without_keys(right_rows, key_count)
+        del right_rows.columns[ROW]
         table = JoinTable(keys)
         earlier = again
         again = Sorter(budget)
-        for chunk in chain(earlier.drain(), asking.up_to(last)):
-            tail = (chunk.columns[HASH].data == last).nonzero()[0]
+        for chunk in chain(earlier.drain(), left_cursor.up_to(last_hash)):
+            tail = (chunk.columns[HASH].data == last_hash).nonzero()[0]
             again.add(chunk.take(tail, len(tail)))
-            own, keys = _without_keys(chunk, key_count)
+            left_rows, keys = _without_keys(chunk, key_count)
             for rows, matches in table.matches(keys, execution.chunk_rows):
-                found.add(pick(own, rows, held.take(matches, len(matches)).columns))
+                output.add(pick(left_rows, rows, right_rows.take(matches, len(matches)).columns))
     again.close()
     left.close()
-    for chunk in lent(found.drain(repeat(execution.chunk_rows)), budget):
+    for chunk in lent(output.drain(repeat(execution.chunk_rows)), budget):
         del chunk.columns[ROW]
         yield chunk
 
 
 def _without_keys(chunk: Chunk, key_count: int) -> tuple[Chunk, list[Vector]]:
+    """Split a chunk from ``by_hash`` into its rows without keys and hash, and its key columns."""
     columns = dict(chunk.columns)
     del columns[HASH]
     return Chunk(columns, chunk.length), [columns.pop(f"{_KEY}{n}") for n in range(key_count)]
@@ -82,6 +83,7 @@ class _Ascending:
         self._next = next(chunks, None)
 
     def up_to(self, last: int) -> Iterator[Chunk]:
+        """Yield the unread rows whose hash is at most ``last``."""
         while (chunk := self._next) is not None:
             if cut := int(chunk.columns[HASH].data.searchsorted(last, "right")):
                 yield chunk.slice(0, cut)

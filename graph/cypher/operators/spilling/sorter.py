@@ -93,6 +93,7 @@ class Sorter:
             self._charged_bytes += size
 
     def _working_bytes(self, chunk: Chunk) -> int:
+        """The further memory that sorting and outputting a chunk's rows will need."""
         size = chunk.length * (self._row_bytes + 8 * len(chunk.columns))
         for name, _ in self._items:
             key = chunk.columns[name]
@@ -116,6 +117,7 @@ class Sorter:
         self._drop_held()
 
     def _written(self, chunks: Iterable[Chunk], file: TemporaryFile) -> list[_SortedBlock]:
+        """Append sorted chunks to a file as blocks, and return those. A large chunk is halved."""
         blocks = []
         for chunk in chunks:
             self._budget.check()
@@ -140,6 +142,7 @@ class Sorter:
         return self._codec.decode(data)
 
     def _sorted(self, sizes: Iterator[int]) -> Iterator[Chunk]:
+        """Sort the rows that are in memory, and yield them in chunks of the lengths ``sizes``."""
         everything = concat_chunks(self.held)
         order = permutation(everything, self._items, None, self._budget) if self._items else None
         for page in pages(everything.length, sizes):
@@ -191,25 +194,33 @@ class Sorter:
             self._file = file
 
     def _merged(self, runs: list[list[_SortedBlock]]) -> Iterator[Chunk]:
+        """Merge sorted runs. Each round refills the buffers, and outputs what is safe to output.
+
+        A row is safe if it does not sort after the last buffered row of any run that has unread
+        blocks. The run whose last buffered row sorts first is the *bounding* run.
+        """
         cursors = [_MergeCursor(run) for run in runs]
-        while cursors := [each for each in cursors if each.rows.length or each.blocks]:
-            for each in cursors:
-                if each.blocks and 2 * each.rows.length <= each.block_rows:
-                    each.extend(self._read(each.blocks.popleft()))
+        while cursors := [cursor for cursor in cursors if cursor.rows.length or cursor.blocks]:
+            for cursor in cursors:
+                if cursor.blocks and 2 * cursor.rows.length <= cursor.block_rows:
+                    cursor.extend(self._read(cursor.blocks.popleft()))
             counts, bounding = self._candidates(cursors)
-            some = [c.rows.slice(0, n) for c, n in zip(cursors, counts, strict=True) if n]
-            found = concat_chunks(some)
+            candidate_parts = [
+                c.rows.slice(0, n) for c, n in zip(cursors, counts, strict=True) if n
+            ]
+            merged_rows = concat_chunks(candidate_parts)
             ends = np.cumsum(counts)
-            if len(some) > 1:
-                order = permutation(found, self._items, None, self._budget)
+            if len(candidate_parts) > 1:
+                order = permutation(merged_rows, self._items, None, self._budget)
                 if bounding is not None:
+                    # Cut the output after the bounding run's last buffered row.
                     order = order[: (order == ends[bounding] - 1).argmax() + 1]
                 owners = np.arange(len(counts)).repeat(counts).take(order)
                 counts = np.bincount(owners, minlength=len(counts)).tolist()
-                found = found.take(order, len(order))
-            for each, count in zip(cursors, counts, strict=True):
-                each.rows = each.rows.slice(count, each.rows.length)
-            yield found
+                merged_rows = merged_rows.take(order, len(order))
+            for cursor, count in zip(cursors, counts, strict=True):
+                cursor.rows = cursor.rows.slice(count, cursor.rows.length)
+            yield merged_rows
 
     def _candidates(self, cursors: list[_MergeCursor]) -> tuple[list[int], int | None]:
         """Bound how many buffered rows of each run can be output before more must be read.
@@ -221,6 +232,8 @@ class Sorter:
         unread = [number for number, each in enumerate(cursors) if each.blocks]
         if not unread:
             return lengths, None
+        # Sort ``_PROBES`` evenly spaced rows of each buffer, including its first and last. Each
+        # run's candidates end at its first probe that sorts after the bounding run's last row.
         places = np.outer(np.subtract(lengths, 1), np.arange(_PROBES)) // (_PROBES - 1)
         probes = [
             Chunk({name: each.rows.columns[name].take(rows) for name, _ in self._items}, _PROBES)
@@ -285,6 +298,9 @@ def lent(chunks: Iterable[Chunk], budget: Budget) -> Iterator[Chunk]:
     """Yield buffered rows, and charge their large values if a later operator keeps them.
 
     Unless the statement has spilled, the charge is capped at the bytes that expressions allocated.
+
+    The name refers to ``Budget.lend``. A change of ``budget.holdings`` during the ``yield`` shows
+    that a later operator has charged memory, and so may have kept the chunk.
     """
     codec = ColumnCodec(budget)
     counted = 0
