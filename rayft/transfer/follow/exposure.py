@@ -5,6 +5,9 @@ it keeps its name in the graph (``precedents.py``). This module finds the other 
 or column takes that name, a column becomes a relationship or the other way round, or the condition
 of a privilege loses the property that it tests. The session then stops before it writes. These
 functions have no side effects.
+
+A ``Place`` is where the graph keeps some data: a label, a relationship type, or a property of
+either. ``Guards`` tells which places the privileges name or hide.
 """
 
 from collections.abc import Iterator, Sequence
@@ -70,6 +73,7 @@ def _lost_tests(
 
 
 def _rows(table: AppliedTable) -> Place:
+    """Return the place of a table's nodes or relationships as a whole."""
     return Place((table.type,), table.scope.ends) if table.type else Place(table.labels)
 
 

@@ -81,6 +81,8 @@ class PgoutputDecoder:
 
     def decode(self, data: bytes) -> Message | None:
         """Decode the payload of one CopyData message. None means that it does not matter here."""
+        # "k" is a keepalive. Any other message has a header and then a letter for its kind: Insert,
+        # Update, Delete, Begin, Commit, Relation (a table's layout) or Truncate.
         if data[:1] == b"k":
             position, _, wants_reply = _KEEPALIVE.unpack(data)
             return Keepalive(position, wants_reply)
@@ -105,6 +107,7 @@ class PgoutputDecoder:
     def _row_change(self, kind: bytes, data: bytes, start: int) -> RowChange:
         layout = self._layouts[_U32.unpack_from(data, start)[0]]
         start += _U32.size
+        # A letter precedes each row: "N" for a new row, and "K" or "O" for an old one.
         has_old_row = data[start : start + 1] != b"N"
         first, start = _row(data, start + 1, layout.columns)
         if kind == b"I":
@@ -130,6 +133,7 @@ def _layout(data: bytes, start: int) -> TableLayout:
     for _ in range(count):
         end = data.index(0, start + 1)
         columns.append(data[start + 1 : end].decode())
+        # The flag 1 marks a column of the replica identity.
         if data[start] & 1:
             identity.append(columns[-1])
         types.append(_COLUMN_TYPE.unpack_from(data, end + 1)[0])

@@ -61,6 +61,8 @@ class _AddressFound(Exception):
 
 
 class _AddressFinder(ExternalSources):
+    """Intercepts the opening of a source, to learn its address without connecting."""
+
     def tables_at(
         self, address: SourceAddress, request: TableRequest, nested: bool
     ) -> SourceTables:
@@ -133,6 +135,7 @@ class Planner:
         self._has_precedents = earlier is not None
         earlier = earlier or AppliedMapping()
         catalog = snapshot.catalog()
+        # Tables can be traced by OID only within the same database.
         traced = catalog if earlier.source == source else []
         replaced = {*replaced_tables(snapshot.source.sql, earlier, traced)}
         self._lineage = Lineage(earlier, catalog, source, replaced)
@@ -163,6 +166,7 @@ class Planner:
         snapshot = self._snapshot
         if files.paths or not all(isinstance(one.table, SqlTable) for one in files.tables):
             raise FileProblem(ONLY_POSTGRESQL)
+        # Take the mappings from the user's file or propose them, and carry earlier decisions over.
         proposal = saved_proposal(files, self._saved) if self._saved else self._propose(files)
         pairs = [(t, mapping) for t, mapping in proposal.tables if isinstance(t, SqlTable)]
         pairs = [pair for pair in pairs if pair[0].relation not in snapshot.unfit]
@@ -171,10 +175,12 @@ class Planner:
         plan = ImportPlan.of(files, proposal, self._lenient(options), append=False)
         plan = plan.declared_part(self._graph)
         self._notes += self._saved.notes if self._saved else ()
+        # Note what the import leaves out, which is reported with the dead letters.
         self._omissions = omissions_of(files, Proposal(), options)
         for table, _ in pairs:  # each row with a null end becomes a dead letter
             self._omissions.pop(name := f"{table.name}:incomplete", None)
             table.may_lack_ends = not {name, "*"}.isdisjoint(options.leave_out)
+        # Fit the mappings to the graph type, and record them for the next plan.
         declared = plan.tables
         plan = plan.fitted_to(self._graph)
         in_file = [mapping for _, mapping in pairs] if self._saved else [None] * len(declared)
@@ -182,6 +188,7 @@ class Planner:
             one: precedents.applied_table(self._lineage, one, unfitted.mapping, saved, options)
             for one, unfitted, saved in zip(plan.tables, declared, in_file, strict=True)
         }
+        # Drop the tables whose changes could not be applied, and plan the graph's migration.
         tables = self._followable(plan.tables)
         plan = replace(plan, tables=[mapped for mapped, _ in tables])
         return self._with_migration(plan, tables, [records[mapped] for mapped in plan.tables])
@@ -191,6 +198,7 @@ class Planner:
         return options if self._snapshot.is_strict else replace(options, leave_out=("*",))
 
     def _open(self) -> Files:
+        """Open the source's tables, by today's names for those that the user has given."""
         request = self._request
         saved = self._saved
         if saved:
@@ -200,13 +208,17 @@ class Planner:
             has_tables = bool(self._options.table)
         else:
             has_tables = not all(one.why_left_out for one in self._lineage.catalog)
-        # More likely than the end of all tables is a database that is being filled again.
+        # If all tables are gone, the database is probably being filled again. So try again later.
+
         if self._has_precedents and not has_tables:
             raise Interrupted("the source has none of the followed tables")
         return request.open(saved, self._options, stores_nested(self._graph), self._snapshot)
 
     def _propose(self, files: Files) -> Proposal:
-        """Propose a mapping. After the first import, questions get their last answer."""
+        """Propose a mapping. After the first import, each question is answered automatically.
+
+        The answer is the last of the question's choices, which is the most cautious one.
+        """
         unfit = self._snapshot.unfit
         for relation in unfit:  # other tables go on referring to its nodes
             for old in self._lineage.predecessors(relation):
@@ -224,6 +236,7 @@ class Planner:
             choices = "; ".join(f"{c.meaning}: {c}" for c in question.choices)
             answers[answer] = f"{question.text} The last answer is assumed ({choices})"
             options = options.answered(answer)
+        # A table that such an answer skips counts as unfit, so that the user hears of it.
         for relation in self._shapes:
             for answer, text in answers.items():
                 if ("kind", f"{relation.name}=skip") in answer.flags:
@@ -273,6 +286,7 @@ class Planner:
         tables: list[tuple[MappedTable, Sequence[Member]]],
         records: list[AppliedTable],
     ) -> FollowPlan:
+        """Complete a plan with its migration, the new ``AppliedMapping`` and the digest."""
         lineage = self._lineage
         outdated = self._outdated
         snapshot = self._snapshot
@@ -284,6 +298,7 @@ class Planner:
         successions, frozen = self._successions(plan.tables, records)
         migration = plan_migration(successions, self._names.required_properties)
         records = migration.tables
+        # Also record the tables that are not mapped, so that their renames can be traced.
         opened = (t.table.relation for t in plan.files.tables if isinstance(t.table, SqlTable))
         known = {*relations, *map(lineage.successor, frozen)}
         skipped = [
@@ -298,49 +313,58 @@ class Planner:
             outdated.table_aliases,
             frozenset(outdated.dropped),
         )
+        # The digest covers the mapping, the source's columns and the followed tables' definitions.
         columns = [(sql_table(one).selected, members) for one, members in tables]
-        kept = [column for one in records for column in one.columns if not column.name]
+        required = [column for one in records for column in one.columns if not column.name]
         watch = snapshot.watch
-        text = f"{plan.meaning} {columns} {kept} {plan.files.nested} {watch.version.followed}"
+        text = f"{plan.meaning} {columns} {required} {plan.files.nested} {watch.version.followed}"
         digest = hashlib.sha256(text.encode()).hexdigest()[:24]
         left_out = [problems[0] for problems in snapshot.unfit.values()]
         left_out += [
             f"{text} ({option('leave-out', name)})" for name, text in self._omissions.items()
         ]
         notes = [*plan.files.notes, *outdated.notes, *self._notes, *migration.notes]
-        shown = list(dict.fromkeys(exposures(successions, self._guards)))
-        return FollowPlan(plan, tables, applied, migration, digest, watch, left_out, notes, shown)
+        exposed = list(dict.fromkeys(exposures(successions, self._guards)))
+        return FollowPlan(plan, tables, applied, migration, digest, watch, left_out, notes, exposed)
 
     def _successions(
         self, mapped: Sequence[MappedTable], records: Sequence[AppliedTable]
     ) -> tuple[list[Succession], list[AppliedTable]]:
-        """Pair the earlier mappings with the new. Also returns those of unfit tables."""
+        """Pair each earlier mapping with the new one that continues it.
+
+        Also returns the *frozen* earlier mappings: those of tables that cannot be followed at
+        present. Their data stays in the graph as it is.
+        """
         lineage = self._lineage
-        found = []
+        successions = []
         frozen = []
-        left = [old for old in lineage.earlier.tables if old.scope.name]
+        unpaired = [old for old in lineage.earlier.tables if old.scope.name]
         replacements = {sql_table(one).relation for one in mapped}
         for one, new in zip(mapped, records, strict=True):
-            olds = [old for old in lineage.predecessors(sql_table(one).relation) if old in left]
+            olds = [old for old in lineage.predecessors(sql_table(one).relation) if old in unpaired]
+            # A table may have several mappings. Prefer the same label or type, then the same kind.
             olds.sort(key=lambda old: (old.scope != new.scope, bool(old.type) != bool(new.type)))
             # Another table may take over the label or type of one that is no longer mapped.
             olds = olds or [
-                o for o in left if o.scope == new.scope and lineage.successor(o) not in replacements
+                o
+                for o in unpaired
+                if o.scope == new.scope and lineage.successor(o) not in replacements
             ]
             if not olds:
-                found.append(Succession(None, new, {}))
+                successions.append(Succession(None, new, {}))
                 continue
-            left.remove(old := olds[0])
+            unpaired.remove(old := olds[0])
             columns = {column.name: column.name for column in new.columns}
             if lineage.successor(old) is sql_table(one).relation:
                 columns = lineage.columns(old)
-            found.append(
+            successions.append(
                 Succession(old, new, columns, frozenset(lineage.same_columns(old) or columns))
             )
-        for old in left:
+        # Each remaining earlier mapping has ended, is frozen, or was deselected by the user.
+        for old in unpaired:
             relation = lineage.successor(old)
             if relation is None or relation in replacements or self._has_ended(old, relation):
-                found.append(Succession(old, None, {}))
+                successions.append(Succession(old, None, {}))
             elif relation in self._snapshot.unfit or not relation.is_lockable:
                 self._snapshot.unfit.setdefault(
                     relation, [f"this user may not read {relation.name}"]
@@ -348,7 +372,7 @@ class Planner:
                 frozen.append(old)
             else:
                 self._notes.append(f"{relation.name} is no longer followed, and {old.scope} stays")
-        return found, frozen
+        return successions, frozen
 
     def _has_ended(self, old: AppliedTable, relation: Relation) -> bool:
         """Whether a migration, and not the user, has taken a table out of the import."""

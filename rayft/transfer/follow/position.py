@@ -103,6 +103,7 @@ class FencedGraph(JobHandle):
         self._reader: Transaction | None = None
         self._slot = slot
         self.check_stop = check_stop
+        # The fencing token as the open transaction has set it, and as it was last committed.
         self._token = self._committed_token = ""
         self._stack = ExitStack()
         self._transaction: Transaction | None = None
@@ -147,10 +148,12 @@ class FencedGraph(JobHandle):
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         self.check_stop()
         with transient_failures():
+            # ``name`` is the idempotency key, so a statement without one is a read.
             if not name:
                 if self._reader is None:
                     return self._target.run(text, parameters)
                 return [row.values() for row in self._reader._run(text, parameters)]
+            # In a block that need not be atomic, commit a large transaction and begin another.
             if self._bytes > _REFRESH_BYTES_MAX and not self._is_atomic:
                 self._transaction = None
                 self._bytes = 0
@@ -207,6 +210,7 @@ class FencedGraph(JobHandle):
 
 
 def _size(parameter: Any) -> int:
+    """Estimate the bytes of a parameter, which is a byte string or else counts as a list of ids."""
     return len(parameter) * (1 if isinstance(parameter, bytes) else _ID_BYTES)
 
 

@@ -127,6 +127,8 @@ def publish(connection: Any, publication: Publication, members: Sequence[Member]
                 "a generated column in a table with REPLICA IDENTITY FULL would make its updates "
                 f"fail. To prevent that, run as the publication's owner: {statement};"
             )
+    # Bring the list of tables up to date. A table with a filter is dropped and added without one.
+    # An administrator's publication is left alone if it has all that is wanted.
     wanted = {member.oid for member in members if member.has_rows}
     if publication.is_own or publication.filtered or wanted - publication.published:
         kept = {member.oid for member in entries} - publication.filtered
@@ -162,6 +164,7 @@ def withdraw_unsafe(connection: Any, name: str) -> None:
 def drop_publication(connection: Any, name: str) -> bool:
     """Drop a publication, unless it belongs to another user. Returns whether it is gone."""
     found = connection.execute(_PUBLICATION, [name]).fetchone()
+    # The first column says whether this user may change the publication.
     if found and found[0]:
         connection.execute(f'DROP PUBLICATION IF EXISTS "{name}"')
     return not found or bool(found[0])

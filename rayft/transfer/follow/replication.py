@@ -74,8 +74,8 @@ def source_errors(address: SourceAddress) -> Iterator[None]:
     except driver.Error as error:
         reason = " ".join(address.without_secrets(str(error)).split())
         is_lost = error.sqlstate is None and isinstance(error, driver.OperationalError)
-        passes = is_lost or (error.sqlstate or "").startswith(_TRANSIENT_STATES)
-        raise (Interrupted if passes else FileProblem)(f"{address}: {reason}") from None
+        is_transient = is_lost or (error.sqlstate or "").startswith(_TRANSIENT_STATES)
+        raise (Interrupted if is_transient else FileProblem)(f"{address}: {reason}") from None
 
 
 def primary_of(address: SourceAddress) -> SourceAddress:
@@ -222,6 +222,7 @@ class Replication:
         return lsn_number(found[2]) if found and found[2] else None
 
     def _find_slot(self) -> Any:
+        """Return the slot's row (is ours, is active, position or None if lost), if any."""
         found = self.sql.execute(_SLOT, [self.slot]).fetchone()
         if found and not found[0]:
             raise FileProblem(
@@ -277,6 +278,7 @@ class Replication:
         link, now = self._sender.pgconn, time.monotonic()
         if now - self._reported_at > _STATUS_SECONDS:
             self.report(wants_reply=True)
+        # This read does not block. The size is 0 if nothing has arrived, and negative at the end.
         size, data = link.get_copy_data(1)
         if not size:
             with selectors.DefaultSelector() as selector:
@@ -294,6 +296,7 @@ class Replication:
         return None
 
     def _failure(self, result: Any) -> Exception:
+        """Make the exception for an ended stream. No SQLSTATE counts as a lost connection (08)."""
         field = _driver().pq.DiagnosticField
         state = ((result and result.error_field(field.SQLSTATE)) or b"08").decode()
         message = (result and result.error_field(field.MESSAGE_PRIMARY)) or b"the stream has ended"

@@ -5,6 +5,10 @@ and claimed the graph's stored position. If the slot can resume at that position
 unchanged, the session streams from there (``_continued``). Otherwise it replaces the slot, and
 refreshes the graph from the new slot's snapshot first (``_refreshed``). It then applies changes
 until an exception ends it.
+
+The *position* is a place in PostgreSQL's log (an LSN) up to which the graph has all changes. A
+*plan* maps the tables to the graph (``planning.py``), and plans are compared by their digest. An
+*outline* is a plan that is made from the tables' definitions alone, without reading rows.
 """
 
 import time
@@ -115,6 +119,7 @@ class Session:
                 withdraw_unsafe(self._source.sql, self._source.slot)
 
     def _identity(self) -> dict[str, Any]:
+        """Return the fields of the ``StoredPosition`` that identify the source."""
         return {"history": str(self._history), "address": str(self._memory.address)}
 
     # ----------------------------------------------------------------- plans
@@ -128,6 +133,7 @@ class Session:
         since = memory.copying_since
         gives_way = since is None or time.monotonic() < since + _GIVING_WAY_SECONDS_MAX
         schema = schema_version(graph)
+        # Only the first import refuses a table that cannot be followed. Later plans leave it out.
         is_strict = not stored.history
         with SourceSnapshot(
             self._source,
@@ -223,7 +229,9 @@ class Session:
         graph = self._graph
         self._progress.enter("refreshing", memory.refresh_reason)
         with graph.writing():
+            # Until the refresh has ended, the position 0 tells any later session to refresh again.
             graph.store(position=0)
+        # Finish a migration that an earlier session has begun.
         if self._applied and self._applied.steps:
             self._applied = run_steps(graph, self._applied)
         try:
@@ -234,6 +242,7 @@ class Session:
                 source.release_snapshot()  # fails if the lock is lost, and with it the slot
                 source.drop_slot()
                 memory.has_slot = False
+                # A first import that fails for good leaves neither a publication nor a position.
                 if not self._stored.history and not isinstance(error, Interrupted):
                     drop_publication(source.sql, source.slot)
                     graph.forget()
@@ -261,6 +270,7 @@ class Session:
                 self._apply(plan, followed, position)
                 return position
         except FileProblem as problem:
+            # A problem after the copy is final. One during the copy may pass, and is retried.
             if is_read:
                 raise
             self._source.release_snapshot()  # if the source is gone, that is the cause
@@ -296,10 +306,14 @@ class Session:
         refresh = TableRefresh(
             graph, followed.applier, former_keys, self._check, has_filled=self._is_same_source
         )
-        # The guard is against a wrong source. What the same source has deleted is always deleted.
+        # ``max_removed`` protects against following a wrong database. It does not apply if the
+        # source is the same as before.
+
         options = self._memory.options
         if self._is_same_source:
             options = replace(options, max_removed=1.0)
+        # The comparison comes before the first write, since it may refuse the refresh. After a
+        # migration it must be made (again), because the graph's names have changed.
         is_migrated = bool(plan.applied.steps or plan.migration.constraints)
         if is_migrated and options.max_removed < 1:
             self._guard(plan)
@@ -310,6 +324,7 @@ class Session:
         else:
             difference = refresh.compare(options)
             is_constrained = self._migrate(plan, followed)
+        # The refresh's last transaction stores the position, and the mapping with nothing pending.
         settled = tuple(replace_fields(one, former_key=None) for one in plan.applied.tables)
         applied = replace_fields(plan.applied, tables=settled, steps=())
         fields = {"position": position, "last_commit": commit_mark(position), **self._identity()}
@@ -337,13 +352,14 @@ class Session:
     def _migrate(self, plan: FollowPlan, followed: FollowedPlan) -> bool:
         """Give the graph the names and constraints of a plan. Returns whether all keys have one."""
         graph = self._graph
-        is_planned = schema_version(graph) == followed.schema
+        was_schema_unchanged = schema_version(graph) == followed.schema
         for step in plan.applied.steps:
             self._progress.report(f"migration: {describe_step(step)}")
         drop_constraints(graph, plan.migration.constraints)
         run_steps(graph, plan.applied)
         is_constrained = self._constrain(plan, is_final=not self._stored.history)
-        if is_planned:
+        # The subscriber's own changes of constraints must not look like a reason to plan again.
+        if was_schema_unchanged:
             followed.schema = schema_version(graph)
         return is_constrained
 

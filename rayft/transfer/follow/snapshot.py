@@ -63,11 +63,13 @@ class CatalogWatch:
 
 
 class _SnapshotConnection(PostgresConnection):
+    """The import's connection to PostgreSQL, with callbacks to a ``SourceSnapshot``."""
+
     def __init__(self, address: SourceAddress, snapshot: SourceSnapshot) -> None:
         super().__init__(address)
         self._snapshot = snapshot
         self._is_closed = False
-        self._process = 0  # the server's, while it has locks
+        self._process = 0  # the id of PostgreSQL's backend process, once it has locked the tables
         self._relations: list[Relation] | None = None
 
     def close(self) -> None:
@@ -139,7 +141,8 @@ class SourceSnapshot(ExternalSources):
         # What the mapping depends on may change from here on, and the stream then plans again.
         self._rest = catalog_version(source.sql, [], [], source.slot).rest
         self.on_chosen: Callable[[Sequence[Relation]], None] = lambda chosen: None
-        self.members: dict[int, list[Member]] = {}  # those with rows, by their followed table
+        self.members: dict[int, list[Member]] = {}  # by OID, a table's parts that store rows
+        # The tables that cannot be followed, each with the reasons.
         self.unfit: dict[Relation, list[str]] = {}
         self.watch: CatalogWatch
         self.position = 0
@@ -203,11 +206,15 @@ class SourceSnapshot(ExternalSources):
         return exported
 
     def _publish(self, chosen: Sequence[Relation]) -> list[str]:
+        """Sort the tables into ``members`` and ``unfit``, and publish the former if the mode asks.
+
+        Returns warnings. Raises ``SourceChanged`` if the tables change meanwhile.
+        """
         sql = self.source.sql
         oids = [relation.oid for relation in chosen]
         publication = read_publication(sql, self.source.slot)
         described = read_members(sql, oids)
-        fit: list[Member] = []
+        fit_members: list[Member] = []
         for relation in chosen:
             members = _members_of(relation, described)
             problems = [problem for one in members for problem in replication_problems(one)]
@@ -222,8 +229,10 @@ class SourceSnapshot(ExternalSources):
                 self.unfit[relation] = problems
             else:
                 self.members[relation.oid] = [one for one in members if one.has_rows]
-                fit += members
-        # A table that nobody has asked for is left out, as a publication that exists has done.
+                fit_members += members
+        # An unfit table is an error only if the user wants it: the tables are named, the graph
+        # knows the table, or it is published. Without a publication, all tables count as wanted.
+
         is_asked = not publication.published or bool(self._request and self._request.names)
         refused = [
             problem
@@ -233,7 +242,7 @@ class SourceSnapshot(ExternalSources):
         ]
         if refused and self.is_strict:
             raise unfit_tables(refused)
-        warnings = publish(sql, publication, fit) if self.mode is Reading.NEW_SLOT else []
+        warnings = publish(sql, publication, fit_members) if self.mode is Reading.NEW_SLOT else []
         self.watch = CatalogWatch(self.source, list(self.members))
         if read_members(sql, oids) != described:
             raise SourceChanged(TABLE_CHANGED)
@@ -257,6 +266,7 @@ class SourceSnapshot(ExternalSources):
 
 
 def _members_of(relation: Relation, described: Sequence[Member]) -> list[Member]:
+    """Select the table itself, its partitions, and the inheriting tables that it includes."""
     included = {relation.oid, *(member.oid for member in relation.members)}
     own = (member for member in described if member.root == relation.oid)
     return [member for member in own if member.is_partition or member.oid in included]
