@@ -114,6 +114,7 @@ class CheapestFirst:
             label = before if entry == _BEGIN else trail.extend(entry)
             length = len(trail.entries)
             estimate = estimates[node]
+            # Queue each extension of the path, and then the choice of ending it here.
             for move in range(offsets[node], offsets[node + 1]):
                 work += 1
                 entry = entries[move]
@@ -127,6 +128,7 @@ class CheapestFirst:
 
 
 def _estimated(paths: PathSet, costs: Fold) -> _Estimated:
+    """Build the graph to search, with each node's least remaining cost."""
     subgraph = paths.subgraph
     budget = paths.budget
     last = np.where(paths.ends, 0.0 if costs.last is None else costs.last, inf)
@@ -141,6 +143,7 @@ def _estimated(paths: PathSet, costs: Fold) -> _Estimated:
         entries = np.arange(len(subgraph.targets))
         graph = replace(subgraph, nodes=np.arange(len(last)), relationships=entries)
         return _Estimated(graph, paths.sources, last, rest)
+    # With negative costs, propagate the least remaining cost backwards in an acyclic graph.
     states = unfolded(paths)
     moves = states.moves
     finals = states.accepting.nonzero()[0]
@@ -163,6 +166,7 @@ class _Trail:
         by_node = paths.unique == "nodes"
         self._paths = paths
         self._may_repeat = paths.unique == "nothing"
+        # For each edge, what a path may use only once: its target node, or its relationship.
         self._marks = (subgraph.targets if by_node else subgraph.relationships).data
         self._steps: dict[int, tuple[int, int]] = {}  # label -> (parent label, last edge)
         self._label = self.origin = -1

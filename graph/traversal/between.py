@@ -60,8 +60,10 @@ class PairSearch:
         return None
 
     def _search(self, source: int, target: int) -> PathRef | SearchTree | None:
+        """Return a shortest path, a complete search tree from one of the two nodes, or None."""
         if (tree := self.known_tree(source, target)) is not None:
             return tree
+        # If the target repeats, a complete search from it is the one that can be used again.
         backwards = target == self._last_target
         self._last_target = target
         ahead = BreadthFirst(self._forward, [source], with_paths=True)
@@ -75,6 +77,7 @@ class PairSearch:
                 near, far = far, near
             work -= near.network.work
             if (step := near.advance(far.numbers)) is not None:
+                # The sides have met. Join the way back to the source with the way to the target.
                 left, relationship, right = step if near is ahead else step[::-1]
                 (before, first), (after, last) = ahead.way_back(left), back.way_back(right)
                 return PathRef((*before[::-1], *after), (*first[::-1], relationship, *last))

@@ -4,6 +4,10 @@
 large (*wide*) one with arrays. ``growing_trees`` runs it, and restarts the search in a ``Subgraph``
 or in SciPy once the work so far equals their setup cost. All methods visit the nodes in the order
 of a first-in, first-out queue, so a caller cannot tell where one took over from another.
+
+A *level* is the set of nodes at one distance from the starts, and the *frontier* is the latest
+level. A ``Network`` (``network.py``) supplies the edges, here called *steps*. *Work* is an estimate
+of the time spent, in the units of ``limits.py``.
 """
 
 from collections.abc import Iterator, Sequence
@@ -124,6 +128,7 @@ class BreadthFirst:
         incidents: list[Incident] = []
         neighbours: list[int] = []
         for node in _listed(self.frontier):
+            # ``steps`` is a pair of lists: the node's relationships, and its neighbours.
             incidents.append(steps := incident(node))
             if len(neighbours) + len(ends := steps[1]) > entries_max:
                 return self._advance_wide(goals)
@@ -141,7 +146,9 @@ class BreadthFirst:
         return None
 
     def _advance_wide(self, goals: NodeNumbers | None) -> tuple[int, int, int] | None:
+        """Like ``advance``, with arrays."""
         frontier = np.asarray(self.frontier, dtype=np.int64)
+        # If only the nodes matter, the relationships need not be read.
         if goals is None and self._log is None and self._steps is None:
             found = [
                 ends.take(self.numbers.add(ends)) for ends in self.network.neighbours(frontier)
@@ -155,6 +162,7 @@ class BreadthFirst:
                 return frontier.item(places.item(at)), relationships.item(at), neighbours.item(at)
             if self._log is not None:
                 self._log.add_wide((frontier.take(places), relationships, neighbours))
+            # ``new`` indexes the steps that reach a node for the first time.
             new = self.numbers.add(neighbours)
             if self._steps is None:
                 parts.append((NO_IDS, NO_IDS, neighbours.take(new)))
@@ -165,6 +173,7 @@ class BreadthFirst:
         return None
 
     def _enter(self, level: Level, steps: _Steps, size_bytes: int) -> None:
+        """Make ``level`` the frontier. Memory is charged to the budget only in larger amounts."""
         self.frontier = level
         self.depth += 1
         self._levels.append(level)
@@ -182,6 +191,7 @@ class BreadthFirst:
         nodes = [node]
         relationships = []
         for depth in range(self.depth, 0, -1):
+            # Find the index ``place`` of the parent in the previous level; see ``_Steps``.
             if isinstance(steps := self._steps[depth - 1], list):
                 place = 0
                 while node not in steps[place][1]:
@@ -232,22 +242,23 @@ def _flattened(levels: Sequence[Level]) -> IntArray:
 
 
 def _links(levels: list[Level], all_steps: list[_Steps] | None) -> ParentLinks:
+    """Compute each node's parent (an index into all levels joined) and the edge from it."""
     assert all_steps is not None, "the search keeps no paths"
     parents: list[Level] = [np.full(len(levels[0]), -1)]
     relationships = parents.copy()
-    first = 0
+    level_start = 0
     for before, level, steps in zip(levels, levels[1:], all_steps, strict=False):
         if isinstance(steps, list):
-            found: dict[int, tuple[int, int]] = {}
-            for place, (ids, ends) in enumerate(steps, first):
+            first_step_to: dict[int, tuple[int, int]] = {}
+            for place, (ids, ends) in enumerate(steps, level_start):
                 for relationship, end in zip(ids, ends, strict=True):
-                    found.setdefault(end, (place, relationship))
-            parents.append([found[node][0] for node in level])
-            relationships.append([found[node][1] for node in level])
+                    first_step_to.setdefault(end, (place, relationship))
+            parents.append([first_step_to[node][0] for node in level])
+            relationships.append([first_step_to[node][1] for node in level])
         else:
-            parents.append(steps[0] + first)
+            parents.append(steps[0] + level_start)
             relationships.append(steps[1])
-        first += len(before)
+        level_start += len(before)
     return ParentLinks(_flattened(parents), _flattened(relationships).take)
 
 
@@ -279,10 +290,13 @@ def _trees(
     report_at: float,
     earlier_work: int,
 ) -> Iterator[SearchTree]:
-    """Yield the search tree at ``report_at`` nodes, at growing sizes after that, and at the end."""
+    """Yield the search tree at ``report_at`` nodes, at growing sizes after that, and at the end.
+
+    ``earlier_work`` is what this search has spent in another network before it moved to this one.
+    """
     search = BreadthFirst(network, starts, with_paths=with_paths)
     starts = np.asarray(search.frontier, dtype=np.int64)
-    begun = network.work - earlier_work
+    work_at_start = network.work - earlier_work
     scipy_work = inf
     if isinstance(network, SubgraphNetwork):
         # SciPy cannot stop early. So a search that may stop early switches to SciPy only when its
@@ -293,8 +307,9 @@ def _trees(
         if search.numbers.count >= report_at:
             yield search.tree()
             report_at = _GROWTH * search.numbers.count
+        # Before each level, decide whether to start again in SciPy or in a ``Subgraph``.
         next_work = network.frontier_node_work * len(search.frontier)
-        work = network.work - begun
+        work = network.work - work_at_start
         forecast = 1.0
         if depth_max is not None and search.depth >= DEEP_LEVELS and report_at == inf:
             forecast = min(depth_max / search.depth, _FORECAST_MAX)
@@ -406,10 +421,12 @@ def _reached_part(
     depth_max: int | None,
     ends: IntArray | None,
 ) -> Subgraph:
+    """Like ``reached_subgraph``, but cut the result out of ``compact``, a copy of the network."""
     whole = compact.subgraph
     inner_depth_max = None if depth_max is None else depth_max - 1
     positions = whole.positions(starts)
     positions = positions[positions >= 0]
+    # The inner nodes are those that a walk may still leave. Their edges form the result.
     inner = np.sort(breadth_first_tree(compact, positions, inner_depth_max, with_paths=False).nodes)
     if ends is not None and len(inner) >= _TRIMMED_NODES_MIN:
         useful = leading_to(network, ends, _TRIMMING_WORK * len(inner))
@@ -418,6 +435,7 @@ def _reached_part(
     part = whole.leaving(inner)
     if (part.positions(starts) >= 0).all():
         return part
+    # Some start nodes have no edge. Build the subgraph again, so that it includes them.
     sources = part.nodes.take(part.sources())
     targets = part.nodes.take(part.targets)
     return Subgraph.of_steps(sources, part.relationships, targets, starts)

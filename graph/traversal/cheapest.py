@@ -92,9 +92,9 @@ class CheapestPaths:
             if is_complete or _has_all(tree, targets):
                 return tree
         # A search without targets is likely to be as large as the one before it.
-        like_last = len(self._last[1].nodes) if self._last and targets is None else 0
+        expected_nodes = len(self._last[1].nodes) if self._last and targets is None else 0
         self._last = None
-        work = 2 * like_last * self.network.node_work
+        work = 2 * expected_nodes * self.network.node_work
         tree = _search(self.network, source, targets, self._cost_max, work, 0.0)
         self._last = source, tree, not _has_all(tree, targets)
         return tree
@@ -125,6 +125,7 @@ class CheapestPaths:
                     saving -= _REACHED_WORK * (count - len(tree.nodes))
 
     def _block(self, compact: SubgraphNetwork, sources: IntArray) -> Iterator[SearchTree]:
+        """Yield the trees of several sources, from one call of SciPy."""
         if compact is self.network:
             yield from scipy_dijkstra_block(compact, sources, self._cost_max)
             return
@@ -157,19 +158,20 @@ def _search(
     ``radius`` is the cost up to which an earlier attempt has searched without an answer.
     """
     search: _Dijkstra | Relaxation = _Dijkstra(network, source, targets, cost_max)
-    begun = network.work - earlier_work
+    work_at_start = network.work - earlier_work
     scipy_at = inf
     if isinstance(network, SubgraphNetwork):
-        scipy_at = begun + network.scipy_work(_PREPARING_WORK, by_weight=True)
+        scipy_at = work_at_start + network.scipy_work(_PREPARING_WORK, by_weight=True)
     while len(search.waiting):
         if network.work >= scipy_at and isinstance(network, SubgraphNetwork):
             return _by_scipy(network, source, targets, cost_max, max(radius, search.radius))
         compact = network.compact()
         if compact is not None and (start := compact.subgraph.position(source)) >= 0:
             ends = None if targets is None else compact.subgraph.positions(targets)
+            # If the subgraph lacks a target, search without targets, so as to reach all nodes.
             ends = None if ends is None or (ends < 0).any() else ends
             radius = max(radius, search.radius)
-            tree = _search(compact, start, ends, cost_max, network.work - begun, radius)
+            tree = _search(compact, start, ends, cost_max, network.work - work_at_start, radius)
             return tree.in_ids(compact.subgraph)
         if isinstance(search, _Dijkstra) and search.is_wide:
             if isinstance(network, SubgraphNetwork) and scipy_at == inf and _has_room(network):
@@ -187,6 +189,10 @@ def _has_room(network: SubgraphNetwork) -> bool:
 def _by_scipy(
     network: SubgraphNetwork, source: int, targets: IntArray | None, cost_max: float, radius: float
 ) -> SearchTree:
+    """Search within a growing cost ``radius``, until the tree has all targets.
+
+    Once a 32nd of the nodes is reached, the next search goes up to ``cost_max`` at once.
+    """
     if network.subgraph.size <= _SMALL_SIZE_MAX:
         return scipy_dijkstra(network, source, cost_max)
     factor = 3.0
@@ -199,6 +205,7 @@ def _by_scipy(
         if radius == cost_max or _has_all(tree, targets):
             return tree
         if len(tree.nodes) < 2 * reached:
+            # The tree has not even doubled, so let the radius grow much faster.
             factor *= factor * factor
         reached = len(tree.nodes)
 
@@ -242,6 +249,7 @@ class _Dijkstra:
             if not queue:
                 break
             cost, _, node = heappop(queue)
+            # Skip an outdated entry: a cheaper path to this node was found after it was queued.
             if cost > labels[node][0]:
                 continue
             self._settled.append(node)

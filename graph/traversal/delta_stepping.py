@@ -30,32 +30,32 @@ def delta_stepping(
     held = HeldMemory(network.budget)
     held.add(NODE_BYTES * count)
     costs = np.full(count, np.inf)
-    before = np.full(count, -1, dtype=np.int32)
+    predecessors = np.full(count, -1, dtype=np.int32)
     marks = np.empty(count, dtype=np.int64)
     waiting = np.array([source])
     costs[source] = 0.0
     while len(waiting):
         parts = [NO_IDS]
-        spent = costs.take(waiting)
+        waiting_costs = costs.take(waiting)
         if len(waiting) > _ROUND_NODES_MIN:
             middle = len(waiting) // 2
-            is_near = spent <= np.partition(spent, middle)[middle]
+            is_near = waiting_costs <= np.partition(waiting_costs, middle)[middle]
             parts = [waiting.compress(~is_near)]
             waiting = waiting.compress(is_near)
-            spent = spent.compress(is_near)
+            waiting_costs = waiting_costs.compress(is_near)
         for places, entries, ends in network.expand(waiting):
-            totals = spent.take(places) + network.weights(NO_IDS, entries, NO_IDS)
+            totals = waiting_costs.take(places) + network.weights(NO_IDS, entries, NO_IDS)
             better = (totals < costs.take(ends)).nonzero()[0]
             ends = ends.take(better)
             totals = totals.take(better)
             np.minimum.at(costs, ends, totals)
             best = ((totals == costs.take(ends)) & (totals <= cost_max)).nonzero()[0]
             parts.append(ends.take(best))
-            before.put(parts[-1], waiting.take(places.take(better.take(best))))
+            predecessors.put(parts[-1], waiting.take(places.take(better.take(best))))
         waiting = np.concatenate(parts)
         marks.put(waiting, numbers := np.arange(len(waiting)))  # deduplicate without sorting
         waiting = waiting.compress(marks.take(waiting) == numbers)
         if targets is not None:
             cost_max = min(cost_max, costs.take(targets).max(initial=0.0))
     costs[costs > cost_max] = np.inf
-    return tree_of_costs(network, costs, before)
+    return tree_of_costs(network, costs, predecessors)

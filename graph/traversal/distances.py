@@ -80,6 +80,7 @@ class Distances:
             self._grow()
 
     def _grow(self) -> None:
+        """Advance the backward search: by one level, or after ``make_exact`` to its next tree."""
         self._spent += self._next_work
         if self._trees is None:
             search = self._search
@@ -110,19 +111,23 @@ def behind_bridges(network: StoredNetwork, origin: int, target: int) -> IntArray
     network = network.without_rules()
     tree = breadth_first_tree(network, np.array([target]))
     parents, relationships_at = tree.links
+    # The relationship from each node to its parent, and the nodes of each depth from 1 on.
     over = np.append(-1, relationships_at(np.arange(1, len(parents))))
     ends = np.bincount(tree.depths).cumsum().tolist()
     levels = [np.arange(start, stop) for start, stop in pairwise(ends)]
+    # The size of each node's subtree.
     sizes = np.ones(len(parents), dtype=np.int64)
     for level in reversed(levels):
         network.budget.check()
         np.add.at(sizes, parents[level], sizes[level])
+    # The preorder numbers: a node follows its parent and the subtrees of its elder siblings.
     numbers = np.zeros(len(sizes), dtype=np.int64)
     for level in levels:
         network.budget.check()
         before = sizes[level].cumsum() - sizes[level]
         eldest = parents[level].searchsorted(parents[level])
         numbers[level] = numbers[parents[level]] + 1 + before - before[eldest]
+    # The lowest and highest number that a subtree reaches, other than by edges to parents.
     low = numbers.copy()
     high = numbers.copy()
     for here, relationships, there in steps_within(network, tree, len(ends)):
@@ -133,6 +138,7 @@ def behind_bridges(network: StoredNetwork, origin: int, target: int) -> IntArray
         network.budget.check()
         np.minimum.at(low, parents[level], low[level])
         np.maximum.at(high, parents[level], high[level])
+    # The root is the target, so a subtree below a bridge is useless unless it has the origin.
     origin_number = numbers[tree.place(origin)].max(initial=0)
     behind = np.zeros(len(sizes), dtype=np.bool_)
     for level in levels:

@@ -6,6 +6,10 @@ the graph may have any cycles. Only paths that return to their source need speci
 
 Lengths come from a breadth-first search, and unbounded sums from the search for cheapest paths. Any
 other value takes a round of relaxation for each step (Bellman 1958).
+
+A *walk* may repeat nodes and relationships. A *measure* is a ``Fold`` (a value along each path)
+with ``wanted``, which is ``min`` or ``max``. ``best_of_walks`` is the entry point: ``_searches``
+splits the task into searches, and ``_best`` runs one of them for one measure.
 """
 
 from collections.abc import Iterator, Sequence
@@ -75,7 +79,7 @@ def best_of_walks(
     subgraph = replace(paths.subgraph, relationships=np.arange(len(paths.subgraph.targets)))
     starts = paths.sources
     goals = paths.ends
-    if by_source:
+    if by_source:  # search backwards, from the end nodes to the sources
         subgraph = subgraph.transposed()
         starts = goals.nonzero()[0]
         goals = np.zeros_like(goals)
@@ -91,17 +95,19 @@ def best_of_walks(
             if fold.is_length:
                 values.append(lengths)
                 continue
+            # Search, and then add the nulls, the operand of the last node, and the statement's
+            # own rounding.
             best, is_known = _best(search, fold, wanted, paths)
-            found = best.take(positions)
+            column = best.take(positions)
             if not is_known.take(positions).all():
-                found = np.where(is_known.take(positions), found.astype(object), np.array(None))
+                column = np.where(is_known.take(positions), column.astype(object), np.array(None))
             if fold.last is not None:
-                found = combined(fold.operator, found, fold.last.take(positions))
+                column = combined(fold.operator, column, fold.last.take(positions))
             if fold.formula is not None:
                 best = np.where(is_known, best.astype(np.float64), np.nan)
                 searched = _searched(search, starts, fold, best, positions, by_source=by_source)
-                found = as_written(paths, fold, wanted, searched, found)
-            values.append(found)
+                column = as_written(paths, fold, wanted, searched, column)
+            values.append(column)
         yield positions, values
 
 
@@ -116,10 +122,13 @@ def _turned(fold: Fold, paths: PathSet) -> Fold:
 def _searches(
     paths: PathSet, subgraph: Subgraph, starts: IntArray, goals: BoolArray
 ) -> Iterator[_ExtremeWalkSearch]:
+    """Yield the searches whose results together cover all paths from ``starts`` to ``goals``."""
+    # The paths of length 0.
     if not paths.minimum:
         yield _ExtremeWalkSearch(subgraph, np.arange(len(starts)), None, starts, 0, goals)
     if paths.maximum == 0:
         return
+    # All other paths. Their first step is taken here, so that no walk is empty.
     origins, taken = subgraph.entries_of(starts)
     entries = subgraph.relationships.take(taken).astype(np.int64)
     seeds = subgraph.targets.take(taken).astype(np.int64)
@@ -129,6 +138,8 @@ def _searches(
     if paths.unique == "nothing" or not (paths.undirected or paths.unique == "nodes"):
         yield search
         return
+    # A walk back to the source may be no valid path: it repeats a node, and in an undirected
+    # pattern it may reuse its first relationship. So the source is treated separately.
     assert len(starts) == 1, "such paths are searched from one source at a time"
     is_source = np.arange(len(goals)) == starts[0]
     yield search._replace(goals=goals & ~is_source)
@@ -136,6 +147,7 @@ def _searches(
         return
     if len(entries) > _RETURNS_MAX:
         raise MustListError
+    # For each first step, search the way back to the source without that relationship.
     ids = paths.subgraph.relationships
     for at in np.arange(len(entries))[:, None]:
         others = subgraph.where(ids != ids[entries[at]])
@@ -184,6 +196,7 @@ def _best(
     subgraph = subgraph.where(_present(fold.terms).take(subgraph.relationships))
     terms = _typed(fold.terms.take(subgraph.relationships))
     values = _typed(values)
+    # The least sum without a bound on the length is an ordinary search for cheapest paths.
     is_plain = (fold.operator, wanted, search.steps_max) == ("+", "min", None)
     if is_plain and values.dtype == terms.dtype != object and (values >= 0).all():
         weighted = replace(subgraph, weights=terms.astype(np.float64))
@@ -227,6 +240,7 @@ def _relaxed(
 
 
 def _present(values: Numbers) -> BoolArray:
+    """Return a mask of the values that are neither null nor NaN."""
     present: BoolArray = ~np.isnan(values.astype(np.float64))
     return present
 

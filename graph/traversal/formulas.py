@@ -8,6 +8,10 @@ So the search only shows which paths are nearly the best, and those are computed
 ``Formula``. Each of its operations is monotonic, even after rounding. Of the paths that begin at
 the same node and meet at another, only the best one therefore needs to go on. With a penalty for
 the length, that path must also be no longer than the others, so the paths advance step by step.
+
+For example, ``(0.1 + 0.2) + 0.3`` is 0.6000000000000001, but ``0.1 + (0.2 + 0.3)`` is 0.6.
+``as_written`` is the entry point. It replays the formula in the statement's direction: with
+``from_inputs`` if the search had that direction too, and otherwise with ``from_outputs``.
 """
 
 from typing import Any, NamedTuple
@@ -78,11 +82,14 @@ class _Replay:
         self._sign = -1.0 if wanted == "max" else 1.0
         self._better = np.fmax if wanted == "max" else np.fmin
         self._held = HeldMemory(paths.budget)
+        # Convert to costs: the logarithm turns a product into a sum, and the sign a max into a min.
         values = searched.best, fold.terms.astype(np.float64)
         self._best, self._terms = (
             self._sign * (np.log(each) if fold.operator == "*" else each) for each in values
         )
-        # The size of the numbers that a value can hide: those that cancel each other out.
+        # Large numbers may cancel each other out and leave a small value with a large rounding
+        # error. ``_hidden`` estimates their size, which widens the margin for "nearly the best".
+
         operands = [each for _, each in formula.operations]
         if fold.operator == "*":
             self._hidden = 1 + _largest(self._best)
@@ -92,6 +99,7 @@ class _Replay:
                 self._hidden += _largest(self._best) + sum(map(_largest, operands))
         graph = searched.graph
         if searched.steps_max is None:  # otherwise a worse walk may be the only one that is short
+            # Keep only the edges that reach their target at nearly its best cost.
             costs = self._best.take(graph.sources()) + self._terms.take(graph.relationships)
             margin = _MARGIN * (_largest(self._best) + self._hidden)
             graph = graph.where(costs <= self._best.take(graph.targets) + margin)
@@ -149,6 +157,7 @@ class _Replay:
         stalled = _Stalled()
         steps_left = np.inf if self._formula.is_required else _OPTIONAL_STEPS_MAX
         while len(nodes):
+            # Record the walks that have reached an input, and then extend all walks by one step.
             done = is_input.take(nodes).nonzero()[0]
             ends = nodes[done] if self._searched.by_source else outputs.take(owners[done])
             self._better.at(exact, owners[done], self._finished(values[done], ends, length))
@@ -163,11 +172,15 @@ class _Replay:
             costs = costs.take(rows) + terms
             margin = margins.take(owners)
             values = self._formula.extended(values.take(rows), entries)
+            # Keep the walks that can still end near their owner's best cost.
             kept = (costs + self._best.take(nodes) <= goals.take(owners) + margin).nonzero()[0]
+            # Of the walks with the same owner and node, keep the one with the best exact value.
             keys = owners * len(graph.nodes) + nodes
             ranks = self._sign * values
             if (np.diff(owners.take(kept)) == 0).any():
                 kept = kept.take(_least_of_each(keys.take(kept), ranks.take(kept)))
+            # After a nearly free step, a walk must beat all earlier ones, or it could cycle
+            # forever.
             if (is_stalled := (np.abs(terms) <= margin).take(kept)).any():
                 some = kept[is_stalled]
                 is_stalled[is_stalled] = ~stalled.improves(keys[some], ranks[some])
@@ -192,6 +205,7 @@ class _Replay:
         return rows, entries.astype(np.int64), heads.astype(np.int64)
 
     def _finished(self, values: FloatArray, ends: IntArray, length: int) -> FloatArray:
+        """Apply the formula's last operations: ``after``, and the length penalty."""
         formula = self._formula
         operands = list[FloatArray | float]()
         if formula.after is not None:

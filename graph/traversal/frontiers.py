@@ -4,6 +4,10 @@ A search and a node that it has reached are one integer, ``search * width + node
 of all searches are one sorted array, and a level takes the same few NumPy calls for one search as
 for a thousand. That suits many small searches. Those that turn out deep or large start again one by
 one (``breadth.py``, ``between.py``), where a level and a node cost less.
+
+A *trail* is a path that repeats no relationship, and a search may not use those of its trail again.
+``width`` exceeds all node ids. With a width of 1,000, the *pair* 2,017 thus means that search 2 has
+reached node 17. Each search belongs to an input *row* of the Cypher operator.
 """
 
 from collections.abc import Callable, Iterator
@@ -99,6 +103,7 @@ class Stepper:
         self.root, self.budget = self._first.root, self._first.budget
         self.minimum = minimum
         self.maximum = maximum
+        # Whether all rows may follow the same edges, so that they can share searches.
         self.alike = row_test is None
         self.width = max(self.root.next_node_id, 1)
         self.visited = 0
@@ -228,6 +233,7 @@ class Frontiers:
         depth = -1
         batch = BatchCost()
         is_batch = len(self._origins.rows) > 1
+        # Advance all searches together while they are small and shallow.
         while is_batch and len(self.pairs) and not (batch.is_deep or batch.is_large):
             if (depth := depth + 1) > 0:
                 self.advance()
@@ -236,6 +242,7 @@ class Frontiers:
             if depth == depth_max:
                 return
             batch.add_level(len(self.pairs), self.search_count)
+        # Run each unfinished search again on its own, and skip the depths that were yielded above.
         for search in distinct(self.searches).tolist():
             network = self._stepper.network_after(self._origins, search)
             own = starts[slice(*searches.searchsorted([search, search + 1]))]
@@ -288,6 +295,7 @@ def distances_between(
     search ends when its sides meet, or when one of them has nowhere to go. Searches share their
     frontier on the side that has fewer distinct nodes, unless their steps depend on the row.
     """
+    # ``found`` has the distances, and ``going`` marks the searches that have not ended.
     found = np.where(origins.nodes == targets, 0, -1)
     going = (found < 0) & (limits > 0)
     if len(found) == 1:
@@ -327,6 +335,7 @@ def distances_between(
         near.remember()
         distance += 1
         batch.add_level(len(near.pairs), shared.search_count)
+        # A search has ended if a node of its own frontier is in its shared frontier, too.
         meets = among(owners[own.searches] * stepper.width + own.nodes, shared.pairs)
         found[own.searches[meets]] = distance
         going = marked(own.searches, len(found)) & marked(shared.searches, len(found))[owners]
@@ -341,6 +350,7 @@ def _distances_alone(
 
     Rows that have the same node at one end share a search where possible.
     """
+    # Searches with equal ``keys`` form a group, which takes one search from its ``near`` node.
     searches = keys = (limits > 0).nonzero()[0]
     near = origins.nodes
     far = targets

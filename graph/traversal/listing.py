@@ -3,6 +3,10 @@
 Extending trails by one level costs dozens of NumPy calls, however few the trails are. Along a
 chain, that overhead dominates. ``NarrowTrails`` therefore takes over from the operators while the
 trails are few.
+
+A *trail* is a path that repeats no relationship, and a *level* is all trails of one length. The
+module also has ``simple_paths_between``, which lists the paths between two nodes that repeat no
+node, and ``StepAllowance``, which limits a naive attempt at such a task.
 """
 
 from collections.abc import Callable, Iterator
@@ -106,6 +110,8 @@ class NarrowTrails:
         """
         network = self._network
         first_length = self.length + 1
+        # Read from an in-memory ``Subgraph`` if there is one with all nodes of the frontier. There
+        # a single trail can follow a chain of nodes without any bookkeeping for each step.
         compact = network.compact(network.node_work * trails_min)
         start = NO_IDS if compact is None else compact.subgraph.positions(self.frontier)
         if compact is None or (start < 0).any():
@@ -177,6 +183,7 @@ class NarrowTrails:
         length_max: int | None,
     ) -> tuple[IntArray, list[int]]:
         """Extend the trails level by level. Return the new end nodes and each level's size."""
+        # The chain has reached a dead end, so it need not be moved into the lists.
         if self._chained and not incident(frontier.item())[0]:
             return NO_IDS, [0]
         self._unchain()
@@ -185,6 +192,7 @@ class NarrowTrails:
         origins = self._origins
         first_use = self._first_use
         queue = frontier.tolist()
+        # ``count`` is the next trail's number, and ``level_end`` the first number of the new level.
         count = level_end = len(parents)
         first = count - len(queue)
         enough = count + trails_min
@@ -193,6 +201,8 @@ class NarrowTrails:
         for place, node in enumerate(queue, first):  # the queue grows meanwhile
             ids, ends = incident(node)
             if count + len(ends) - level_end > _TRAILS_MAX:
+                # The level is too wide. Discard its beginning, and let the caller go on with
+                # arrays.
                 del parents[level_end:], relationships[level_end:], origins[level_end:]
                 self.is_wide = True
                 break
@@ -219,18 +229,20 @@ class NarrowTrails:
             return False
         if relationship in self._earlier_sets[self._origins[place]]:
             return True
-        first = self._first_use[relationship]
-        steps = 0
-        while place >= first and self._relationships[place] != relationship:
+        # Walk back along the trail. No trail numbered below ``first_user`` has the relationship.
+        first_user = self._first_use[relationship]
+        lookback = 0
+        while place >= first_user and self._relationships[place] != relationship:
             place = self._parents[place]
-            steps = steps + 1
-        if steps > _LOOKBACK_MAX:  # arrays compare long trails faster
+            lookback = lookback + 1
+        if lookback > _LOOKBACK_MAX:  # arrays compare long trails faster
             self.is_wide = True
             self._network.budget.check()
-        return place >= first
+        return place >= first_user
 
     def relationships_of(self, places: IntArray) -> list[IntArray]:
         """Return the relationship ids of each trail whose number is in ``places``."""
+        # Each trail is traced back to one that is known. Trails after ``last`` are in ``_chained``.
         known: dict[int, IntArray] = dict(enumerate(self._earlier))
         last = len(self._parents) - 1
         chained = np.concatenate([NO_IDS, *self._chained])

@@ -10,6 +10,9 @@ therefore given up, and ``waiting`` says which rows are left.
 
 For many rows among 100,000 accounts, this makes ``MATCH p =
 shortestPath((a)-[:SENT*..8]->(b))`` over twenty times as fast.
+
+A *row* is an input row of the Cypher operator. A *pair* encodes a search and a node in one integer,
+``search * width + node`` (``frontiers.py``). ``ManySearches`` is the entry point.
 """
 
 from collections.abc import Iterator
@@ -50,6 +53,8 @@ class _SearchSide(Frontiers):
     def __init__(
         self, stepper: Stepper, rows: IntArray, nodes: IntArray, *, backwards: bool, every: bool
     ) -> None:
+        # The number of each row's search. Rows with the same node share one, if their filters
+        # agree.
         self.of_row: IntArray = np.arange(len(rows))
         if stepper.alike:
             nodes, first, self.of_row = np.unique(nodes, return_index=True, return_inverse=True)
@@ -76,6 +81,7 @@ class _SearchSide(Frontiers):
         steps = stepper.follow(origins, places, self.nodes, backwards=self._backwards)
         places, relationships, nodes = map(np.concatenate, zip(*steps, strict=True))
         pairs = self.searches[places] * stepper.width + nodes
+        # Sort the steps by pair, and drop those to visited pairs. ``first`` has one step per pair.
         order = np.argsort(pairs)
         order = order[~self.seen(pairs[order])]
         first = order[run_starts(pairs[order])]
@@ -125,6 +131,7 @@ class _SearchSide(Frontiers):
                 yield from self._one_back(self.levels[:depth], *found)
 
     def _one_back(self, levels: list[IntArray], rows: IntArray, walks: Walks) -> Iterator[Found]:
+        """Extend each walk back through ``levels``, by the one recorded step to each node."""
         size = max(_PROBES_MAX // len(levels), 1)
         for start in range(0, len(rows), size):
             self._stepper.budget.check()
@@ -139,6 +146,7 @@ class _SearchSide(Frontiers):
             yield some, Walks(np.stack(nodes, axis=1), np.stack(relationships, axis=1))
 
     def _all_before(self, level: IntArray, rows: IntArray, walks: Walks) -> Iterator[Found]:
+        """Extend each walk one step back, by every recorded step to its last node."""
         budget = self._stepper.budget
         held = HeldMemory(budget)
         held.add(walks.nbytes)
@@ -172,25 +180,27 @@ class ManySearches:
         stepper = self._stepper
         ahead = self._side(sources, backwards=False)
         back = self._side(targets, backwards=True)
-        going = np.arange(len(sources))
+        open_rows = np.arange(len(sources))
         length = 0
         sharing = _ROWS_PER_SEARCH if min(len(ahead.nodes), len(back.nodes)) == 1 else 1
-        while len(going) and length != stepper.maximum:
-            costs = ahead.serve(going), back.serve(going)
+        while len(open_rows) and length != stepper.maximum:
+            costs = ahead.serve(open_rows), back.serve(open_rows)
             near = ahead if costs[0] <= costs[1] else back
-            if not self._affords(min(costs), going, sharing):
+            if not self._affords(min(costs), open_rows, sharing):
                 break
             near.advance()
             length += 1
+            # A row ends when its frontier is empty, or when its two sides meet.
             is_open = near.sizes(np.arange(len(sources))) > 0
-            for rows, nodes in self._meetings(ahead, back, going):
+            for rows, nodes in self._meetings(ahead, back, open_rows):
                 is_open[rows] = False
                 if length < stepper.minimum:
                     continue
+                # From the meeting node, go back to the source, turn round, and go on to the target.
                 for some, half in ahead.back(rows, Walks.of_length_zero(nodes), len(ahead.levels)):
                     for owners, walks in back.back(some, half.turned(), len(back.levels)):
                         yield self._rows[owners], walks
-            going = going[is_open[going]]
+            open_rows = open_rows[is_open[open_rows]]
 
     def everywhere(self, origins: IntArray, *, backwards: bool) -> Iterator[Found]:
         """Yield the shortest paths between each origin and all nodes, in pattern order."""
@@ -214,6 +224,7 @@ class ManySearches:
         return _SearchSide(self._stepper, self._rows, nodes, backwards=backwards, every=self._every)
 
     def _affords(self, entries: int, going: IntArray, sharing: int = 1) -> bool:
+        """Charge for a level of ``entries`` edges, or give up the rows ``going``."""
         self._entries_left -= entries
         self._cost.add_level(entries, len(going) // sharing)
         if self._entries_left < 0 or self._cost.is_deep:

@@ -31,6 +31,7 @@ class MeetingPaths:
         source = first.sources.item()
         held = HeldMemory(first.budget)
         held.add(_ELEMENT_BYTES * (own.size + second.size))
+        # In the joined graph, the nodes of the second subgraph are numbered from ``shift`` on.
         shift = len(own.nodes)
         there = second.positions(own.nodes)
         common = (first.ends & (there >= 0)).nonzero()[0]
@@ -41,6 +42,8 @@ class MeetingPaths:
         leaving = np.arange(own.offsets[source], own.offsets[source + 1])
         arriving = np.arange(second.offsets[partner], second.offsets[partner + 1])
         backwards = shift + second.targets
+        # The edges as (from, relationship, to): those of the first subgraph, the crossings, the
+        # reversed ones of the second, and those of the two copied sources.
         parts = (
             (own.sources(), own.relationships, own.targets),
             (common, np.full(len(common), _CROSSING), shift + there[common]),

@@ -54,12 +54,14 @@ def meeting_nodes(
 def _without_bottleneck(
     subgraph: Subgraph, components: IntArray, sources: tuple[int, int], budget: SearchBudget
 ) -> BoolArray:
+    """Label all nodes, and return a mask of the reached ones that have no bottleneck."""
     labels = [_UNREACHED] * len(subgraph.nodes)
     labels[sources[0]] = _FIRST
     labels[sources[1]] = _FREE if sources[0] == sources[1] else _SECOND
     tails = subgraph.sources()
     heads = subgraph.targets
     leaves = components.take(tails) != components.take(heads)
+    # Order the edges by their source's component, with the inner edges before those that leave.
     entries = stable_order(2 * components.take(tails) + leaves)
     # An edge within a component has that component as its key. Edges between components have -1.
     keys = np.where(leaves, -1, components.take(tails)).take(entries)
@@ -88,23 +90,23 @@ def _label_component(
 
     The pass is repeated until it finds no further node without a bottleneck.
     """
-    given = {node: labels[node] for node in following if labels[node] != _UNREACHED}
+    fixed_labels = {node: labels[node] for node in following if labels[node] != _UNREACHED}
     while True:
-        spread = given.copy()
+        pass_labels = fixed_labels.copy()
         freed = []
-        queue = [*given]
+        queue = [*fixed_labels]
         for done, tail in enumerate(queue):  # the queue grows meanwhile
             if not done % _ENTRIES_PER_CHECK:
                 budget.check()
             for entry, head in following[tail]:
-                label = entry if spread[tail] == _FREE else spread[tail]
-                if head not in spread:
-                    spread[head] = label
+                label = entry if pass_labels[tail] == _FREE else pass_labels[tail]
+                if head not in pass_labels:
+                    pass_labels[head] = label
                     queue.append(head)
-                elif spread[head] not in (label, _FREE):
+                elif pass_labels[head] not in (label, _FREE):
                     freed.append(head)
         if not freed:
             break
-        given |= dict.fromkeys(freed, _FREE)
-    for node, label in spread.items():
+        fixed_labels |= dict.fromkeys(freed, _FREE)
+    for node, label in pass_labels.items():
         labels[node] = label

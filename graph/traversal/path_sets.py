@@ -3,6 +3,10 @@
 A ``PathSet`` is a subgraph with start nodes, end nodes and bounds on the length. A ``Fold`` is a
 value such as a path's cost. The algorithms in ``summaries.py`` and ``best_first.py`` take these as
 their input.
+
+For example, ``reduce(s = 0, r IN rs | s + r.km)`` is a fold with the operator ``+``, a ``first`` of
+0, and each edge's ``km`` as its ``terms``. Nodes are *positions* in the subgraph, and edges are its
+*entries* (``subgraph.py``).
 """
 
 from collections.abc import Callable
@@ -168,6 +172,7 @@ class Fold:
 
     @property
     def is_length(self) -> bool:
+        """Whether the fold is the path's length: a sum of integer ones, starting from 0."""
         if self.operator != "+" or [each.dtype for each in self.operands] != [np.int64] * 2:
             return False
         return not self.first.any() and bool((self.terms == 1).all())

@@ -31,6 +31,8 @@ PathTest = Callable[[SearchTree, IntArray, IntArray, IntArray], BoolArray]
 # queued paths (labels), but at least this many.
 _ROUND_LABELS_MIN = 512  # randomized: 2..8
 _LABEL_BYTES = 64
+# The rows of ``Relaxation._labels``, which has one column for each label: its last node, that
+# node's dense number, the label that it extends, its last relationship, and its length.
 _NODE, _NUMBER, _PARENT, _RELATIONSHIP, _DEPTH = range(5)
 
 
@@ -107,6 +109,7 @@ class Relaxation:
                 relationships = relationships[mask]
                 nodes = nodes[mask]
             self._relax(parents, relationships, nodes)
+        # Queue the new labels. Drop those that are outdone, or cost more than all targets.
         waiting = np.concatenate((rest, np.arange(first_new, self._count)))
         waiting = waiting[self._best.take(self._labels[_NUMBER].take(waiting)) == waiting]
         if not np.isnan(limit := self._target_cost()):
@@ -123,21 +126,25 @@ class Relaxation:
         return float(self._least.take(self._targets).max(initial=0))
 
     def _relax(self, parents: IntArray, relationships: IntArray, nodes: IntArray) -> None:
+        """Add a label for each node that one of these steps reaches more cheaply than before."""
         weights = self._network.weights(self._labels[_NODE].take(parents), relationships, nodes)
         totals = self._costs.take(parents) + weights
         self._numbers.add(nodes)
         numbers = self._numbers.find(nodes).astype(np.int64)
         least = self._least = grown(self._least, self._numbers.count, np.nan)
         best = self._best = grown(self._best, self._numbers.count, -1)
+        # The negated comparison is also true for an unreached node, whose cost is NaN.
         steps = (~(totals >= least.take(numbers)) & (totals <= self._cost_max)).nonzero()[0]
         improved = numbers.take(steps)
         costs = totals.take(steps)
         least.put(improved, costs)
         np.minimum.at(least, improved, costs)
+        # Several steps may improve one node. Keep only the cheapest.
         steps = steps[costs == least.take(improved)]
         improved = numbers.take(steps)
         best.put(improved[::-1], steps[::-1])  # of equally cheap steps, the first one stays
         steps = steps[best.take(improved) == steps]
+        # Append a label for each remaining step.
         start = self._count
         stop = self._count + len(steps)
         self._held.add(_LABEL_BYTES * len(steps))

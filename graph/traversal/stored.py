@@ -5,6 +5,12 @@ Python. So they are evaluated *ahead* of the search where that is harmless: for 
 a narrow frontier, and for all relationships once the search has grown large. If such an evaluation
 fails, the network goes back to evaluating only the steps that the search takes. An error therefore
 reaches the user only from a relationship that the search has come to.
+
+A *step* is a relationship in the direction in which it is followed. The *rules* are a search's
+filter and weights. A frontier is *narrow* if it is small enough to be expanded node by node in
+plain Python. *Work* estimates the time spent (``limits.py``); once it is high enough, ``compact``
+copies all steps into a ``Subgraph``. A ``Layout`` is a cache entry for such a copy, and its *debt*
+is the work that searches have done without the copy.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
@@ -113,7 +119,10 @@ class StoredNetwork(Network):
         expanders = [root.expander(*way) for way in ways]
         self._expander = expanders[0] if len(ways) == 1 else partial(_along_all, expanders)
         self._reads_ahead = rules is None or rules.is_plain
-        # A view has flat lists only where nothing is hidden. The method decides which of several
+        # Whether the store has a cached copy of the adjacency lists in one array. A user with
+        # restrictions never counts as having one: the method decides which of several equal paths
+        # is found, and that must not reveal whether data is hidden.
+
         # equal paths is found, so it must not depend on that.
         self._is_flat = root.restrictions is None and all(root.flat_adjacency(*way) for way in ways)
         if rules is not None:
@@ -126,6 +135,7 @@ class StoredNetwork(Network):
             self.frontier_node_work = _SCATTERED_FACTOR * Network.frontier_node_work
         if root.restrictions is not None:
             self.node_work = 2 * Network.node_work
+        # The prefetched steps of each node: (relationships, neighbours, weights).
         self._known: dict[int, WeightedSteps] = {}
         self._known_entries = self._loads = 0
         self._reversed: StoredNetwork | None = None
@@ -298,6 +308,7 @@ class StoredNetwork(Network):
         return found
 
     def _stop_reading_ahead(self, error: Exception) -> None:
+        """Give up prefetching after an error. An exceeded limit is raised again."""
         if isinstance(error, LimitError):
             raise error
         self._reads_ahead = False
@@ -309,13 +320,14 @@ class StoredNetwork(Network):
     def compact(self, more_work: int = 0) -> SubgraphNetwork | None:
         if self._compact is not None or not self._reads_ahead:
             return self._compact
+        # ``plain`` caches all steps of the types, and ``ruled`` those with filter and weights.
         plain, ruled = self._layouts or self._find_layouts()
         ruled.debt += self.work - self._reported_work
         self._reported_work = self.work
         if (subgraph := ruled.subgraph) is not None:
             self._compact = SubgraphNetwork(subgraph, self.budget)
         elif self.work + more_work >= self._compact_at:
-            self._compact_at = inf
+            self._compact_at = inf  # there is only one attempt
             try:
                 self._compact = self._build(plain, ruled)
             except (GraphError, ValueError) as error:
@@ -338,6 +350,7 @@ class StoredNetwork(Network):
             entries = self._entries_max()
             price = _BUILD_WORK_MIN + (0 if rules is None else _RULE_WORK * entries)
             if plain.subgraph is None:
+                # One scan for each type, or a single one if all types are wanted.
                 scans = sum([len(way.types or "*") for way in self.ways])
                 price += _SCAN_WORK * scans * stored_root(root).relationship_count
                 price += _BUILD_WORK * entries
@@ -358,6 +371,7 @@ class StoredNetwork(Network):
         return total
 
     def _build(self, plain: Layout, ruled: Layout) -> SubgraphNetwork | None:
+        """Build and cache the subgraph. Returns None if it is too large or has infinite weights."""
         budget = self.budget
         entries = self._entries_max()
         if entries > _ENTRIES_MAX or 2 * _BUILD_BYTES * entries > budget.spare_bytes():

@@ -6,6 +6,12 @@ There are three methods:
 * In a tree each node has one path, so a breadth-first search knows all lengths.
 * If no path can gain by a detour, the best walk is a path, and ``extremes.py`` searches for it.
 * Otherwise the paths are unfolded into a graph without cycles, through which the values propagate.
+
+For example, ``MATCH p = (a)-[*]->(x) RETURN x, count(*), max(length(p))`` needs a path count and
+one *measure* for each end node. A measure is a ``Fold`` (a value along each path, here its length)
+with ``wanted``, the aggregate over the paths (here ``max``). Nodes are given as *positions* in the
+path set's subgraph, and edges as *entries* of it. ``MustListError`` tells the caller to enumerate
+the paths instead.
 """
 
 from collections.abc import Sequence
@@ -76,6 +82,7 @@ def summarise(paths: PathSet, request: SummaryRequest) -> list[Summary]:
     may_search = may_search and all(detours_never_pay(*each) for each in request.measures)
     if not may_search:
         return [_propagated(paths, request)]
+    # Without measures, only the end nodes are asked for, and the path set has them already.
     is_directed = not paths.undirected and paths.unique != "nodes"
     if is_directed and not request.measures and not request.by_source:
         return [Summary(paths.ends.nonzero()[0], [])]
@@ -84,6 +91,7 @@ def summarise(paths: PathSet, request: SummaryRequest) -> list[Summary]:
 
 
 def _is_tree(paths: PathSet) -> bool:
+    """Whether there is one source, no edge leads to it, and one edge leads to each other node."""
     targets = paths.subgraph.targets
     count = len(paths.subgraph.nodes)
     if len(paths.sources) > 1 or len(targets) != count - 1:
@@ -92,9 +100,11 @@ def _is_tree(paths: PathSet) -> bool:
 
 
 def _of_tree(paths: PathSet, request: SummaryRequest) -> Summary:
+    """Summarise a tree, in which each node has one path, and all measures are its length."""
     if request.measures or paths.minimum > 1:
         hops = least_hops(paths.subgraph, paths.sources, paths.budget).astype(np.int64)
     else:
+        # No length is needed. It only matters whether a path is empty.
         hops = np.ones(len(paths.ends), dtype=np.int64)
         hops[paths.sources] = 0
     positions = (paths.ends & (hops >= paths.minimum)).nonzero()[0]
@@ -104,6 +114,7 @@ def _of_tree(paths: PathSet, request: SummaryRequest) -> Summary:
 
 
 def _propagated(paths: PathSet, request: SummaryRequest) -> Summary:
+    """Summarise by unfolding the paths into an acyclic graph, and propagating values in it."""
     graph = unfolded(paths, [fold for fold, wanted in request.measures if wanted == "each"])
     flow = _Flow(graph, paths, by_source=request.by_source)
     of_states = iter(graph.values)
@@ -113,12 +124,13 @@ def _propagated(paths: PathSet, request: SummaryRequest) -> Summary:
     ]
     # A measure without nulls has a value wherever a path arrives, so its mask can serve as
     # ``has_path``.
-    complete = [at for at, (fold, _) in enumerate(request.measures) if not fold.has_nulls]
+    without_nulls = [at for at, (fold, _) in enumerate(request.measures) if not fold.has_nulls]
     if request.counts:
+        # ``has_path`` marks the output states that some path reaches.
         counts, has_path = flow.counts()
-    elif complete:
+    elif without_nulls:
         counts = NO_IDS
-        has_path = columns[complete[0]][1]
+        has_path = columns[without_nulls[0]][1]
     else:
         is_reached = graph.reached(paths.budget, backwards=request.by_source)
         counts = NO_IDS
@@ -157,6 +169,7 @@ class _Flow:
 
     def counts(self) -> tuple[IntArray, BoolArray]:
         """Return the path count of each reached output state, and a mask of the reached states."""
+        # The number of paths is the sum, over all paths, of a product of ones.
         ones = np.ones(len(self._paths.subgraph.targets), dtype=np.int64)
         fold = self._oriented(Fold("*", np.ones_like(self._paths.sources), ones))
         counts, has_path = self._in_waves(fold, "sum") or _as_arrays(self._results(fold, "sum"))
@@ -200,6 +213,7 @@ class _Flow:
         return Searched(states, self._inputs, self.outputs, values, None, self._by_source)
 
     def _seeds(self, fold: Fold) -> list[tuple[int, float]]:
+        """Return (input state, initial value) for the input states whose value is not null."""
         pairs = zip(self._inputs.tolist(), fold.first.tolist(), strict=True)
         return [(state, value) for state, value in pairs if value is not None]
 
@@ -215,6 +229,7 @@ class _Flow:
         return Fold(fold.operator, first, fold.terms, last)
 
     def _in_waves(self, fold: Fold, wanted: str) -> tuple[Numbers, BoolArray] | None:
+        """Aggregate with NumPy (``waves.py``). Returns None if plain Python must do it instead."""
         if not self._waves or fold.has_nulls:
             return None
         if fold.terms.dtype == np.float64 and self._paths.minimum and fold.operator in ("+", "*"):
@@ -252,6 +267,7 @@ class _Flow:
             raise MustListError
 
     def _results(self, fold: Fold, wanted: str) -> Values:
+        """Aggregate ``fold`` for each output state in plain Python, without checks of overflow."""
         self._paths.spend(MOVE_WORK * (len(self._moves.heads) + len(self.outputs)))
         seeds = self._seeds(fold)
         last = fold.last
@@ -327,6 +343,7 @@ def counted_steps(paths: PathSet) -> tuple[IntArray, IntArray, IntArray]:
         found = propagate_products(moves, [(n, 1) for n in states.tolist()], ones, paths.budget)
         return np.array([min(count or 0, 1 << 63) for count in found], dtype=object)
 
+    # The paths over a move are (the ways to its start) times (the ways from its end to a goal).
     before = counts_from(graph.moves, graph.starts)
     after = counts_from(graph.moves.reversed(), graph.accepting.nonzero()[0])
     of_sources = after[graph.starts]

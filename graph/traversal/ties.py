@@ -116,6 +116,7 @@ def shortest_subgraph(network: Network, source: int, target: int, maximum: int |
 
 
 def _halves(network: Network, source: int, target: int, maximum: int | None) -> _Halves | None:
+    """Search from both ends until the frontiers meet. Returns None if there is no path."""
     ahead = BreadthFirst(network, [source])
     back = BreadthFirst(network.reversed(), [target])
     meeting = NO_IDS
@@ -162,6 +163,8 @@ def all_cheapest(
     least = _LeastCosts(tree)
     back = network.reversed()
     held = HeldMemory(network.budget)
+    # An item has walks that go backwards from the ends, the costs of their whole paths, and the
+    # least cost from the origin to their current node.
     stack = [
         (Walks.of_length_zero(tree.nodes[part]), tree.costs[part], tree.costs[part])
         for part in np.array_split(places, max(len(places) // _BLOCK_ROWS, 1))
@@ -171,13 +174,14 @@ def all_cheapest(
     while stack:
         walks, totals, here = stack.pop()
         held.add(-walks.nbytes)
-        left = None if maximum is None else maximum - walks.relationships.shape[1]
-        if left == 0 or not len(walks):
+        steps_left = None if maximum is None else maximum - walks.relationships.shape[1]
+        if steps_left == 0 or not len(walks):
             continue
         last = walks.nodes[:, -1]
         for rows, ids, nodes in back.expand(last):
-            before = least.of(nodes, None if left is None else left - 1)
+            before = least.of(nodes, None if steps_left is None else steps_left - 1)
             costs = before + back.weights(last[rows], ids, nodes)
+            # Keep the steps that lie on a cheapest path, and that repeat no node of their walk.
             steps = are_tied(costs, here[rows], steps_max).nonzero()[0]
             steps = steps[(walks.nodes[rows[steps]] != nodes[steps, None]).all(axis=1)]
             for start in range(0, len(steps), _BLOCK_ROWS):

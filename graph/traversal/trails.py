@@ -79,6 +79,7 @@ class _Enumeration:
         self._network = network
         self._origin = origin
         self._distances = distances
+        # The nodes behind bridges, which no trail can visit, once they have been computed.
         self._behind: IntArray | None = None
         self._work = 0
         self.following = FAR
@@ -111,6 +112,7 @@ class _Enumeration:
                     stack.append(longer)
 
     def _spend(self, work: int) -> None:
+        """Grant the backward search the same work, and find dead ends once that pays."""
         self._work += work
         self._distances.spend(work)
         # An undirected trail may be near the target, but have already used the only relationship
@@ -152,12 +154,15 @@ def _cycle_within(network: Network, tree: SearchTree, depth: int) -> int:
     Only edges that start at a depth of less than ``depth`` may close the cycle.
     """
     parents, relationships_at = tree.links
+    # Find each node's ancestor directly below the root, by pointer doubling. The relationship from
+    # the root to that ancestor is the node's label.
     branches = np.where(parents > 0, parents, np.arange(len(parents)))
     for _ in range(tree.depths.item(-1).bit_length()):
         branches = branches.take(branches)
     labels = np.append(-1, relationships_at(branches[1:]))
     best = FAR
     for here, relationships, there in steps_within(network, tree, depth):
+        # Index 0 is the root. An edge closes a cycle if it joins two labels, or loops at the root.
         label = np.where(here == 0, relationships, labels[here])
         closes = np.where(there == 0, here == 0, label != labels[there])
         lengths = tree.depths[here[closes]] + 1 + tree.depths[there[closes]]

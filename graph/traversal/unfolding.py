@@ -7,6 +7,11 @@ has one state. A state also includes the path's length if a bound depends on tha
 which paths must be told apart.
 
 A large component would need too many states, and raises ``MustListError``.
+
+For example, with the edges a->b and b->a, the trails from a have three states: a with nothing used,
+b after one edge, and a after both. A *move* is an edge between states, from its *tail* to its
+*head*. An *entry* is the number of an edge in the subgraph. ``MustListError`` tells the caller to
+enumerate the paths instead.
 """
 
 from collections.abc import Sequence
@@ -90,6 +95,7 @@ def unfolded(paths: PathSet, apart: Sequence[Fold] = ()) -> StateGraph:
     Paths share a state only if they have the same values for the folds in ``apart``.
     """
     maximum = paths.maximum
+    # Walks may repeat anything, so with a bounded length one copy of the nodes per step will do.
     if paths.unique == "nothing" and maximum is not None:
         return _by_length(_of_nodes(paths), paths, maximum, apart)
     if paths.undirected or paths.unique == "nothing":
@@ -102,7 +108,7 @@ def unfolded(paths: PathSet, apart: Sequence[Fold] = ()) -> StateGraph:
         if maximum is None or depths.max() <= maximum:
             if may_share:
                 return _by_value(graph, paths, depths, apart)
-            maximum = None
+            maximum = None  # no path exceeds it, so it needs no copies of the states
     return _by_length(graph, paths, maximum, apart)
 
 
@@ -117,6 +123,7 @@ def _of_nodes(paths: PathSet) -> StateGraph:
 
 
 def _without_cycles(paths: PathSet) -> StateGraph:
+    """Build an acyclic state graph in topological order, ignoring the minimum length."""
     graph = _of_nodes(paths)
     if (graph.moves.tails < graph.moves.heads).all():
         return graph
@@ -148,14 +155,17 @@ def _with_trails(
     count = len(components)
     inner = graph.moves.take(is_inner)
     outer = graph.moves.take(~is_inner)
+    # For each component: its number of edges, and by how many they outnumber its nodes.
     sizes = np.bincount(components.take(inner.tails), minlength=count)
     surplus = sizes - np.bincount(components, minlength=count)
     if sizes.max() > _COMPONENT_ENTRIES_MAX or surplus.max() > _SURPLUS_ENTRIES_MAX:
         raise MustListError
+    # Trails within a component begin at a start, or where an edge from outside arrives.
     entered = np.concatenate((graph.starts, outer.heads))
     entered = distinct(entered[sizes.take(components.take(entered)) > 0])
     added, trails, within = _inner_states(paths, inner, components, entered)
     paths.budget.expect(_MOVE_BYTES * int(np.diff(paths.subgraph.offsets).take(added).sum()))
+    # Each added state can also leave its component, by the outer edges of its node.
     places, entries = paths.subgraph.entries_of(added)
     leaving = Moves(0, count + places, graph.moves.heads.take(entries), entries)
     positions = np.concatenate((graph.positions, added))
@@ -181,7 +191,8 @@ def _inner_states(
     size_bytes = 0
     numbers: dict[tuple[int, int], int] = {}  # (node, bit set of used edges or nodes) -> state
     trails: list[tuple[int, ...]] = [()]
-    moves: list[int] = []
+    moves: list[int] = []  # a flat list of triples: from state, to state, edge
+    # An item is (state, its node, its bit set, its trail). A node's first state has its number.
     queue = [(node, node, 0, trails[0]) for node in entered.tolist()]
     for done, (state, node, bits, trail) in enumerate(queue):  # the queue grows meanwhile
         if len(moves) > 3 * _INNER_MOVES_MAX:
@@ -191,10 +202,10 @@ def _inner_states(
             paths.spend(_STATE_WORK * min(done, _STATES_PER_CHECK) + size_bytes)
             held.add(size_bytes)
             size_bytes = 0
-        for entry, head, needed, marked in steps.get(node, ()):
-            if bits & needed or len(trail) == paths.maximum:
+        for entry, head, must_be_clear, bit_to_set in steps.get(node, ()):
+            if bits & must_be_clear or len(trail) == paths.maximum:
                 continue
-            key = head, bits | marked
+            key = head, bits | bit_to_set
             if key not in numbers:
                 numbers[key] = count + len(numbers)
                 trails.append((*trail, entry))
@@ -216,9 +227,9 @@ def _marked_steps(
     for tail, head, entry, component in zip(*[each.tolist() for each in columns], strict=True):
         if by_node and tail == head:
             continue
-        own = bits.setdefault(component, {})
-        needed = own.setdefault(head if by_node else entry, 1 << len(own))
-        marked = own.setdefault(tail if by_node else entry, 1 << len(own))
+        component_bits = bits.setdefault(component, {})
+        needed = component_bits.setdefault(head if by_node else entry, 1 << len(component_bits))
+        marked = component_bits.setdefault(tail if by_node else entry, 1 << len(component_bits))
         steps.setdefault(tail, []).append((entry, head, needed, marked))
     return steps
 
@@ -265,6 +276,7 @@ def _by_value(
             break
         extended = _extended(apart, terms, values, degrees, taken.entries)
         values = [*map(np.append, waiting_values, extended)]
+        # Complete the states of the least depth now. Moves to deeper ones keep waiting.
         is_due = depths.take(waiting.heads) == depths.take(waiting.heads).min()
         due = waiting.take(is_due)
         waiting = waiting.take(~is_due)

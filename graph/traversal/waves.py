@@ -38,6 +38,7 @@ def waves_of(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
 
 def _consecutive_waves(moves: Moves) -> list[Moves] | None:
     """Split the moves into waves without reordering, which suits states numbered by level."""
+    # For each move, the lowest state that it or a later move leads to. States below it are final.
     first_incomplete = np.minimum.accumulate(moves.heads[::-1])[::-1]
     waves = list[Moves]()
     start = 0
@@ -52,18 +53,19 @@ def _consecutive_waves(moves: Moves) -> list[Moves] | None:
 
 
 def _earliest_waves(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
+    """Split the moves into waves by Kahn's algorithm. Returns None if they are too small."""
     moves = graph.moves
     offsets = graph.offsets()
-    waiting = np.bincount(moves.heads, minlength=moves.states)
-    ready = (waiting == 0).nonzero()[0]
+    incoming_left = np.bincount(moves.heads, minlength=moves.states)
+    ready = (incoming_left == 0).nonzero()[0]
     degrees = np.diff(offsets)
     waves = list[Moves]()
     credit = _SMALL_WAVES * _WAVE_MOVES_MIN
     while len(ready) and credit >= 0:
         budget.check()
         waves.append(wave := moves.take(spans(offsets.take(ready), degrees.take(ready))))
-        np.subtract.at(waiting, wave.heads, 1)
-        ready = distinct(wave.heads[waiting.take(wave.heads) == 0])
+        np.subtract.at(incoming_left, wave.heads, 1)
+        ready = distinct(wave.heads[incoming_left.take(wave.heads) == 0])
         credit += len(wave.heads) - _WAVE_MOVES_MIN
     return None if len(ready) else waves
 

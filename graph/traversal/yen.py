@@ -117,10 +117,10 @@ class _YenSearch:
             self._budget.check()
             visited[path.nodes[length]] = True
             earlier = branch.banned if length == branch.length else ()
-            part = _Deviation(path, length, (*earlier, path.steps[length]))
-            rest, _ = self._first_step(part, visited, self._tree)
-            if rest < np.inf:
-                self._push(costs[length] + rest, part, None)
+            new_branch = _Deviation(path, length, (*earlier, path.steps[length]))
+            remaining_cost, _ = self._first_step(new_branch, visited, self._tree)
+            if remaining_cost < np.inf:
+                self._push(costs[length] + remaining_cost, new_branch, None)
 
     def _first_step(
         self, branch: _Deviation, visited: npt.NDArray[np.bool_], tree: _ShortestPathTree
