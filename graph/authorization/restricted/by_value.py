@@ -76,6 +76,7 @@ class ValueJudge:
         return self._covered(ids, self._rule.grants) & ~self._covered(ids, self._rule.denials)
 
     def _covered(self, ids: IntArray, cases: Iterable[Case]) -> BoolArray:
+        """Return a mask of the entities that match any case: a (label or type, condition)."""
         judged = self._judged
         covered = np.zeros(len(ids), np.bool_)
         read = judged.node_property if self._of_nodes else judged.relationship_property
@@ -121,6 +122,7 @@ class ValueJudge:
         return verdict
 
     def _decide(self, entity: int) -> bool:
+        """Evaluate the rule for one entity: a denial wins, and otherwise a grant is needed."""
         if self._case_tests is None:
             denials = [(self._case_test(*case), False) for case in self._rule.denials]
             grants = [(self._case_test(*case), True) for case in self._rule.grants]
@@ -152,6 +154,7 @@ def _memoized(
     if (known := np.count_nonzero(found)) < len(found):
         rows = np.flatnonzero(found == _UNKNOWN) if known else slice(None)
         new = keys[rows]
+        # False becomes ``_REFUSED``, and True becomes ``_ALLOWED``.
         found[rows] = verdicts[new] = evaluate(new).view(np.int8) + np.int8(_REFUSED)
     is_allowed: BoolArray = found == _ALLOWED
     return is_allowed

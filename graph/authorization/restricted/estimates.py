@@ -97,11 +97,11 @@ class _ViewEstimates:
 
     def _entries(self, index: IndexInfo) -> tuple[int, int]:
         """Estimate the number of an index's visible entries, and of their distinct keys."""
-        kept = self._view._counts
-        if ("entries", index.name) not in kept:
-            kept["entries", index.name] = self._sampled_entries(index)
-        found: tuple[int, int] = kept["entries", index.name]
-        return found
+        cache = self._view._counts
+        if ("entries", index.name) not in cache:
+            cache["entries", index.name] = self._sampled_entries(index)
+        counts: tuple[int, int] = cache["entries", index.name]
+        return counts
 
     def _sampled_entries(self, index: IndexInfo) -> tuple[int, int]:
         ids, count = self._sample(index.entity, index.label)
@@ -110,18 +110,20 @@ class _ViewEstimates:
         if not keys:
             return (0, 0) if count == len(ids) else (1, 1)
         size = count * len(keys) // len(ids)
-        different = len(set(keys))
+        distinct_count = len(set(keys))
         # Extrapolate: the fewer keys repeat in the sample, the more distinct keys lie outside it.
-        once = max(2 * different - len(keys), 0)
-        return size, round(len(keys) * different / (len(keys) - once + once * len(keys) / size))
+        singletons = max(2 * distinct_count - len(keys), 0)
+        return size, round(
+            len(keys) * distinct_count / (len(keys) - singletons + singletons * len(keys) / size)
+        )
 
     def _sample(self, entity: str, name: str | None) -> tuple[IntArray, int]:
         """Return a sample of the visible entities of a label or type, and their estimated total."""
-        kept = self._view._counts
-        if ("sample", entity, name) not in kept:
+        cache = self._view._counts
+        if ("sample", entity, name) not in cache:
             take: Callable[[Any], Any] = self._nodes if entity == NODE else self._relationships
-            kept["sample", entity, name] = take(name)
-        found: tuple[IntArray, int] = kept["sample", entity, name]
+            cache["sample", entity, name] = take(name)
+        found: tuple[IntArray, int] = cache["sample", entity, name]
         return found
 
     def _nodes(self, label: str | None) -> tuple[IntArray, int]:
@@ -144,6 +146,7 @@ class _ViewEstimates:
         shown = view.nodes_alive(ids) if label is None else view.has_label(ids, label)
         ids = distinct(ids[shown])
         count = round(float(np.concatenate(weights)[shown].sum()))
+        # An inexact total exceeds the sample's size. So it is never 0, and never taken for exact.
         return ids, len(ids) if is_exact else max(count, len(ids) + 1)
 
     def _relationships(self, type: str | None) -> tuple[IntArray, int]:

@@ -11,6 +11,10 @@ with those pieces, and a write of other data keeps it.
 *Cost.* Each read reports the ids that it checks as *credit*. The search for a set begins when the
 credit equals its price, and each read then continues it for a bounded number of ids. So no read
 pays for the whole graph, and a state that is soon replaced is never searched.
+
+A *root* is one version of a whole graph, and a *view* is a root as a restricted user sees it. A
+root may change a structure in place only if both have the same *epoch*. The *price* of a set is the
+estimated number of id checks that finding it takes.
 """
 
 import threading
@@ -65,6 +69,7 @@ class _States(dict[_Key, Any]):
 class _HiddenSet:
     """A set of ids that is searched for in steps. Its contents count only once ``is_complete``."""
 
+    # Where the set is cached: a weak reference to the cache, and its key there.
     place: tuple[ref[_States], _Key]
 
     def __init__(self, price: float) -> None:
@@ -130,6 +135,7 @@ class HiddenNodes(_HiddenSet):
         self._continue(work, lambda: self._step(root, allowed))
 
     def _step(self, root: Root, allowed: Callable[[IntArray], BoolArray]) -> int:
+        """Scan one page of nodes for hidden ones, and return the number of ids checked."""
         ids = _NO_IDS
         if self._sources:
             ids, start = root.scan_nodes(self._sources[-1], self._start, _STEP_IDS)
@@ -193,6 +199,7 @@ class HiddenRelationships(_HiddenSet):
         self._continue(work, lambda: self._step(root))
 
     def _step(self, root: Root) -> int:
+        """Either price the next few nodes or, once that is paid, read their relationships."""
         if not self._priced:
             # A hidden node may be a hub, so the credit must cover its list before that is read.
             totals = root.degree_bounds(self._nodes[:_STEP_IDS], "both").cumsum()
@@ -244,6 +251,7 @@ def hidden_nodes_of(root: Root, rule: AccessRule) -> HiddenNodes | None:
     # A deleted node that still has relationships is in no scan.
     if root.dangling or (sets.reads_all_nodes and root.alive.epoch is root.epoch):
         return None
+    # The cache key identifies each structure that the rule reads, by a weak reference.
     key: _Key = (ref(root.alive),) if sets.reads_all_nodes else ()
     for table, numbers in (
         (root.labels_members, map(root.label_id, sets.labels)),

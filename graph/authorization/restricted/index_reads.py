@@ -106,6 +106,7 @@ class RestrictedIndexReads(RestrictedReads):
         return ids[self._entries(index, ids)]
 
     def _kept_pairs(self, index: IndexInfo, found: Pairs) -> Pairs:
+        """Filter the result of a lookup, which is (input rows, entity ids)."""
         mask = self._entries(index, found[1])
         return found[0][mask], found[1][mask]
 
@@ -154,6 +155,8 @@ class RestrictedIndexReads(RestrictedReads):
         kept = partial(self._kept, index)
         if not self._sorts_hidden_as_null(index, shape, values):
             return map(kept, self._root.index_pages(index, shape, values, sizes))
+        # For this user a hidden value is null. So read only real values from the index, and find
+        # the entities with a null or hidden value by a scan.
         found = map(kept, self._root.index_pages(index, replace(shape, missing=0), values, sizes))
         missing = self._missing(index, sizes)
         return chain(missing, found) if shape.descending else chain(found, missing)
@@ -168,6 +171,7 @@ class RestrictedIndexReads(RestrictedReads):
         return self._visible.may_hide(index.top_keys[0], index.entity == NODE, index.label)
 
     def _missing(self, index: IndexInfo, sizes: Iterator[int]) -> Iterator[IntArray]:
+        """Yield pages of the visible entities whose indexed value is null or hidden."""
         start: int | None = 0
         while start is not None:
             ids, start = self.scan_members(index, start, next(sizes))

@@ -3,6 +3,10 @@
 Each method reads from the root and filters out hidden data. A hidden entity behaves like a deleted
 one, and a hidden property like one that is not there. Counts are exact: they are the stored ones
 less the hidden entities if those are known (``hidden.py``), and take a scan otherwise.
+
+``_root`` is the unrestricted graph, and ``_visible`` (``visibility.py``) says which ids the user
+may see. Public methods without a docstring mean the same as those of ``Root``. A scan returns a
+``Page``: some ids, and the id at which to continue, or None at the end.
 """
 
 from collections import Counter
@@ -170,6 +174,7 @@ class RestrictedReads(CheckedWrites):
             hidden = visible.hidden_relationships(work)
             if hidden is None:
                 return None
+        # Without a list of the shown types, count the denied ones and subtract them from all.
         names = visible.rules.relationships.denied if shown is None else shown
         count, ends = _counts_without(root, hidden, names)
         if shown is None:
@@ -196,12 +201,17 @@ class RestrictedReads(CheckedWrites):
         root = self._root
         size = max(limit, _PAGE_ROWS_MIN)
         sources = self._sources(label)
-        found = [root.scan_nodes(source, start, size) for source in sources]
-        if not found:
+        scanned = [root.scan_nodes(source, start, size) for source in sources]
+        if not scanned:
             return _EMPTY, None
-        end = min((end for _, end in found if end is not None), default=None)
-        ids = found[0][0] if len(found) == 1 else distinct(np.concatenate([f[0] for f in found]))
-        if end is not None and len(found) > 1:
+        # The merged page is complete only up to the point where the first of the scans stopped.
+        end = min((end for _, end in scanned if end is not None), default=None)
+        ids = (
+            scanned[0][0]
+            if len(scanned) == 1
+            else distinct(np.concatenate([f[0] for f in scanned]))
+        )
+        if end is not None and len(scanned) > 1:
             ids = ids[ids < end]
         mask = self._visible.nodes(ids)
         if label is not None and sources != [label]:
@@ -396,6 +406,7 @@ class RestrictedReads(CheckedWrites):
         hides_nodes = visible.hides_nodes() and not visible.shows_all(types, len(ids))
         if hides_nodes:
             ids = self._or_absent(ids, visible.nodes(ids), True)
+        # Split the nodes where their degrees add up to another ``_EXPAND_ROWS_MAX``.
         cuts = [0, len(ids)]
         if len(ids) > 1 and len(ids) * root.degree_max(direction, types) > _EXPAND_ROWS_MAX:
             piece = np.cumsum(root.degree_bounds(ids, direction, types)) // _EXPAND_ROWS_MAX
@@ -404,6 +415,8 @@ class RestrictedReads(CheckedWrites):
             rows, relationships, neighbours = root.expand(ids[start:stop], direction, types)
             if start:
                 rows = rows + start
+            # Check the relationships if some are denied. Otherwise only the neighbours can be
+            # hidden.
             if visible.hides_among(types):
                 mask = visible.relationships(relationships)
             elif (
@@ -435,4 +448,5 @@ def _counts_without(
 
 
 def _trimmed(ids: IntArray, end: int | None, limit: int) -> Page:
+    """Cut a page to ``limit`` ids. The scan then continues at the first id that was cut."""
     return (ids, end) if len(ids) <= limit else (ids[:limit], ids.item(limit))

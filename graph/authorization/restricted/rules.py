@@ -19,12 +19,14 @@ class ReadRules:
     def __init__(self, restrictions: Restrictions) -> None:
         self.nodes = restrictions.rule(GraphAction.TRAVERSE, of_nodes=True)
         self.relationships = restrictions.rule(GraphAction.TRAVERSE, of_nodes=False)
+        # The rule for reading each property, by (of_nodes, key). The key None stands for all keys
+        # that no privilege names. A rule is None if it hides nothing on a visible entity.
         self._keys: dict[tuple[bool, str | None], AccessRule | None] = {}
-        given = (*restrictions.privileges, *(each for each, _ in restrictions.conditional))
-        for of_nodes, found in ((True, self.nodes), (False, self.relationships)):
-            for key in {None, ROWS, *(each.key for each in given)}:
+        privileges = (*restrictions.privileges, *(each for each, _ in restrictions.conditional))
+        for of_nodes, traversal_rule in ((True, self.nodes), (False, self.relationships)):
+            for key in {None, ROWS, *(each.key for each in privileges)}:
                 rule = restrictions.rule(GraphAction.READ, of_nodes=of_nodes, key=key)
-                self._keys[of_nodes, key] = None if _implies(found, rule) else rule
+                self._keys[of_nodes, key] = None if _implies(traversal_rule, rule) else rule
         # Indexed by ``of_nodes``: whether a visible entity can have a hidden property.
         self.hides_keys = tuple(
             any(rule for place, rule in self._keys.items() if place[0] is of_nodes)
@@ -76,6 +78,7 @@ class ReadRules:
         return True
 
     def _always_hides(self, key: str, of_nodes: bool, name: str) -> bool:
+        """Whether ``key`` is hidden on every entity with the label or type ``name``."""
         rule = self.key(key, of_nodes)
         if rule is None or not of_nodes:
             return rule is not None and not rule.may_allow(name)
@@ -92,6 +95,7 @@ def _implies(first: AccessRule, second: AccessRule) -> bool:
 
 
 def _has_denials_of(first: AccessRule, second: AccessRule) -> bool:
+    """Whether ``first`` has all the denials that ``second`` has."""
     return second.denied <= first.denied and second.denied_if <= first.denied_if
 
 

@@ -37,7 +37,7 @@ def visible_texts(whole: FulltextReader, view: GraphReads, visible: Visibility) 
         return _VisibleReader(whole, view, visible)
     # An index on all properties mixes hidden and visible properties in one text per entity. So
     # build a temporary index of the visible texts.
-    own = Filling()
+    temporary = Filling()
     size = 0
     for ids in members_of(view, index.info):
         if size + len(ids) > _OWN_DOCUMENTS_MAX:
@@ -47,9 +47,9 @@ def visible_texts(whole: FulltextReader, view: GraphReads, visible: Visibility) 
                 " it. Create a full-text index on the properties that are to be searched."
             )
         texts = view.entry_keys(index, ids)
-        own.add(index, texts, ids)
+        temporary.add(index, texts, ids)
         size += len(texts) - texts.count(None)
-    return FulltextReader(index, own.finish(index), partial(view.entry_keys, index))
+    return FulltextReader(index, temporary.finish(index), partial(view.entry_keys, index))
 
 
 class _VisibleReader(FulltextReader):
@@ -98,6 +98,7 @@ class _VisibleField(Field):
         while True:
             # Documents often alternate between labels, so a fixed stride could miss one of them.
             sample = np.arange(0, count - step + 1, step)
+            # A multiplicative hash moves each sampled position by up to one stride.
             sample += (sample // step * 2_654_435_761 >> 8) % step
             ids, lengths = self._live_documents(sample)
             lengths = lengths[(lengths > 0) & self._shown(ids)]

@@ -149,6 +149,7 @@ class RestrictedRoot(RestrictedIndexReads):
         return partial(self._incident, stored, types, visible.node_test())
 
     def _incident(self, stored: Expander, types: Types, visible: Test, node: int) -> Incident:
+        """Return the visible relationships and neighbours of a node. ``stored`` gives all."""
         if not visible(node):
             return (), ()
         relationships, neighbours = stored(node)

@@ -8,6 +8,10 @@ its privileges say, until it ends.
 A check evaluates the rule for its own ids, until the hidden sets of this state of the graph are
 known (``hidden.py``). The argument ``work`` is the number of ids that the caller must check without
 them. A nonexistent id may be reported as visible, since the root has no data for it anyway.
+
+A *root* is one version of a whole graph, and a *rule* combines a user's grants and denials for one
+action. For example, after ``DENY TRAVERSE ON GRAPH * NODES Secret``, a node with that label is
+hidden, and so are its relationships. *Own* data is what the transaction has written itself.
 """
 
 from collections.abc import Callable, Iterable
@@ -51,12 +55,13 @@ class Visibility:
         self.rules = rules
         # A root with the original labels and tested values; None while ``root`` still has them.
         self._original: Root | None = None
-        # The transaction's own writes, which might otherwise be hidden. A key maps to the entities
-        # on which it set that property, and None to the entities that it created.
+        # The transaction's own writes, which might otherwise be hidden, by (of_nodes, property
+        # key). The key None stands for creations: ``(True, None)`` has the nodes that it created,
+        # and ``(False, "since")`` the relationships on which it set ``since``.
         self._own: dict[tuple[bool, str | None], Bitmap] = {}
         self._tests: dict[int, Test] = {}  # cached by ``id(rule)`` until the root changes
         self._judges: dict[int, ValueJudge] = {}  # cached in the same way
-        # The hidden nodes, after the unchangeable pieces of the root for which they were looked up.
+        # The last lookup of the hidden nodes: (the root's structures that it read, its result).
         self._hidden: tuple[tuple[object, ...], HiddenNodes | None] = (), None
 
     def fork(self, root: Root) -> Visibility:
@@ -95,6 +100,7 @@ class Visibility:
         """Snapshot the current labels and values for later checks. Call this before they change."""
         if self._original is None:
             self._original = self.root.fork()
+            # The copy serves only to evaluate rules, so it needs no indexes or constraints.
             self._original.schema = Schema()
             self._original.ranges = {}
             self._original.searches = {}
@@ -125,9 +131,10 @@ class Visibility:
         rules = self.rules
         rule = rules.nodes
         state = root.alive, root.labels_members, root.node_columns
-        known, hidden = self._hidden
-        if state != known:
+        cached_state, hidden = self._hidden
+        if state != cached_state:
             hidden = hidden_nodes_of(root, rule)
+            # Remember the lookup only if the root cannot change these structures in place.
             if root.epoch not in (state[0].epoch, state[1].epoch, state[2].epoch):
                 self._hidden = state, hidden
         if hidden is not None and not hidden.is_complete:
@@ -256,6 +263,7 @@ class Visibility:
     def _or_own(
         self, rule: AccessRule, ids: IntArray, of_nodes: bool, key: str | None
     ) -> BoolArray:
+        """Like ``allowed``, but also true for what the transaction has written itself."""
         mask = self.allowed(rule, ids, of_nodes)
         own = self._own.get((of_nodes, key))
         return mask if own is None or not len(ids) else mask | own.mask(ids)
@@ -342,6 +350,7 @@ class Visibility:
     def _has_type(self, rule: AccessRule, relationship: int) -> bool:
         if rule.condition_keys:
             return self._judge(rule, False).allows(relationship)
+        # An entry is (type, start node, end node).
         entry = self.root.relationship_entry(relationship)
         return entry is not None and rule.allows(entry[:1])
 
@@ -380,5 +389,6 @@ def _either(first: Test, second: Test, entity: int) -> bool:
 
 
 def _with_ends(typed: Test, visible: Test, root: Root, relationship: int) -> bool:
+    """Whether a relationship exists, passes ``typed``, and has two ``visible`` end nodes."""
     entry = root.relationship_entry(relationship)
     return entry is not None and typed(relationship) and visible(entry[1]) and visible(entry[2])

@@ -7,6 +7,10 @@ A small write may stay pending in an overlay, which shows what the user must see
 as it was, and the transaction's own writes. But an overlay knows neither privileges nor the unique
 keys of hidden entities. So a write stays pending only if it surely passes those checks, and is
 applied at once in any doubt.
+
+A *write set* is the list of a transaction's changes, and a *root* is one version of a whole graph.
+An *overlay* holds a few changes on top of an unchanged root. ``CheckedWrites.apply`` is the main
+path, and ``surely_accepts`` decides whether a write may stay pending.
 """
 
 from collections.abc import Callable, Iterable
@@ -79,6 +83,8 @@ def _is_null(value: Any) -> bool:
     return value is None or (isinstance(value, Vector) and bool(value.null_mask().all()))
 
 
+# For each class of step, a function that converts it to a ``_WriteStep``. The classes in ``e``
+# change one entity, and those in ``w`` change many.
 _CHANGES: dict[type, Callable[[Any], _WriteStep]] = {
     e.NewNode: lambda s: _creation(_ids(s.id), s.labels, s.properties),
     w.CreateNodes: lambda s: _creation(s.ids, s.labels, s.properties),
@@ -146,7 +152,7 @@ class CheckedWrites:
             if self._restrictions.limits_writes:
                 self._check_privileges(change, changes)
                 self._check_names(change)
-        unseen = self._hidden_removals(changes)
+        hidden_removal_count = self._hidden_removals(changes)
         try:
             counters = self._root.apply(write_set, partial=partial)
         except ConstraintError as error:
@@ -156,7 +162,7 @@ class CheckedWrites:
         if self._restrictions.hides:
             for change in changes:
                 self._note_own(change)
-        counters.properties_set -= unseen
+        counters.properties_set -= hidden_removal_count
         return counters
 
     def check(self, write_set: w.WriteSet) -> None:
@@ -169,6 +175,8 @@ class CheckedWrites:
     def _keep_original_state(self, changes: list[_WriteStep]) -> None:
         """Preserve the original labels and values for access checks, before ``changes`` apply."""
         actions = {change.action for change in changes if change.of_nodes}
+        # No snapshot is needed if the nodes are only created, or only get properties, unless a rule
+        # tests one of those properties.
         if actions - {GraphAction.CREATE, GraphAction.SET_PROPERTY} or len(actions) > 1:
             self._visible.keep_original_state()
         tested = self._visible.rules.condition_keys
@@ -186,10 +194,10 @@ class CheckedWrites:
         """Whether ``apply`` would find nothing wrong with an overlay's write set that the overlay
         has not ruled out itself. Earlier write sets that passed this test may still be pending.
         """
-        may = self._restrictions
+        restrictions = self._restrictions
         root = self._root
         # Only ``apply`` redacts the error of a required property, and guards a branch.
-        if not may.sets_hidden or (root.schema.has_required and not partial):
+        if not restrictions.sets_hidden or (root.schema.has_required and not partial):
             return False
         try:
             return all(map(self._surely_accepts, write_set.steps))
@@ -197,6 +205,7 @@ class CheckedWrites:
             return False
 
     def _surely_accepts(self, step: w.Step) -> bool:
+        """Like ``surely_accepts``, for one step. Raises ``GraphError`` if it is forbidden."""
         if isinstance(step, e.NewNode):
             is_accepted = self._has_free_keys(step)
         elif isinstance(step, e.NewRelationship):
@@ -268,6 +277,7 @@ class CheckedWrites:
     # ----------------------------------------------------------------- privileges
 
     def _check_privileges(self, change: _WriteStep, changes: list[_WriteStep]) -> None:
+        """Raise unless the user may make ``change``, which is one of ``changes``."""
         action = change.action
         of_nodes = change.of_nodes
         rule_for = self._restrictions.rule
@@ -282,6 +292,7 @@ class CheckedWrites:
                     verb = "Setting" if action is GraphAction.SET_LABEL else "Removing"
                     raise forbidden(f"{verb} the label `{label}`", action.value)
         else:
+            # A deletion (without a key) or the setting of a property.
             key = change.keys[0] if change.keys else None
             rule = rule_for(action, of_nodes=of_nodes, key=key)
             refused = change.ids[~self._visible.allowed(rule, change.ids, of_nodes)]
@@ -330,19 +341,19 @@ class CheckedWrites:
     def _check_names(self, change: _WriteStep) -> None:
         """Refuse a label, type or key that is new to the graph, unless the user may add one."""
         root = self._root
-        may = self._restrictions
-        if not (may.new_labels if change.of_nodes else may.new_types):
-            known = root.label_id if change.of_nodes else root.type_id
+        restrictions = self._restrictions
+        if not (restrictions.new_labels if change.of_nodes else restrictions.new_types):
+            id_of = root.label_id if change.of_nodes else root.type_id
             if change.action is not GraphAction.REMOVE_LABEL:
                 for name in change.names:
-                    if known(name) is None:
+                    if id_of(name) is None:
                         what = "node label" if change.of_nodes else "relationship type"
                         raise forbidden(
                             f"Using the new {what} `{name}`", f"CREATE NEW {what.upper()}"
                         )
         # A key enters the catalog even if its value is null.
         keys = change.values if change.action is GraphAction.CREATE else change.keys
-        if not may.new_keys:
+        if not restrictions.new_keys:
             for key in keys:
                 if root.key_id(key) is None and not (key == LOCK_KEY and _is_null(change.values)):
                     raise forbidden(
@@ -367,6 +378,7 @@ class CheckedWrites:
                     f"{what} {hidden} does not exist any more; retry the transaction",
                     entity=(what, hidden),
                 )
+        # A node with hidden relationships cannot be deleted, since the user cannot delete those.
         if of_nodes and change.action is GraphAction.DELETE and self._visible.hides_relationships():
             rows, relationships, _ = root.expand(ids, "both")
             for row in rows[~self._visible.relationships(relationships)][:1].tolist():
@@ -402,6 +414,7 @@ class CheckedWrites:
             (key,), ids, of_nodes = change.keys, change.ids, change.of_nodes
             if self._visible.rules.key(key, of_nodes) is None:
                 continue
+            # Ids that an earlier step has written no longer have their stored value.
             before = earlier.setdefault((of_nodes, key), [_NO_IDS])
             removed = _removed(ids, change.values)
             removed = removed[~self._visible.keys(removed, key, of_nodes)]
@@ -413,11 +426,12 @@ class CheckedWrites:
         return count
 
     def _note_own(self, change: _WriteStep) -> None:
+        """Keep what a change has written visible to its transaction, if the rules would hide it."""
         visible = self._visible
         of_nodes = change.of_nodes
-        found = visible.rules.nodes if of_nodes else visible.rules.relationships
+        traversal_rule = visible.rules.nodes if of_nodes else visible.rules.relationships
         creates = change.action is GraphAction.CREATE
-        if creates and not found.allows(change.names):
+        if creates and not traversal_rule.allows(change.names):
             visible.note_own(change.ids, of_nodes, None)
         for key in change.keys:
             rule = visible.rules.key(key, of_nodes)
