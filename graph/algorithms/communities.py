@@ -11,6 +11,8 @@ Both algorithms are deterministic: the same graph gives the same communities on 
 
 The option ``seeds`` has an initial community for each node, or a negative number for none. The
 result then uses these ids, and numbers new communities from the greatest seed on.
+
+A *label* here is the number of a node's community, not a node label of the graph.
 """
 
 from collections.abc import Collection
@@ -60,7 +62,7 @@ class _Group:
         self.nodes = nodes
         self.matrix = matrix[nodes]
         self.leads = np.full(len(nodes), -1.0)
-        self.drift = 0.0  # that of the partition at the group's last turn
+        self.drift = 0.0  # the partition's ``_drift`` at the group's last turn
 
 
 class _Partition:
@@ -105,6 +107,8 @@ class _Partition:
         own = self.labels.take(nodes)
         matrix = group.matrix if len(rows) == len(group.nodes) else group.matrix[rows]
         owners, labels, scores = _by_community(matrix, self.labels)
+        # Each entry is a node (``owners``), a neighbouring community, and the weight between them.
+        # Separate the score for staying in the own community from the scores for moving.
         home = np.flatnonzero(labels == own.take(owners))
         staying = np.zeros(len(nodes))
         staying[owners.take(home)] = scores.take(home)
@@ -124,12 +128,14 @@ class _Partition:
         return nodes.compress(is_better), chosen.compress(is_better)
 
     def _move(self, nodes: IntArray, labels: IntArray) -> None:
+        """Move nodes to the communities ``labels``, and update the totals and sizes."""
         if self._prices is not None:
             own = self.labels.take(nodes)
-            may = (labels < own) | (self._sizes.take(own) > 1) | (self._sizes.take(labels) > 1)
-            nodes = nodes.compress(may)
-            labels = labels.compress(may)
-            touched = np.concatenate((own.compress(may), labels))
+            # Of two singleton communities, only the one with the larger label may join the other.
+            may_move = (labels < own) | (self._sizes.take(own) > 1) | (self._sizes.take(labels) > 1)
+            nodes = nodes.compress(may_move)
+            labels = labels.compress(may_move)
+            touched = np.concatenate((own.compress(may_move), labels))
             before = self._totals.take(touched)
             degrees = self._degrees.take(nodes)
             np.add.at(self._totals, touched, np.concatenate((-degrees, degrees)))
@@ -210,6 +216,8 @@ def _community_ids(labels: Labels, seeds: IntArray | None) -> IntArray:
     if seeds is None or not (seeded := seeds >= 0).any():
         return numbers
     values, ranks = np.unique(seeds[seeded], return_inverse=True)
+    # Encode each (community, seed) as one integer, and sort these by their numbers of nodes. Then
+    # keep the first pair of each seed, and of those the first of each community.
     pairs, votes = np.unique(numbers[seeded] * len(values) + ranks, return_counts=True)
     pairs = pairs[np.argsort(-votes, kind="stable")]
     pairs = pairs[np.sort(np.unique(pairs % len(values), return_index=True)[1])]
@@ -342,22 +350,22 @@ def _level(matrix: Any, initial: Labels | None, options: Options, budget: Budget
     degrees = matrix.sum(axis=1)
     labels = np.arange(count, dtype=np.int32) if initial is None else initial
     best = labels
-    value = modularity(matrix, labels, resolution, degrees)
+    best_modularity = modularity(matrix, labels, resolution, degrees)
     loops = matrix.diagonal()
-    apart = matrix - diagonal(loops) if loops.any() else matrix
-    partition = _Partition(apart, labels, degrees, resolution * degrees / degrees.sum())
+    without_loops = matrix - diagonal(loops) if loops.any() else matrix
+    partition = _Partition(without_loops, labels, degrees, resolution * degrees / degrees.sum())
     for _ in range(options.get("iterations", _SWEEPS_MAX)):
         if not partition.sweep(budget):
             break
         labels = partition.labels.copy()
-        reached = modularity(matrix, labels, resolution, degrees)
-        gain = reached - value
+        new_modularity = modularity(matrix, labels, resolution, degrees)
+        gain = new_modularity - best_modularity
         if gain > 0:
             best = labels
-            value = reached
+            best_modularity = new_modularity
         if gain < tolerance:
             break
-    del partition, apart  # the next step copies the matrix, too
+    del partition, without_loops  # the next step copies the matrix, too
     best = connected(matrix, best)
     return best if int(best.max()) + 1 < count else None
 

@@ -42,6 +42,7 @@ def weak(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
     for page in graph.pages():
         near = _roots(parents, page.sources)
         far = _roots(parents, page.targets)
+        # For edges between two trees, hang the greater root below the lesser, until none is left.
         while len(apart := np.flatnonzero(near != far)):
             budget.check()
             near = near.take(apart)
@@ -106,6 +107,9 @@ def core_numbers(
     A k-core is a subgraph in which every node has at least k neighbours. Nodes with too few
     neighbours are removed in batches until none is left (Batagelj and Zaversnik's peeling). With
     ``multigraph``, relationships count instead of neighbours, and a self-loop counts twice.
+
+    A node is *due* when it has at most ``core`` neighbours left, and a *wave* is a batch of due
+    nodes, which are removed together.
     """
     budget.charge(56 * len(graph.sources) + 96 * graph.count)
     near, far = (graph.sources, graph.targets) if options.get("multigraph") else graph.pairs()
@@ -115,17 +119,18 @@ def core_numbers(
     lengths = np.diff(starts).astype(np.int64)
     degrees = lengths.copy()  # at most ``core`` for a node that is due or removed
     cores = np.zeros(graph.count, dtype=np.int64)
-    left = np.arange(graph.count)
-    while len(left):
+    unpeeled = np.arange(graph.count)
+    while len(unpeeled):
         budget.check()
-        remaining = degrees.take(left)
+        remaining = degrees.take(unpeeled)
         core = int(remaining.min())
-        cores[left] = core
-        wave = left.compress(remaining == core)
+        cores[unpeeled] = core
+        wave = unpeeled.compress(remaining == core)
         rounds = 0
         while len(wave := _peel_singly(starts, neighbours, degrees, core, wave)):
             budget.check()
             rounds += 1
+            # Long chains would take a round for each node. After many rounds, remove them at once.
             if rounds == 1 + (len(near) + graph.count) // _ENDS_PER_ROUND:
                 wave = _with_chains(near, far, degrees, core, wave)
                 wave = np.concatenate((wave, _newest(near, far, degrees, core)))
@@ -133,7 +138,7 @@ def core_numbers(
             ends = ends.compress(degrees.take(ends) > core)
             np.subtract.at(degrees, ends, 1)
             wave = distinct(ends.compress(degrees.take(ends) <= core))
-        left = left.compress(degrees.take(left) > core)
+        unpeeled = unpeeled.compress(degrees.take(unpeeled) > core)
     return {"node": graph.ids, "core": cores}
 
 
@@ -199,20 +204,20 @@ def topological_order(
     budget.charge(24 * len(graph.sources) + 96 * graph.count)
     starts, neighbours = grouped(graph.sources, graph.targets, graph.count)
     lengths = np.diff(starts).astype(np.int64)
-    waiting = np.bincount(graph.targets, minlength=graph.count)
+    incoming_left = np.bincount(graph.targets, minlength=graph.count)
     last = np.zeros(graph.count, dtype=np.int64)
-    wave = np.flatnonzero(waiting == 0)  # the nodes of one depth
+    wave = np.flatnonzero(incoming_left == 0)  # the nodes of one depth
     ordered = [wave]
     sizes = [len(wave)]
     while len(wave):
         budget.check()
         if len(wave) + int(lengths.take(wave).sum()) <= _FEW_ENDS:
-            ordered.append(found := _thin_waves(starts, neighbours, waiting, wave, sizes))
+            ordered.append(found := _thin_waves(starts, neighbours, incoming_left, wave, sizes))
             wave = found[len(found) - sizes[-1] :]
             continue
         ends = neighbours.take(spans(starts.take(wave), lengths.take(wave))).astype(np.int64)
-        np.subtract.at(waiting, ends, 1)
-        ends = ends.compress(waiting.take(ends) == 0)
+        np.subtract.at(incoming_left, ends, 1)
+        ends = ends.compress(incoming_left.take(ends) == 0)
         # As in a queue, a node takes the place of the last relationship that it has waited for.
         np.maximum.at(last, ends, places := np.arange(len(ends)))
         wave = ends.compress(last.take(ends) == places)
@@ -232,19 +237,19 @@ def _thin_waves(
 ) -> IntArray:
     """Return the waves after ``wave``, until one is wide. Their lengths are added to ``sizes``."""
     starts, neighbours, waiting = (array.data for array in (starts, neighbours, waiting))
-    found: list[int] = []
+    ordered: list[int] = []
     rows = [neighbours[starts[node] : starts[node + 1]] for node in wave.tolist()]
     width = 0
-    while rows and width <= _FEW_ENDS and len(found) < _CHECKED_EVERY:
+    while rows and width <= _FEW_ENDS and len(ordered) < _CHECKED_EVERY:
         following = []
         width = 0
         for row in rows:
             for end in row:
                 waiting[end] = left = waiting[end] - 1
                 if not left:
-                    found.append(end)
-                    following.append(its := neighbours[starts[end] : starts[end + 1]])
-                    width += len(its)
+                    ordered.append(end)
+                    following.append(successors := neighbours[starts[end] : starts[end + 1]])
+                    width += len(successors)
         sizes.append(len(following))
         rows = following
-    return np.array(found, dtype=np.int64)
+    return np.array(ordered, dtype=np.int64)

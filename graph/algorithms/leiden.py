@@ -66,6 +66,7 @@ def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
     if options["intermediate"] or limit < LEVELS:
         levels = [*_finer_levels(matrix, final, options, budget), final]
     converged = len(levels) <= limit or limit >= LEVELS
+    # Return at most ``limit`` levels. A limit below the default may cut off the final one.
     levels = [*levels[:-1][: limit - 1], final] if converged else levels[:limit]
     if not options["intermediate"]:
         wanted = set(wanted) - {"levels"}

@@ -65,8 +65,12 @@ def local_search(
     part = reached_subgraph(search.network, sources, options.get("depth"))
     call.memo["projected"] += _PROJECTION_SIZE + part.size
     graph = Graph(part.nodes, *_ends(part))
-    given = {"direction": OUT, "sources": part.positions(sources), "depth": options.get("depth")}
-    return run_charged(runner, Job(name, graph, given, wanted), call.budget)
+    job_options = {
+        "direction": OUT,
+        "sources": part.positions(sources),
+        "depth": options.get("depth"),
+    }
+    return run_charged(runner, Job(name, graph, job_options, wanted), call.budget)
 
 
 def _subgraph_for_job(call: Call, network: Network, sources: IntArray) -> Subgraph | None:
@@ -95,8 +99,13 @@ def _ends(subgraph: Subgraph) -> tuple[PositionArray, PositionArray]:
 def _routes_job(whole: Subgraph, sources: IntArray, wanted: frozenset[str]) -> Job:
     ids = whole.relationships if wanted & {"path", "costs"} else None
     graph = Graph(whole.nodes, *_ends(whole), ids, whole.weights)
-    given = {"direction": OUT, "sources": whole.positions(sources), "targets": None, "cost": None}
-    return Job("shortestPaths", graph, given, wanted)
+    job_options = {
+        "direction": OUT,
+        "sources": whole.positions(sources),
+        "targets": None,
+        "cost": None,
+    }
+    return Job("shortestPaths", graph, job_options, wanted)
 
 
 def _shared_traversal(
@@ -147,9 +156,9 @@ def _search(call: Call, options: Options) -> CheapestPaths:
     weight = options.get("weight")
     way = Way(options["direction"].lower(), options["types"])
     cost = options.get("cost")
-    kept: tuple[object, CheapestPaths] | None = call.memo.get("search")
-    if kept is not None and kept[0] == (way, labels, weight, cost):
-        return kept[1]
+    cached: tuple[object, CheapestPaths] | None = call.memo.get("search")
+    if cached is not None and cached[0] == (way, labels, weight, cost):
+        return cached[1]
 
     def allowed(here: IntArray, ids: IntArray, there: IntArray) -> BoolArray:
         return _are_selected(root, labels, here) & _are_selected(root, labels, there)

@@ -72,6 +72,8 @@ def metric_of(name: str, metric: str, values: Any, budget: Budget) -> Metric:
 
 
 class _Numbers:
+    """The similarity of single numbers: 1 / (1 + difference)."""
+
     width = 1
 
     def __init__(self, numbers: Array) -> None:
@@ -143,6 +145,8 @@ class _Angles:
 
 
 class _DistanceMetric:
+    """The Euclidean similarity of vectors: 1 / (1 + distance)."""
+
     def __init__(self, vectors: Array) -> None:
         self._vectors = vectors
         self.width = vectors.shape[1]
@@ -215,6 +219,7 @@ class _Sets:
         height = left.shape[1]
         breadth = right.shape[1]
         rows, columns = self._sets[left.ravel()], self._sets[right.ravel()]
+        # Number each (group, item), so that items of different groups never match.
         keys = [
             np.repeat(np.arange(groups) * self._sets.shape[1], np.diff(side.indptr[::size]))
             + side.indices

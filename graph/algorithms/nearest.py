@@ -50,6 +50,7 @@ _EMPTY = 1 << 32
 
 
 def _kept(count: int, options: Options) -> int:
+    """The number of neighbours that the search keeps for each of ``count`` nodes."""
     return int(min(max(options["top"] + _SPARE, _KEPT_MIN), max(count - 1, 0)))
 
 
@@ -58,6 +59,7 @@ def _window(kept: int) -> int:
 
 
 def _width(options: Options) -> int:
+    """The number of values per node that a comparison reads, over all properties."""
     return sum([node_values.width(values) for *_, values in options["properties"] or ()])
 
 
@@ -159,6 +161,7 @@ class _NeighbourLists:
         if not waiting:
             return
         nodes, others, scores = (np.concatenate(parts) for parts in zip(*offers, strict=True))
+        # Sort the offers by (node, candidate), and drop repeated pairs.
         pairs = nodes.astype(np.int64) << 32 | others
         order = np.argsort(pairs)
         pairs = pairs.take(order)
@@ -174,11 +177,13 @@ class _NeighbourLists:
     def _enter(self, nodes: Array, entries: Array) -> tuple[Array, Array]:
         """Insert up to ``kept`` candidates per node, and return the others that still qualify."""
         kept = self._kept
+        # ``nodes`` is sorted. Give each node a row, and each of its candidates a place in it.
         begins = np.flatnonzero(np.diff(nodes, prepend=-1))
         touched = nodes.take(begins)
         row = np.repeat(np.arange(len(begins)), np.diff(begins, append=len(nodes)))
         place = np.arange(len(nodes)) - begins.take(row)
         fits = place < kept
+        # Put the present entries and the candidates side by side, sort, and keep the better half.
         rows = np.full((len(touched), 2 * kept), np.iinfo(np.int64).max)
         rows[:, :kept] = self.entries.take(touched, axis=0)
         rows.ravel()[(row * (2 * kept) + kept + place)[fits]] = entries[fits]
@@ -234,6 +239,7 @@ class _KnnSearch:
     def descend(self, options: Options) -> tuple[int, bool]:
         """Search by NN-descent; return the number of iterations, and whether it converged."""
         rng = np.random.default_rng(options["seed"] % 2**64)
+        # Step 1: cut each random order into ``2 ** depth`` windows of ``size`` nodes.
         depth = ceil(log2(self._count / _window(self.kept)))
         size = -(-self._count >> depth)
         orders = max(_ORDERS, len(self._metrics))
@@ -244,6 +250,7 @@ class _KnnSearch:
             nodes = metric.arrange(nodes, depth, rng, self._budget)
             self._compare_windows(nodes.reshape(-1, size))
             self._budget.progress = 0.4 * (number + 1) / orders
+        # Step 2: iterate, visiting the nodes in the last of those orders.
         order = nodes[np.sort(np.unique(nodes, return_index=True)[1])]
         candidates = min(max(ceil(2 * options["sample_rate"] * self.kept), 2), _CANDIDATES_MAX)
         for iteration in range(1, options["iterations"] + 1):
@@ -254,6 +261,7 @@ class _KnnSearch:
         return options["iterations"], False
 
     def _compare_windows(self, windows: Array) -> None:
+        """Compare all pairs within each row of ``windows``, and update the neighbour lists."""
         size = windows.shape[1]
         lists = self._lists
         for block in self._blocks(len(windows), size * (size + self._width)):
@@ -339,6 +347,7 @@ class _KnnSearch:
         """
         height = left.shape[1]
         breadth = right.shape[1]
+        # Decode each flat index of (group, left node, right node) into its two nodes.
         cells = np.flatnonzero(good)
         rows = cells // breadth
         first = left.take(rows)

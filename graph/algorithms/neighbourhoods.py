@@ -79,14 +79,21 @@ def triangles(graph: Graph, options: Options, budget: Budget, wanted: Collection
     order = np.argsort(np.frexp(degrees)[1].astype(np.uint8), kind="stable")
     ranks = np.empty(count, dtype=np.int32)
     ranks[order] = np.arange(count, dtype=np.int32)
-    found = _closed_pairs(*sorted_pairs(ranks.take(near), ranks.take(far)), count, budget)[ranks]
+    triangle_counts = _closed_pairs(
+        *sorted_pairs(ranks.take(near), ranks.take(far)), count, budget
+    )[ranks]
     if is_multigraph:
         degrees[distinct(graph.sources[graph.sources == graph.targets])] += 1
     pairs = degrees.astype(np.float64) * (degrees - 1) / 2
-    coefficient = np.divide(found, pairs, out=np.zeros(count), where=pairs > 0)
-    summary = {"triangles": int(found.sum()) // 3}
-    found[hubs] = -1
-    return {"node": graph.ids, "triangles": found, "coefficient": coefficient, "summary": summary}
+    coefficient = np.divide(triangle_counts, pairs, out=np.zeros(count), where=pairs > 0)
+    summary = {"triangles": int(triangle_counts.sum()) // 3}
+    triangle_counts[hubs] = -1
+    return {
+        "node": graph.ids,
+        "triangles": triangle_counts,
+        "coefficient": coefficient,
+        "summary": summary,
+    }
 
 
 def _closed_pairs(near: Any, far: Any, count: int, budget: Budget) -> npt.NDArray[np.int64]:
@@ -100,9 +107,10 @@ def _closed_pairs(near: Any, far: Any, count: int, budget: Budget) -> npt.NDArra
     # Each entry (u, v) is paired with the later entries of its row.
     following = (starts[1:].astype(np.int32).take(near) - 1) - np.arange(len(far), dtype=np.int32)
     paired = np.flatnonzero((following > 0) & (lengths > 0).take(far)).astype(np.int32)
+    # Group the entries (u, v) that have such a partner by their node v.
     entering, paired = grouped(far.take(paired), paired, count)
     through = np.zeros(len(far), dtype=np.int64)  # for each entry (u, v), its triangles
-    found = np.zeros(count, dtype=np.int64)
+    triangle_counts = np.zeros(count, dtype=np.int64)
     columns = np.zeros(count, dtype=np.int32)  # 0 is the empty column of all other nodes
     for rows in pieces(lengths + 8, _TABLE_ENTRIES):
         budget.check()
@@ -111,6 +119,7 @@ def _closed_pairs(near: Any, far: Any, count: int, budget: Budget) -> npt.NDArra
         held = slice(starts[rows.start], starts[rows.stop])
         ends = far[held]
         columns[ends] = np.arange(1, len(ends) + 1)
+        # ``table[v, columns[w]]`` says whether the entry (v, w) exists, for this batch of nodes v.
         table = np.zeros((rows.stop - rows.start, len(ends) + 1), dtype=np.bool_)
         table[near[held] - rows.start, columns.take(ends)] = True
         for piece in pieces(following.take(entries), _BLOCK_PAIRS):
@@ -122,11 +131,11 @@ def _closed_pairs(near: Any, far: Any, count: int, budget: Budget) -> npt.NDArra
             cells += columns.take(thirds)
             is_closed = table.take(cells)
             through[some] = np.add.reduceat(is_closed, counts.cumsum() - counts, dtype=np.int32)
-            np.add.at(found, thirds.compress(is_closed), 1)
+            np.add.at(triangle_counts, thirds.compress(is_closed), 1)
         columns[ends] = 0
-    np.add.at(found, near, through)
-    np.add.at(found, far, through)
-    return found
+    np.add.at(triangle_counts, near, through)
+    np.add.at(triangle_counts, far, through)
+    return triangle_counts
 
 
 def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
@@ -200,6 +209,7 @@ _NO_PAIRS: _Pairs = (np.empty(0, np.int64), np.empty(0, np.int64), np.empty(0))
 def _similar_pairs(
     matrix: Any, sizes: FloatArray, weighted: bool, options: Options, budget: Budget
 ) -> Iterator[_Pairs]:
+    """Yield (first nodes, second nodes, scores) of the pairs to report, block by block."""
     against = matrix.T.tocsr()
     top, sign = (options["bottom"], 1) if options.get("bottom") else (options["top"], -1)
     for rows in _blocks(matrix, against, budget):
@@ -255,10 +265,11 @@ def _smaller_weights(left: Any, right: Any) -> Any:
 
 
 def _scores(metric: str, common: FloatArray, first: FloatArray, second: FloatArray) -> FloatArray:
+    """Compute a metric from the size of the common neighbourhood and those of both nodes."""
     if metric == "JACCARD":
-        whole = first + second - common
+        divisor = first + second - common
     elif metric == "OVERLAP":
-        whole = np.minimum(first, second)
+        divisor = np.minimum(first, second)
     else:
-        whole = first * second
-    return np.divide(common, whole, out=np.zeros(len(common)), where=whole > 0)
+        divisor = first * second
+    return np.divide(common, divisor, out=np.zeros(len(common)), where=divisor > 0)

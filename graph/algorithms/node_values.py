@@ -44,6 +44,7 @@ Values = Array | Lists
 
 
 def _unfit(name: str, value: Any) -> GraphError:
+    """Build the error for a value that is no number or list of numbers, or of the wrong form."""
     if type(value) in _NUMBERS:
         rule = f"be a list on all nodes or on none, but is {value!r} on one"
     else:
@@ -132,11 +133,12 @@ class ValuesBuilder:
         if lists and numbers:
             raise self._unfit(self._name, numbers[0][1].item(0))
         if not lists:
-            whole = bool(numbers) and all(page.dtype.kind == "i" for _, page in numbers)
-            found = np.full(len(chosen), _MISSING_INTEGER if whole else np.nan)
+            are_integers = bool(numbers) and all(page.dtype.kind == "i" for _, page in numbers)
+            found = np.full(len(chosen), _MISSING_INTEGER if are_integers else np.nan)
             for places, page in numbers:
                 found[places] = page
             return found.compress(chosen)
+        # The items lie in the order of arrival. Gather them in the order of the chosen nodes.
         places = np.concatenate([places for places, _ in lists])
         sizes = np.concatenate([page.lengths for _, page in lists])
         lengths = np.full(len(chosen), -1, np.int32)
@@ -156,6 +158,7 @@ def _joined(arrays: Any) -> Array:
 
 
 def _as_values(lengths: Array, items: Array) -> Values:
+    """Return a matrix if all lists are present and equally long, and otherwise ``Lists``."""
     if len(lengths) and lengths.min() == lengths.max() >= 0:
         return items.reshape(len(lengths), lengths.item(0))
     return Lists(lengths, items)
@@ -242,6 +245,7 @@ _REMEDY = "Give it a value on every node, or select only the nodes that have it.
 
 
 def _whole(name: str, lists: Lists) -> Lists:
+    """Return ``lists`` unchanged. Raises ``CypherArgumentError`` if a node lacks its list."""
     if (lists.lengths < 0).any():
         raise CypherArgumentError(f"The node property `{name}` is missing on some nodes. {_REMEDY}")
     return lists

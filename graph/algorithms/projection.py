@@ -155,6 +155,7 @@ class PagedGraph(Graph):
 
 def sorted_pairs(near: PositionArray, far: PositionArray) -> tuple[PositionArray, PositionArray]:
     """The distinct pairs of different positions, as (lesser, greater), in ascending order."""
+    # Two 32-bit positions side by side are read as one 64-bit integer, which is fast to sort.
     halves = np.empty((len(near), 2), dtype="<i4")
     np.maximum(near, far, out=halves[:, 0])
     np.minimum(near, far, out=halves[:, 1])
@@ -230,13 +231,13 @@ def project(
         return PagedGraph(ids, pages, positions.size_bytes)
     if part is None and len(ids) == counts.node_count and root.restrictions is None:
         budget.check_estimate("The algorithm's copy of the graph", 8 * (1 + len(readers)) * count)
-    held = []
+    page_arrays = []
     for page in pages():
         budget.charge(page.size_bytes - ids.nbytes)
-        held.append((page.sources, page.targets, page.relationships, page.weights))
+        page_arrays.append((page.sources, page.targets, page.relationships, page.weights))
     budget.release(positions.size_bytes)
     columns: list[Any] = [
-        None if c[0] is None else np.concatenate(c) for c in zip(*held, strict=True)
+        None if c[0] is None else np.concatenate(c) for c in zip(*page_arrays, strict=True)
     ]
     return Graph(ids, *columns)
 

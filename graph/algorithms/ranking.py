@@ -59,15 +59,15 @@ def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[
         return _ranked(graph, np.empty(0), 0, True)
     if options.get("unscaled"):
         return _unscaled_pagerank(graph, options, budget)
-    out, passed_on = _transitions(graph, budget, refuses_negative=True)
-    ends = out == 0
-    shares = np.divide(1.0, out, out=np.zeros(count), where=~ends)
-    start = np.full(count, 1 / count)
+    out_weights, passed_on = _transitions(graph, budget, refuses_negative=True)
+    is_sink = out_weights == 0
+    shares = np.divide(1.0, out_weights, out=np.zeros(count), where=~is_sink)
+    restart = np.full(count, 1 / count)
     if options["sources"] is not None:
-        start = np.zeros(count)
-        start[options["sources"]] = 1 / len(options["sources"])
+        restart = np.zeros(count)
+        restart[options["sources"]] = 1 / len(options["sources"])
     damping = options["damping"]
-    scores = start
+    scores = restart
     iterations = 0
     converged = False
     while iterations < options["iterations"] and not converged:
@@ -75,9 +75,9 @@ def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[
         budget.progress = iterations / options["iterations"]
         iterations += 1
         spread = passed_on(scores * shares)
-        following = damping * (spread + scores[ends].sum() * start) + (1 - damping) * start
-        converged = float(np.abs(following - scores).sum()) < options["tolerance"]
-        scores = following
+        next_scores = damping * (spread + scores[is_sink].sum() * restart) + (1 - damping) * restart
+        converged = float(np.abs(next_scores - scores).sum()) < options["tolerance"]
+        scores = next_scores
     return _ranked(graph, scores / scores.sum(), iterations, converged)
 
 
@@ -118,27 +118,27 @@ def _transitions(
     relationships.
     """
     budget.charge(48 * graph.count)
-    out = np.zeros(graph.count)
+    out_weights = np.zeros(graph.count)
     # Cache the pages if they fit in half of the free memory, which speeds up every later pass.
-    kept: list[Graph] = []
+    cached_pages: list[Graph] = []
     size = 0
     room = budget.spare_bytes() // 2
     for page in graph.pages():
         if refuses_negative and page.weights is not None and (page.weights < 0).any():
             raise CypherArgumentError("PageRank does not support negative weights.")
-        np.add.at(out, page.sources, 1.0 if page.weights is None else page.weights.clip(0))
+        np.add.at(out_weights, page.sources, 1.0 if page.weights is None else page.weights.clip(0))
         size += page.size_bytes - page.ids.nbytes
-        kept.append(page) if size <= room else kept.clear()
+        cached_pages.append(page) if size <= room else cached_pages.clear()
     if not isinstance(graph, PagedGraph):
         budget.charge(16 * len(graph.sources))
         incoming = graph.matrix(IN)
         np.maximum(incoming.data, 0, out=incoming.data)
-        return out, incoming.dot
-    budget.charge(size if kept else 0)
+        return out_weights, incoming.dot
+    budget.charge(size if cached_pages else 0)
 
     def passed_on(values: FloatArray) -> FloatArray:
         sums = np.zeros(graph.count)
-        for page in kept or graph.pages():
+        for page in cached_pages or graph.pages():
             budget.check()
             sent = values.take(page.sources)
             np.add.at(
@@ -146,7 +146,7 @@ def _transitions(
             )
         return sums
 
-    return out, passed_on
+    return out_weights, passed_on
 
 
 def _ranked(graph: Graph, scores: FloatArray, iterations: int, converged: bool) -> Columns:
@@ -229,12 +229,12 @@ def _levels(
 def _pushed(rows: Rows, starts: Any, lengths: Any, words: _Words) -> tuple[Any, _Words]:
     """Advance a sparse frontier by pushing each node's bit words to its neighbours."""
     targets = rows.neighbours[spans(starts, lengths)]
-    given = np.repeat(words, lengths)
+    sent_words = np.repeat(words, lengths)
     order = np.argsort(targets, kind="stable")
     targets = targets[order]
-    given = given[order]
+    sent_words = sent_words[order]
     begins = np.flatnonzero(run_starts(targets))
-    return targets[begins], np.bitwise_or.reduceat(given, begins)
+    return targets[begins], np.bitwise_or.reduceat(sent_words, begins)
 
 
 # --------------------------------------------------------------------------- betweenness
@@ -342,22 +342,23 @@ def _weighted_dependencies(
         costs = csgraph.dijkstra(matrix, indices=chosen)
         before = costs[:, near]
         after = costs[:, far]
+        # An edge lies on a cheapest path if its weight equals the difference of its ends' costs.
         search, edge = np.nonzero((before + matrix.data == after) & (before < after))
         ends = (search * count + near[edge], search * count + far[edge])
         acyclic = sparse.csr_array((ways[edge], ends), shape=(costs.size, costs.size))
         first = np.arange(len(chosen)) * count + chosen
-        found = _accumulated(acyclic, first, budget)
-        found[first] = 0
-        scores += found.reshape(costs.shape).sum(axis=0)
+        dependencies = _accumulated(acyclic, first, budget)
+        dependencies[first] = 0
+        scores += dependencies.reshape(costs.shape).sum(axis=0)
     return scores
 
 
 def _accumulated(acyclic: Any, first: npt.NDArray[Any], budget: Budget) -> FloatArray:
     """Count the paths from ``first`` in topological order, and add up dependencies in reverse."""
     size = acyclic.shape[0]
-    waiting = np.bincount(acyclic.indices, minlength=size)
+    incoming_left = np.bincount(acyclic.indices, minlength=size)
     paths = np.zeros(size)
-    found = np.zeros(size)
+    dependencies = np.zeros(size)
     paths[first] = 1
     front = first
     steps = []
@@ -370,12 +371,12 @@ def _accumulated(acyclic: Any, first: npt.NDArray[Any], budget: Budget) -> Float
         far = acyclic.indices[entries]
         through = paths[near] * acyclic.data[entries]
         np.add.at(paths, far, through)
-        np.subtract.at(waiting, far, 1)
+        np.subtract.at(incoming_left, far, 1)
         steps.append((near, far, through))
-        front = distinct(np.sort(far[waiting[far] == 0]))
+        front = distinct(np.sort(far[incoming_left[far] == 0]))
     for near, far, through in reversed(steps):
-        np.add.at(found, near, through / paths[far] * (1 + found[far]))
-    return found
+        np.add.at(dependencies, near, through / paths[far] * (1 + dependencies[far]))
+    return dependencies
 
 
 class _SearchBatch:
@@ -397,6 +398,7 @@ class _SearchBatch:
 
     def dependencies(self, budget: Budget) -> FloatArray:
         """Return each node's dependency score (Brandes), summed over the batch's searches."""
+        # Forwards: find each cell's level, and its number of shortest paths.
         front = self.first
         self.paths[front], self.levels[front] = 1, 0
         fronts = []
@@ -405,6 +407,7 @@ class _SearchBatch:
             fronts.append(front)
             front, paths = self._following(front)
             self.paths[front], self.levels[front] = paths, len(fronts)
+        # Backwards: each cell collects its share of the paths through its successors.
         found = np.zeros(len(self.paths))
         for level in range(len(fronts) - 2, 0, -1):
             budget.check()
@@ -430,8 +433,8 @@ class _SearchBatch:
 
     def _following(self, front: npt.NDArray[Any]) -> tuple[npt.NDArray[Any], FloatArray]:
         """The cells of the next level, and how many shortest paths lead to each."""
-        starts, lengths, thin = self._edges(front)
-        if not thin:
+        starts, lengths, is_sparse = self._edges(front)
+        if not is_sparse:
             paths = np.zeros(len(self.paths))
             paths[front] = self.paths[front]
             paths = (self.against @ paths.reshape(self.shape)).ravel()
@@ -440,22 +443,22 @@ class _SearchBatch:
         targets = self._targets(front, starts, lengths)
         new = self.levels[targets] < 0
         targets = targets[new]
-        given = np.repeat(self.paths[front], lengths)[new]
+        sent_paths = np.repeat(self.paths[front], lengths)[new]
         cells, places = numbered(targets)
-        return cells, _sums(places, given, len(cells))
+        return cells, _sums(places, sent_paths, len(cells))
 
     def _gathered(self, cells: npt.NDArray[Any], after: Any, shares: FloatArray) -> FloatArray:
         """For each cell, sum the shares of its successors in the next level."""
-        starts, lengths, thin = self._edges(cells)
-        spread = np.zeros(len(self.paths)) if not thin else self._spread
+        starts, lengths, is_sparse = self._edges(cells)
+        spread = np.zeros(len(self.paths)) if not is_sparse else self._spread
         spread[after] = shares
-        if not thin:
+        if not is_sparse:
             found: FloatArray = (self.matrix @ spread.reshape(self.shape)).ravel()[cells]
             return found
-        given = spread[self._targets(cells, starts, lengths)]
+        successor_shares = spread[self._targets(cells, starts, lengths)]
         spread[after] = 0
         rows = np.repeat(np.arange(len(cells)), lengths)
-        return _sums(rows, given, len(cells))
+        return _sums(rows, successor_shares, len(cells))
 
     @cached_property
     def _spread(self) -> FloatArray:

@@ -2,6 +2,12 @@
 
 An adapter runs its algorithm, and gives the result the columns of GDS. Options and descriptions are
 taken from ``ALGORITHMS``. An adapter declares only the ones that GDS adds or defines differently.
+
+GDS is Neo4j's Graph Data Science library. For example, ``_degree`` serves ``gds.degree.stream`` and
+the other modes of that procedure. The decorator ``GDS_ALGORITHMS.add`` takes the name, the class of
+the result, the columns of stream mode, the columns of stats mode, and then the options. The adapter
+gets an ``Invocation``, and calls ``run.compute`` with the names of the wanted columns, separated by
+spaces.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -41,10 +47,10 @@ class GdsAlgorithm:
     """
 
     name: str
-    entry: str
+    entry: str  # its name in ``ALGORITHMS``
     description: str
     compute: Adapter
-    form: type[AlgorithmResult]
+    form: type[AlgorithmResult]  # the class of its result, which decides the modes
     streamed: Outputs
     statistics: Outputs
     options: tuple[Option, ...] = ()
@@ -71,19 +77,23 @@ class _Algorithms(list[GdsAlgorithm]):
         A string in ``options`` names one of the algorithm's own options, whose value is passed to
         it. A pair (name, fields) does the same, but overrides those fields of the ``Option``.
         """
-        row = ALGORITHMS[entry or name]
-        known = {alias: each for each in row.options for alias in (each.name, *each.aliases)}
+        algorithm = ALGORITHMS[entry or name]
+        options_by_name = {
+            alias: each for each in algorithm.options for alias in (each.name, *each.aliases)
+        }
         own = [(each, {}) if isinstance(each, str) else each for each in options]
         taken = tuple(
-            each if isinstance(each, Option) else replace(known[each[0]], name=each[0], **each[1])
+            each
+            if isinstance(each, Option)
+            else replace(options_by_name[each[0]], name=each[0], **each[1])
             for each in own
         )
 
         def enter(compute: Adapter) -> Adapter:
-            text = description or row.description
+            text = description or algorithm.description
             self.append(
                 GdsAlgorithm(
-                    name, row.name, text, compute, form, streamed, statistics, taken, **more
+                    name, algorithm.name, text, compute, form, streamed, statistics, taken, **more
                 )
             )
             return compute
@@ -93,6 +103,7 @@ class _Algorithms(list[GdsAlgorithm]):
 
 GDS_ALGORITHMS = _Algorithms()
 
+# The default of ``topK`` and ``bottomK``.
 _K = 10
 _PATH_BYTES = 300  # the overhead of a path's two arrays, without their data
 _LEVELS = "intermediateCommunityIds"
@@ -176,22 +187,27 @@ def _degree(run: Invocation) -> AlgorithmResult:
     option("scaler", "any", "NONE"),
 )
 def _page_rank(run: Invocation) -> AlgorithmResult:
-    scaled = statistics.scaler_of(run.configuration["scaler"])
-    given = run.configuration["sourceNodes"]
+    scale = statistics.scaler_of(run.configuration["scaler"])
+    source_nodes = run.configuration["sourceNodes"]
     sources = None
     biases = None
-    if isinstance(given, list | tuple) and given and all(type(each) is list for each in given):
-        if not all(len(each) == 2 and type(each[1]) in (int, float) for each in given):
+    # The sources are a node, a list of nodes, or a list of [node, bias] pairs.
+    if (
+        isinstance(source_nodes, list | tuple)
+        and source_nodes
+        and all(type(each) is list for each in source_nodes)
+    ):
+        if not all(len(each) == 2 and type(each[1]) in (int, float) for each in source_nodes):
             raise refusal("`sourceNodes` must be nodes, or pairs of a node and its bias.")
-        biases = np.array([bias for _, bias in given], dtype=np.float64)
-        given = [node for node, _ in given]
-    if given or type(given) is int:
-        sources = run.positions("sourceNodes", given)
+        biases = np.array([bias for _, bias in source_nodes], dtype=np.float64)
+        source_nodes = [node for node, _ in source_nodes]
+    if source_nodes or type(source_nodes) is int:
+        sources = run.positions("sourceNodes", source_nodes)
     graph = run.graph(both_ways=True, positive=True)
     found = run.compute(
         "score", graph, direction=OUT, unscaled=True, sources=sources, source_weights=biases
     )
-    return _scores(run, scaled(found["score"]), **_convergence(found))
+    return _scores(run, scale(found["score"]), **_convergence(found))
 
 
 @GDS_ALGORITHMS.add("closeness", NodeResult, _SCORES, _CENTRALITY, "useWassermanFaust")
@@ -231,8 +247,11 @@ def _groups(
     if size_min := configuration.get(f"min{noun.title()}Size"):
         kept = sizes[numbers] >= size_min
         columns = {name: values[kept] for name, values in columns.items()}
-    found = {f"{noun}Count": len(sizes), f"{noun}Distribution": statistics.size_distribution(sizes)}
-    return NodeResult(columns, found | more, stored if levels is None else _LEVELS)
+    counts = {
+        f"{noun}Count": len(sizes),
+        f"{noun}Distribution": statistics.size_distribution(sizes),
+    }
+    return NodeResult(columns, counts | more, stored if levels is None else _LEVELS)
 
 
 @GDS_ALGORITHMS.add(
@@ -395,6 +414,7 @@ def _cores(run: Invocation) -> AlgorithmResult:
 
 
 def _pairs(run: Invocation, found: Columns, **more: Any) -> AlgorithmResult:
+    """Build the result of a similarity algorithm from its columns ``found``."""
     values = found["similarity"]
     summary = {
         "nodesCompared": found["summary"]["compared"],
@@ -421,17 +441,21 @@ def _pairs(run: Invocation, found: Columns, **more: Any) -> AlgorithmResult:
     option("useComponents", "any", False),
 )
 def _node_similarity(run: Invocation) -> AlgorithmResult:
-    given = run.configuration
+    configuration = run.configuration
     # Clients send both topK and bottomK even if the user set neither. So an option counts as set
     # only if it differs from the default.
-    bottom = given["bottomK"] if given["bottomK"] != _K else None
-    if (bottom and given["topK"] != _K) or (given["topN"] and given["bottomN"]):
+    bottom = configuration["bottomK"] if configuration["bottomK"] != _K else None
+    if (bottom and configuration["topK"] != _K) or (
+        configuration["topN"] and configuration["bottomN"]
+    ):
         raise refusal(
             "`topK` and `bottomK` are mutually exclusive, and so are `topN` and `bottomN`."
         )
-    found = run.compute(" ".join(_PAIRS), bottom=bottom, weighted=given[WEIGHT] is not None)
-    if total := given["topN"] or given["bottomN"]:
-        order = np.argsort(found["similarity"] * (-1 if given["topN"] else 1), kind="stable")
+    found = run.compute(" ".join(_PAIRS), bottom=bottom, weighted=configuration[WEIGHT] is not None)
+    if total := configuration["topN"] or configuration["bottomN"]:
+        order = np.argsort(
+            found["similarity"] * (-1 if configuration["topN"] else 1), kind="stable"
+        )
         found |= {name: found[name][order[:total]] for name in _PAIRS}
     return _pairs(run, found)
 
@@ -534,18 +558,18 @@ def _path_search(
     required=("sourceNode", "targetNode", "k"),
 )
 def _paths(run: Invocation) -> AlgorithmResult:
-    given = run.configuration
+    configuration = run.configuration
     ends = {"sources": _source(run)}
-    named = [name for name in ("targetNode", "targetNodes") if given.get(name) is not None]
-    if "targetNode" in given:
+    named = [name for name in ("targetNode", "targetNodes") if configuration.get(name) is not None]
+    if "targetNode" in configuration:
         if len(named) != 1:
             raise refusal("Give the end of the paths as either `targetNode` or `targetNodes`.")
-        ends["targets"] = distinct(run.positions(named[0], given[named[0]]))
+        ends["targets"] = distinct(run.positions(named[0], configuration[named[0]]))
     graph = run.graph()
     graph = replace(graph, relationships=np.arange(len(graph.sources)))
     # All paths together can be far larger than the graph, so they are traced only if needed.
     is_yielded = run.streams and not run.call.wanted.isdisjoint(("nodeIds", "costs", "path"))
-    is_traced = is_yielded or given.get("writeNodeIds") or given.get("writeCosts")
+    is_traced = is_yielded or configuration.get("writeNodeIds") or configuration.get("writeCosts")
     found = run.compute("source target cost" + (" path costs" if is_traced else ""), graph, **ends)
     order = np.argsort(found["cost"], kind="stable")
     columns = {
@@ -590,6 +614,7 @@ def _traversal(run: Invocation) -> AlgorithmResult:
         graph = Graph(graph.ids[::-1], last - graph.sources, last - graph.targets)
         sources = last - sources
     nodes = run.compute("node", graph, sources=sources, depth=None if depth < 0 else depth)["node"]
+    # The traversal ends at the first target that it visits.
     hits = np.flatnonzero(np.isin(nodes, targets))
     return TraversalResult({"nodeIds": nodes[: hits[0] + 1] if len(hits) else nodes})
 

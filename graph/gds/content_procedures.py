@@ -43,6 +43,7 @@ _TO_UNDIRECTED = (
 def _open(
     call: Call, name: Any, given: Any, *more: Option
 ) -> tuple[PackedProjection, Configuration]:
+    """Read a call's configuration ``given`` with ``more`` options, and open the projection."""
     options = (*more, CONCURRENCY, WRITE_CONCURRENCY, *COMMON)
     configuration = read_configuration("this procedure", options, given)
     known = catalog_access.UserCatalog(call.execution.context)
@@ -50,6 +51,7 @@ def _open(
 
 
 def _names(what: str, given: Any) -> tuple[str, ...]:
+    """Read the argument ``what`` as a tuple of strings."""
     names: tuple[str, ...] = option(what, "strings", ()).read("this procedure", given)
     return names
 
@@ -103,9 +105,9 @@ def _write_node_properties(call: Call, name: Any, keys: Any, labels: Any, given:
         renamed.update(_names("nodeProperties", list(pair)) for pair in pairs)  # type: ignore[misc]
     with running(call.execution, "Write node properties", configuration) as job:
         columns = []
-        for key, stored in renamed.items():
+        for key, written_key in renamed.items():
             positions, values = _property_of(projection, key, labels)
-            columns.append((projection.ids[positions], stored, values))
+            columns.append((projection.ids[positions], written_key, values))
         written = write_node_properties(call, columns)
     yield {
         "writeMillis": job.lap_ms(),
@@ -195,7 +197,7 @@ def _to_undirected(call: Call, name: Any, given: Any) -> Rows:
     projection, configuration = _open(call, name, given, *_TO_UNDIRECTED)
     source = _one_type(projection, configuration["relationshipType"])
     target = configuration["mutateRelationshipType"]
-    way = configuration["aggregation"]
+    aggregation = configuration["aggregation"]
     header = projection.types[source].header
     if not target or header["undirected"]:
         raise refusal(
@@ -203,27 +205,35 @@ def _to_undirected(call: Call, name: Any, given: Any) -> Rows:
             "for the new type as `mutateRelationshipType`."
         )
     check_new_type(projection, target)
-    named = way if isinstance(way, Mapping) else dict.fromkeys(("", *header["properties"]), way)
-    ways = {key: str(each or "NONE").upper() for key, each in named.items()}
-    if not set(ways.values()) <= set(AGGREGATIONS):
-        raise refusal(f"`aggregation` must be one of {', '.join(AGGREGATIONS)}, not {way!r:.80}.")
+    # ``aggregation`` is a map by property, or one value for all. The key "" keeps that value even
+    # if the type has no properties.
+    named = (
+        aggregation
+        if isinstance(aggregation, Mapping)
+        else dict.fromkeys(("", *header["properties"]), aggregation)
+    )
+    aggregations = {key: str(each or "NONE").upper() for key, each in named.items()}
+    if not set(aggregations.values()) <= set(AGGREGATIONS):
+        raise refusal(
+            f"`aggregation` must be one of {', '.join(AGGREGATIONS)}, not {aggregation!r:.80}."
+        )
     with running(call.execution, "ToUndirected", configuration) as job:
-        found = projection.relationships(source, header["properties"])
-        found.undirected = True
-        found.aggregated = False
-        for key in found.properties:
-            if ways.get(key) == "COUNT":
-                found.properties[key] = np.ones(len(found.sources))
-        if set(ways.values()) - {"DEFAULT", "NONE"}:
-            found = aggregated(found, ways, call.budget)
+        relationships = projection.relationships(source, header["properties"])
+        relationships.undirected = True
+        relationships.aggregated = False
+        for key in relationships.properties:
+            if aggregations.get(key) == "COUNT":
+                relationships.properties[key] = np.ones(len(relationships.sources))
+        if set(aggregations.values()) - {"DEFAULT", "NONE"}:
+            relationships = aggregated(relationships, aggregations, call.budget)
         computed = job.lap_ms()
-        parts = type_part(target, [found], projection.node_count, MUTATED, call.budget)
+        parts = type_part(target, [relationships], projection.node_count, MUTATED, call.budget)
         catalog_access.alter(call.execution, projection.stored, parts)
     yield dict.fromkeys(_TIMES, 0) | {
         "computeMillis": computed,
         "mutateMillis": job.lap_ms(),
         "inputRelationships": header["count"],
-        "relationshipsWritten": found.count,
+        "relationshipsWritten": relationships.count,
         "configuration": shown(configuration),
     }
 
@@ -235,6 +245,7 @@ _CONFIGURATION = {"configuration": "map"}
 _TYPE = {"relationshipType": "string"}
 _ENDS = {"sourceNodeId": "integer", "targetNodeId": "integer", **_TYPE}
 _TIMES = ("preProcessingMillis", "computeMillis", "postProcessingMillis", "mutateMillis")
+# The defaults of the last two arguments: all labels or types, and an empty configuration.
 _OF_ALL: tuple[Any, ...] = (["*"], {})
 
 

@@ -3,6 +3,10 @@
 ``gds.graph.project(name, source, target, data, configuration)`` is an aggregating function. The
 older ``CALL gds.graph.project.cypher`` runs one query for nodes and one for relationships. Both
 give their rows to a ``RowCollector``.
+
+A *projection* is a named copy of a part of the graph, on which the algorithms of GDS run. For
+example, ``MATCH (a)-[:ROAD]->(b) RETURN gds.graph.project('roads', a, b)`` adds two nodes and a
+relationship (a *link*) for each row.
 """
 
 import math
@@ -82,6 +86,7 @@ class _ProjectedRelationships:
 
 
 def _pad(column: array[float], length: int) -> None:
+    """Extend a column to ``length`` values with NaN, which marks a missing value."""
     column.frombytes(np.full(length - len(column), np.nan).tobytes())
 
 
@@ -166,12 +171,13 @@ class RowCollector:
             for label in labels:
                 members.setdefault(label, []).append(node)
         positions = {label: np.searchsorted(ids, nodes) for label, nodes in members.items()}
-        bare = np.ones(len(ids), dtype=np.bool_)
+        # Every node needs a label, so those without one get the placeholder ``ALL``.
+        is_unlabelled = np.ones(len(ids), dtype=np.bool_)
         for label, places in positions.items():
-            bare[places] = label == ALL
-        if bare.any() or not positions:
-            bare[positions.get(ALL, [])] = True
-            positions[ALL] = np.flatnonzero(bare)
+            is_unlabelled[places] = label == ALL
+        if is_unlabelled.any() or not positions:
+            is_unlabelled[positions.get(ALL, [])] = True
+            positions[ALL] = np.flatnonzero(is_unlabelled)
         for label, places in positions.items():
             draft.add_label(label, places)
         for name, builder in self._values.items():
@@ -179,12 +185,12 @@ class RowCollector:
             draft.add_property(name, list(positions), builder)
         for name, links in (self._types or {ALL: _ProjectedRelationships()}).items():
             self._budget.check()
-            found = _between(ids, links, strict)
-            found.undirected = "*" in undirected or name in undirected
+            relationships = _between(ids, links, strict)
+            relationships.undirected = "*" in undirected or name in undirected
             # ``add_type`` charges for these relationships while it sorts them. Release their memory
             # for that time, so that it is not counted twice.
-            self._budget.release(size := len(found.sources) * (16 + 8 * len(links.values)))
-            draft.add_type(name, [found])
+            self._budget.release(size := len(relationships.sources) * (16 + 8 * len(links.values)))
+            draft.add_type(name, [relationships])
             self._budget.charge(size)
         return draft
 
@@ -245,30 +251,32 @@ class _ProjectionBuilder:
 
     def add(self, source: Vector, target: Vector, data: Vector) -> None:
         rows = self._rows
-        sources, present, nodes = _node_ids(source, "source node")
-        targets, linked, target_nodes = _node_ids(target, "target node")
+        sources, present, sources_are_nodes = _node_ids(source, "source node")
+        targets, has_target, target_nodes = _node_ids(target, "target node")
         if not present.all():
             raise refusal("The source node of a projection must not be null.")
-        self._stored_nodes &= nodes and target_nodes
-        rows.add_nodes(np.concatenate((sources, targets[linked])))
+        self._stored_nodes &= sources_are_nodes and target_nodes
+        rows.add_nodes(np.concatenate((sources, targets[has_target])))
         maps = boxed(data)
         if not any(maps):
-            rows.add_plain_links(sources[linked], targets[linked])
+            rows.add_plain_links(sources[has_target], targets[has_target])
             return
-        for near, far, is_link, each in zip(
-            sources.tolist(), targets.tolist(), linked.tolist(), maps, strict=True
+        for source_id, target_id, is_link, each in zip(
+            sources.tolist(), targets.tolist(), has_target.tolist(), maps, strict=True
         ):
-            given = each or {}
-            if type(given) is not dict or not given.keys() <= _DATA_KEYS:
+            fields = each or {}
+            if type(fields) is not dict or not fields.keys() <= _DATA_KEYS:
                 raise refusal(
                     f"The fourth argument of {PROJECT} must be a map with some of the keys "
-                    f"{', '.join(sorted(_DATA_KEYS))}, not {given!r:.200}."
+                    f"{', '.join(sorted(_DATA_KEYS))}, not {fields!r:.200}."
                 )
-            get = given.get
-            rows.describe(near, *map(get, _SIDES[0]))
+            get = fields.get
+            rows.describe(source_id, *map(get, _SIDES[0]))
             if is_link:
-                rows.describe(far, *map(get, _SIDES[1]))
-                rows.add_link(near, far, get("relationshipType"), get("relationshipProperties"))
+                rows.describe(target_id, *map(get, _SIDES[1]))
+                rows.add_link(
+                    source_id, target_id, get("relationshipType"), get("relationshipProperties")
+                )
         rows.settle()
 
     def finish(self) -> dict[str, Any]:
@@ -304,6 +312,8 @@ class ProjectAggregate(Aggregate):
         self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
         assert isinstance(state, _ProjectionState)
+        # Fill the omitted arguments with nulls. The five are: name, source, target, data and
+        # configuration.
         left_out = [Vector.constant(None, len(groups))] * (5 - len(arguments))
         for number in distinct(groups).tolist():
             rows = np.flatnonzero(groups == number)

@@ -10,6 +10,10 @@ part                   what it holds
 =====================  ============================================================================
 
 ``mutate`` adds a part, and never rewrites one. An undirected relationship is stored once.
+
+A *projection* is a named copy of a part of the graph, on which the algorithms of GDS run. The
+``*_part`` functions encode it, ``PackedProjection`` reads it, and ``ProjectionSubset`` selects the
+labels and types for one call.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -81,6 +85,7 @@ def nodes_part(ids: Array, header: Mapping[str, Any], budget: Budget) -> dict[st
     """Encode the part that holds the node ids and the projection's metadata."""
     if len(ids) > POSITIONS_MAX:
         raise LimitError(f"A projection can have at most {POSITIONS_MAX:,} nodes.")
+    # The ids are stored as the differences between neighbours.
     return {_GRAPH: pack(header, {"steps": np.diff(ids, prepend=0)}, budget)}
 
 
@@ -284,6 +289,7 @@ class ProjectionSubset:
                     near, far = (
                         (page.targets, page.sources) if is_back else (page.sources, page.targets)
                     )
+                    # A merged self-loop counts once, so it is left out of the backward direction.
                     kept = (near != far) | (not (is_back and header["aggregated"]))
                     if places is not None:
                         kept &= self.members[near] & self.members[far]

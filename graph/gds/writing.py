@@ -109,6 +109,7 @@ def _write(call: Call, tables: list[_Table]) -> int:
 
 
 def _parts(table: _Table, rows_max: int, root: Root) -> Iterator[WritePart]:
+    """Split a table into parts of at most ``rows_max`` rows, each for its own transaction."""
     count = len(table.ends[0])
     size = min(table.pieces()[0].stop, rows_max)
     for start in range(0, count, rows_max):
