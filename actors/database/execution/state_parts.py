@@ -11,6 +11,9 @@ whether it is stuck         for SHOW SERVERS, and so for ``status``, the metrics
 
 Those features read ``PARTS``, and have no code for individual parts. ``test_state_parts.py`` fails
 for a field of a root, or of the replicated state, that no part has among its ``fields``.
+
+A *holder* is something that still has deleted values, such as a trigger's *backlog* (its queue of
+pending runs). ``Stalls`` are the leader's notes on why work does not advance.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -158,11 +161,13 @@ def _stuck_triggers(state: DatabaseState) -> Iterator[str]:
 
 
 def _why_waiting(state: DatabaseState, trigger: Trigger) -> str:
+    """Say why a trigger's queued runs wait, or why it refuses writes; empty if all is well."""
     definition = trigger.definition
     count = len(trigger.backlog)
     waits = f"has {count:,} run{'s' * (count != 1)} waiting"
 
     def is_stalled(cause: Cause) -> bool:
+        # The mark is the number of the run that stalled. It counts while that run is the oldest.
         return bool(count) and state.stalls.mark(cause, trigger.name) == trigger.dequeued
 
     if definition.as_invoker and is_stalled(Cause.NO_USER):
@@ -186,12 +191,17 @@ def _why_waiting(state: DatabaseState, trigger: Trigger) -> str:
 
 
 def _why_failing(state: DatabaseState, trigger: Trigger) -> str:
+    """Describe a recent failure of a trigger; empty if there is none."""
     for cause, text in (
         (Cause.GAVE_UP, "has abandoned failed runs"),
         (Cause.TOO_LONG, "has refused writes, because it exceeded the time limit for triggers"),
     ):
-        at = state.stalls.mark(cause, trigger.name)
-        if trigger.last_error and at is not None and state.now - at < limits.FAILURE_SHOWN_SECONDS:
+        failed_at = state.stalls.mark(cause, trigger.name)
+        if (
+            trigger.last_error
+            and failed_at is not None
+            and state.now - failed_at < limits.FAILURE_SHOWN_SECONDS
+        ):
             return f"{text} (SHOW TRIGGERS has the last error)"
     return ""
 

@@ -200,8 +200,10 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
 def _code(function: Callable[..., Any]) -> bytes:
     """Pickle a function by value, so that servers need not have its module."""
     module = sys.modules.get(getattr(function, "__module__", None) or "")
-    ours = module is not None and "site-packages" not in (getattr(module, "__file__", None) or "")
-    by_value = ours and module.__name__ not in (*sys.stdlib_module_names, "__main__")  # type: ignore[union-attr]
+    is_users_module = module is not None and "site-packages" not in (
+        getattr(module, "__file__", None) or ""
+    )
+    by_value = is_users_module and module.__name__ not in (*sys.stdlib_module_names, "__main__")  # type: ignore[union-attr]
     if by_value:
         cloudpickle.register_pickle_by_value(module)
     try:
@@ -245,6 +247,8 @@ def joined_registration(stored: bytes, new: bytes) -> bytes:
     outer = _unpacked(stored)
     outer.pop("newest_source", None)
     newest = _unpacked(new)
+    # The outer record is that of this server's Python if there is one, and else the newest. The
+    # records for the other versions are nested in it, under ``others``.
     by_python = outer.pop("others", {}) | {outer["python"]: outer, newest["python"]: newest}
     outer = by_python.pop(PYTHON if PYTHON in by_python else newest["python"])
     if not by_python:

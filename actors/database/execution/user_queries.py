@@ -130,12 +130,12 @@ class UserQueries:
                 self._streaming.pop().buffer()
             # Run the write to its end before converting any row to Python values. The relationships
             # that it deletes become readable only after its last row.
-            found = UserCursor(
+            raw_rows = UserCursor(
                 ([row] for row in statements.rows_of(execution, prepared, parameters)), self._budget
             )
-            found.buffer()
+            raw_rows.buffer()
             source = context.deleted_relationships or self._root
-            batches = (python_value(batch, source) for batch in iter(found.next_batch, None))
+            batches = (python_value(batch, source) for batch in iter(raw_rows.next_batch, None))
             cursor = UserCursor(batches, self._budget)
             cursor.buffer()
         except BaseException as error:

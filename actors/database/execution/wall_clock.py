@@ -2,6 +2,9 @@
 
 The leader logs each step (``PastChange.clock_step_ms``), and stamps entries by the former clock
 until then. So the log says exactly which entries have which clock (``base/timeline.py``).
+
+For example, an operator sets the clock forward by an hour. The difference between the two clocks
+(the *offset*) then grows by 3,600 seconds. The step is *accepted* once this class follows it.
 """
 
 from collections.abc import Callable

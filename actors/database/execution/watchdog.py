@@ -91,6 +91,7 @@ class Watchdog:
             self._watch(me, watched)
 
     def _watch(self, me: int, watched: _Watched) -> None:
+        """Register the call of thread ``me``, and start the watchdog's thread if necessary."""
         with self._lock:
             self._calls[me] = watched
             if self._thread is None:
@@ -99,12 +100,14 @@ class Watchdog:
             self._begun.set()  # under the lock, so that the watchdog cannot interrupt ``set``
 
     def _release(self, me: int, watched: _Watched) -> None:
+        """Unregister the call of thread ``me``, and withdraw an interruption that is pending."""
         with self._lock:
             self._calls.pop(me, None)
             if watched.reason is not None:  # an asynchronous exception may be pending
                 _take_back(me)
 
     def _release_surely(self, me: int, watched: _Watched) -> None:
+        """Like ``_release``, but repeat it if an interruption arrives meanwhile."""
         while True:
             try:
                 self._release(me, watched)
@@ -113,6 +116,7 @@ class Watchdog:
                 continue
 
     def _look(self) -> None:
+        """The main loop of the watchdog's thread, which sleeps while no call is watched."""
         while True:
             if not self._calls:
                 self._begun.clear()

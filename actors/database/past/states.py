@@ -136,7 +136,7 @@ class RetentionWindow(NamedTuple):
         found = states_at(moment.value, read, _IDLE_MS_MAX)
         bookmarks = [past.bookmark(index, self.group) for index in found.indexes]
         if found.is_ambiguous:
-            # Name only the first few found and the last one.
+            # Name only the first few candidates and the last one.
             del bookmarks[_NAMED_STATES_MAX - 1 : -1]
             raise _unavailable(
                 f"The moment {moment.text.upper()} is ambiguous, because a leader's clock was "

@@ -48,6 +48,7 @@ class AbandonedDrafts:
                 one.database is database and one.is_split and one.running
                 for one in self._transactions.all()
             ):
+                # No other drop starts until ``then`` has been called.
                 self._next_at = inf
                 request = Begin(statement=Statement(_DROP))
                 parameters = {"names": names, "owner": DRAFT_OWNER}

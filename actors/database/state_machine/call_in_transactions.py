@@ -22,6 +22,9 @@ While nothing is committed the statement is refused like any other, and may be s
 Afterwards, its error says how many batches remain committed. If the leadership is lost while a
 batch is being replicated, this server does not reply, because it does not know the outcome. The
 gateway asks the next leader, which has counted the batches in the log (``outcomes.py``).
+
+A *step* is one piece of work that ``BatchedStatement`` hands out: a batch, or what follows the last
+batch. The *head* is the leader's newest graph.
 """
 
 import threading
@@ -128,6 +131,7 @@ class BatchedRun:
         self._wake()
 
     def _answered(self, batch: _Batch, context: RequestContext, reply: Reply) -> None:
+        """Take the writer's reply to a batch, and wake the statement."""
         self._context.run_seconds += context.run_seconds
         root = context.database.view() if reply.status is Status.DONE else None
         self._has_gap |= batch.is_proposed and root is None
@@ -162,11 +166,12 @@ class BatchedRun:
     # ----------------------------------------------------------------- a query thread
 
     def _run_step(self) -> None:
-        seen = self._wakes
+        """Advance the statement, and queue another step if it was woken meanwhile."""
+        handled_wakes = self._wakes
         if not self._has_answered:
             self._go_on()
         with self._lock:
-            self._wakes -= seen
+            self._wakes -= handled_wakes
             is_wanted = self._wakes > 0
         if is_wanted:
             self._queue_step()
@@ -185,6 +190,7 @@ class BatchedRun:
             self._fail(self._end)
 
     def _guarded(self, work: Callable[[], None]) -> None:
+        """Call ``work``, and keep its error as the reason to end the statement."""
         try:
             work()
         except Exception as error:
@@ -209,6 +215,7 @@ class BatchedRun:
             self._end = self._end or reply
 
     def _next_concurrent(self) -> None:
+        """Submit another batch while earlier ones are uncommitted, if the limits allow it."""
         count = len(self._batches)
         if self._transaction.aborted is None and count < limits.CONCURRENT_BATCHES_MAX:
             step = self._statement.next_concurrent(count)
@@ -216,6 +223,7 @@ class BatchedRun:
                 self._submit(step)
 
     def _next_step(self) -> None:
+        """With no batch under way, submit the next write, or else finish and send the answer."""
         statement = self._statement
         self._transaction.on(Event.RUN)
         if self._transaction.aborted is not None:
@@ -235,6 +243,7 @@ class BatchedRun:
         self._responder.reply(self._context, reply)
 
     def _submit(self, step: BatchStep) -> None:
+        """Hand a batch to the writer, as a copy of the statement's request."""
         batch = _Batch()
         context = replace(
             self._context,
@@ -250,6 +259,7 @@ class BatchedRun:
         self._submit_write(context)
 
     def _fail(self, end: Exception | Reply) -> None:
+        """End the statement with an error or a refusal, and say which batches remain committed."""
         statement = self._statement
         self._end = None  # an error's traceback refers to this object, and would keep it alive
         if isinstance(end, Reply):

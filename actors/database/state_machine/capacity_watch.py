@@ -17,6 +17,9 @@ has measured its memory with the write in it.
 
 Large writes may still fill the memory for a while, until a checkpoint has moved them to files. So
 small writes have a *reserve* of their own, which only they use up, and only while memory is full.
+
+In the names below, *room* is a server's free space, and a *trouble* is the text that describes a
+shortage.
 """
 
 from collections.abc import Callable, Collection
@@ -189,12 +192,14 @@ class CapacityWatch:
             log.info("the disk has room again", free_bytes=own.disk_free)
 
     def _update_refusals(self) -> None:
+        """Recompute ``disk_refusal``, and tell the memory pool whether small writes must ask."""
         leads = bool(self._progress.leading_term)
         self.disk_refusal = self._disk_refusal() if leads else None
         is_full = leads and any(room.memory_full for _, room in self._voters())
         self._pool.refusing = is_full or bool(self.disk_refusal)
 
     def _log_memory(self, now: float) -> None:
+        """Log the beginning and the end of a memory shortage, and once that it lasts."""
         troubles = {s: text for s, r in self._rooms.items() if (text := r.memory_trouble(now))}
         if not troubles:
             if self._troubled:
@@ -264,8 +269,11 @@ class CapacityWatch:
     @confined_to(MACHINE)
     def admit(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> None:
         """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
-        asks = encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
-        if asks and (size_bytes := self.check(database, write_set, encoded_bytes)):
+        # A tiny write needs no check, unless some server is short of space.
+        needs_check = (
+            encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
+        )
+        if needs_check and (size_bytes := self.check(database, write_set, encoded_bytes)):
             self._count(size_bytes, encoded_bytes)
 
     @confined_to(MACHINE)
@@ -288,6 +296,7 @@ class CapacityWatch:
         return has_room or not self.disk_refusal
 
     def _use_disk_reserve(self, encoded_bytes: int) -> None:
+        """Charge a write that adds no data to the disks' reserve, or raise ``GraphError``."""
         # The retained history or the change log may store the write a second time.
         if not self.has_disk_reserve(2 * encoded_bytes):
             raise no_room(
@@ -337,16 +346,19 @@ class CapacityWatch:
         """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
         if size_bytes and self.disk_refusal:
             raise no_room(self.disk_refusal)
-        small = size_bytes <= SMALL_GROWTH_BYTES
-        if not size_bytes or (small and not self._pool.refusing):
+        is_small = size_bytes <= SMALL_GROWTH_BYTES
+        if not size_bytes or (is_small and not self._pool.refusing):
             return
         now = self._clock()
         for server, room in self._voters():
             if (memory := room.memory) is None:
                 continue
-            coming = sum(size for index, size, _ in self._admitted if index > memory.index)
-            fits = memory.data_bytes + coming + size_bytes <= part * memory.limit_bytes
-            if room.refuses_small_writes if small else not fits:
+            # Add the admitted large writes that this server's measurement does not include yet.
+            unmeasured_bytes = sum(
+                size for index, size, _ in self._admitted if index > memory.index
+            )
+            fits = memory.data_bytes + unmeasured_bytes + size_bytes <= part * memory.limit_bytes
+            if room.refuses_small_writes if is_small else not fits:
                 room.refused_at = now
                 if self._pool.has_program:
                     raise no_room(_process_text(memory, size_bytes, self._graphs_bytes()))
@@ -359,6 +371,7 @@ class CapacityWatch:
         return size + COPIES.size_bytes + DECODED.size_bytes
 
     def _disk_refusal(self) -> ErrorText | None:
+        """Why writes are refused: this leader's disk is full, or no majority has room. Or None."""
         voters = self._host.voters()
         directory = self._databases.directory
         group = f" of group {directory.group}" if directory.catalog.additional_groups else ""

@@ -152,6 +152,7 @@ class CommandQueue:
             self.waiting.append((context, None))
 
     def _resume(self, context: RequestContext, prepared: object) -> None:
+        """Put a command back at the front of the queue, with the result prepared for it."""
         self.waiting.appendleft((context, prepared))
 
     def run_pending(self) -> None:
@@ -222,6 +223,10 @@ class CommandQueue:
         return is_settled and writer.has_room() and not writer.changes_directory
 
     def _execute(self, context: RequestContext, prepared: object) -> None:
+        """Dispatch a command by its kind of request. Raises ``GraphError``.
+
+        ``prepared`` is what a query thread has computed for it since its last execution, or None.
+        """
         replica = self._replica
         request = context.request
         # Check again, because the user may have been dropped while the command was queued.
@@ -262,6 +267,7 @@ class CommandQueue:
             return
         if isinstance(request, SetLanguage):
             name = request.database or self._guard.home_database(request)
+            # The database with the number 0 has a log command of its own, which is made below.
             if (record := self._databases.find(name).record).number:
                 self._change_databases(
                     context, AlterDatabase(record.name, language=request.version)
@@ -273,6 +279,7 @@ class CommandQueue:
             payload: bytes | None = engine_change(context, replica, self._settings)
         else:
             payload = users_change(context, replica, self._guard, self._host.new_id())
+        # None means that nothing changes, and an empty payload is a dry run.
         if not payload:
             body = _UNCHANGED if payload is None else b""
             additional = self._databases.directory.catalog.additional_groups
@@ -284,6 +291,7 @@ class CommandQueue:
             self._writer.propose(payload, [done(context)])
 
     def _restore(self, context: RequestContext) -> None:
+        """Execute one statement of a restore, or of a standby's exchange with this cluster."""
         replica = self._replica
         query = context.request_as(Restore).statement.query
         statement = parse_restore(query, parameters_of(context))
@@ -311,6 +319,7 @@ class CommandQueue:
         self._responder.reply(context, reply)
 
     def _circumstances(self, context: RequestContext) -> Circumstances:
+        """The inputs of a decision besides the directory: a new UUID, the time, limit and user."""
         return Circumstances(
             str(UUID(self._host.new_id())),
             int(self._runtime.time_of_day() * 1000),
@@ -319,21 +328,30 @@ class CommandQueue:
         )
 
     def _change_databases(self, context: RequestContext, change: DatabaseChange) -> None:
+        """Decide on a change of the list of databases, and propose it unless it changes nothing."""
         if context.request.group != FIRST_GROUP and SEPARATOR not in change.name:
             raise elsewhere(FIRST_GROUP)
         decided = decide(change, self._databases.directory, self._circumstances(context))
         if decided is None:
-            found = self._databases.directory.named(change.name)
+            existing = self._databases.directory.named(change.name)
             moving = self._databases.directory.catalog.groups_moving
-            groups = {found.group, *moving([found.number])} if found and not found.is_branch else ()
+            groups = (
+                {existing.group, *moving([existing.number])}
+                if existing and not existing.is_branch
+                else ()
+            )
             self._answer(context, _UNCHANGED, groups)
             return
         room = self._writer.room
         directory = self._databases.directory
-        new = [record for record in decided.stored if directory.numbered(record.number) is None]
+        new_records = [
+            record for record in decided.stored if directory.numbered(record.number) is None
+        ]
         # A database created in another group adds only a directory record here. That record may use
         # the reserved disk space.
-        fits = all(record.group != FIRST_GROUP and room.has_disk_reserve() for record in new)
+        fits = all(
+            record.group != FIRST_GROUP and room.has_disk_reserve() for record in new_records
+        )
         if room.disk_refusal and not fits and not decided.dropped:
             raise no_room(room.disk_refusal)
         keeps_denials = passes_denials(self._replica.users, directory, decided)

@@ -135,6 +135,7 @@ class DigestWatch:
         # The majority's digests that still await comparison with this server's, by log index.
         self._agreed: dict[int, tuple[bytes, int]] = {}
         self._reports: dict[int, dict[int, bytes]] = {}  # the voters' digests, by log index
+        # When this server last sent its digest, or proposed a decision.
         self._spoke_when = 0.0
         self.undecided = 0  # the log index as of which the voters differ without a majority, or 0
         self.compared = 0  # the number of comparisons in which this server matched the majority
@@ -177,7 +178,7 @@ class DigestWatch:
             throttle = self._new_throttle()
             rest = partial(_rest_if_costly, throttle)
             try:
-                found = _joined(
+                digest = _joined(
                     [quick_digest(opened(one, unfilled_index), scrub_round, rest) for one in roots]
                 )
             except DamageError:
@@ -187,7 +188,7 @@ class DigestWatch:
                 self._interval_factor = min(
                     max(1.0, throttle.worked_seconds / CHEAP_SECONDS), INTERVAL_FACTOR_MAX
                 )
-                self._found[index] = found
+                self._found[index] = digest
                 while len(self._found) > KEPT_MAX:
                     del self._found[min(self._found)]
 
@@ -250,10 +251,14 @@ class DigestWatch:
             del self._reports[min(self._reports)]
 
     def due(self, applied_index: int) -> bool:
-        """Whether the leader should ask for digests."""
+        """Whether the leader should ask for digests.
+
+        That needs enough new entries, enough time, a pause in bulk writes (unless the comparison is
+        long overdue), and an end of the previous comparison or of the patience with it.
+        """
         now = self._clock()
         waited = now - self._asked_when
-        open_ = self._asked_at > self._closed
+        is_undecided = self._asked_at > self._closed
         return (
             applied_index - self._asked_at >= self._entries
             and waited >= self._seconds * self._interval_factor
@@ -261,7 +266,7 @@ class DigestWatch:
                 now - self._bulk_when >= self._seconds
                 or waited >= self._seconds * INTERVAL_FACTOR_MAX
             )
-            and (not open_ or (waited >= PATIENCE_SECONDS and not self.is_busy))
+            and (not is_undecided or (waited >= PATIENCE_SECONDS and not self.is_busy))
         )
 
     def decision(self, voters: Collection[int]) -> DigestAgreed | None:

@@ -69,6 +69,7 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
 
 
 def _check(name: str, registration: bytes, replica: Replica) -> None:
+    """Raise unless a function may be registered, or removed if ``registration`` is empty."""
     functions = replica.functions
     if not registration:
         if name not in functions:
@@ -76,14 +77,14 @@ def _check(name: str, registration: bytes, replica: Replica) -> None:
                 f"No function is registered as `{name}`.", code=codes.PROCEDURE_NOT_FOUND
             )
         return
-    found = read_registration(registration)
-    check_name(found.name)
-    if name in built_in.BUILT_IN if found.procedure else name.lower() in RESERVED_NAMES:
+    decoded = read_registration(registration)
+    check_name(decoded.name)
+    if name in built_in.BUILT_IN if decoded.procedure else name.lower() in RESERVED_NAMES:
         raise GraphError(
             f"`{name}` is built in: choose another name.", code=codes.STATEMENT_ARGUMENT_ERROR
         )
-    size = sum(len(other) for key, other in functions.items() if key != name)
-    if size + len(registration) > limits.FUNCTIONS_BYTES_MAX:
+    others_bytes = sum(len(other) for key, other in functions.items() if key != name)
+    if others_bytes + len(registration) > limits.FUNCTIONS_BYTES_MAX:
         raise GraphError(
             "All registered functions together may have at most "
             f"{limits.FUNCTIONS_BYTES_MAX >> 20} MiB, including the data that they refer to. "

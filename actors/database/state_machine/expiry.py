@@ -117,17 +117,20 @@ class _ExpiryRun(Struct):
         if self.halves:
             return self.halves.pop()
         for entity in (RELATIONSHIP, NODE) if self.entity == NODE else (NODE, RELATIONSHIP):
-            found = ttl.expired(root, entity, self.moment)
-            found = filterfalse(self.refused.ids[entity].__contains__, found)
-            if ids := list(islice(found, ENTITIES_MAX)):
+            expired_ids = ttl.expired(root, entity, self.moment)
+            expired_ids = filterfalse(self.refused.ids[entity].__contains__, expired_ids)
+            if ids := list(islice(expired_ids, ENTITIES_MAX)):
                 self.entity, count = entity, len(ids)
                 if entity == NODE:
+                    # Take as many nodes as have at most ATTACHED_MAX relationships in all. If that
+                    # is none, the first node is a hub.
                     attached = root.degree(np.array(ids, dtype=np.int64), "both").cumsum()
                     count = int(attached.searchsorted(ATTACHED_MAX, "right"))
                 return _ExpiryBatch(entity, ids[: count or 1], is_hub=not count)
         return None
 
     def note_failure(self, batch: _ExpiryBatch, error: GraphError) -> None:
+        """Split a failed batch into halves to retry, or mark its only entity as refused."""
         self.error, ids = error.message, batch.ids
         self.failures += error.code.startswith("Neo.TransientError")
         if middle := len(ids) // 2:
@@ -234,6 +237,7 @@ class Expiry:
                 self._end(database, run)
 
     def _take_turn(self, database: ServerDatabase, run: _ExpiryRun) -> None:
+        """Start a database's next deletion, or end its run if nothing is left."""
         batch = run.next_batch(database.head)
         if batch is None:
             self._end(database, run)
@@ -268,6 +272,7 @@ class Expiry:
         batch: _ExpiryBatch,
         outcome: Result | GraphError | None,
     ) -> None:
+        """Handle the outcome of one deletion, and queue the database for its next turn."""
         del self.writing[database]
         if outcome is None:
             # The outcome is unknown. If this server still leads, the next sweep restarts the run.
@@ -285,6 +290,7 @@ class Expiry:
         self._go_on()
 
     def _end(self, database: ServerDatabase, run: _ExpiryRun) -> None:
+        """Record the end of a database's run, and report the entities that were not deleted."""
         refused = run.refused
         now = self._clock()
         has_given_up = run.failures >= FAILURES_MAX or len(refused) >= REFUSED_MAX

@@ -12,6 +12,8 @@ the read arrived, from a leader that a majority has confirmed (``actors/raft/lea
 read is linearizable without relying on clocks. Other reads use ``since``, the send time of the
 newest question whose answer is applied. ``since`` also advances while this server leads, although a
 deposed leader may not notice its loss for one election timeout.
+
+A *read index* is a log index that includes every acknowledged write.
 """
 
 from collections import deque
@@ -76,6 +78,9 @@ class Freshness:
         """Ask the leader for a read index if ``since`` < ``wanted`` or ``confirmed`` < ``number``.
 
         Returns False if there is no leader to ask.
+
+        ``wanted`` is a time, and ``number`` the number of a question. No new question is sent if
+        one that is under way will do.
         """
         now = self._clock()
         in_flight = self._in_flight

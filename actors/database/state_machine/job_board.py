@@ -3,6 +3,8 @@
 Reports do not wait in the queue of commands, where each would hold up the others for a round trip.
 So the leader may decide on a report while the previous one is uncommitted. That is harmless,
 because every report has the job's whole state.
+
+A *stamp* is a timestamp in a job's record. A *decision* is the judgement of a job's health.
 """
 
 from collections import Counter
@@ -128,13 +130,15 @@ class JobBoard:
 
     def storage_items(self) -> list[tuple[str, float]]:
         """A standby's rows for SHOW STORAGE INFO; empty if this cluster is not a standby."""
-        found = [pair for pair in self._decisions() if pair[0].kind is JobKind.STANDBY]
-        if not found:
+        standbys = [pair for pair in self._decisions() if pair[0].kind is JobKind.STANDBY]
+        if not standbys:
             return []
         return [
-            metrics.STANDBY_HEALTHY.row(int(not any(decision.problems for _, decision in found))),
-            metrics.STANDBY_DATABASES_BEHIND.row(sum(job.databases_behind for job, _ in found)),
-            metrics.STANDBY_LAG_SECONDS.row(max(job.lag_seconds for job, _ in found)),
+            metrics.STANDBY_HEALTHY.row(
+                int(not any(decision.problems for _, decision in standbys))
+            ),
+            metrics.STANDBY_DATABASES_BEHIND.row(sum(job.databases_behind for job, _ in standbys)),
+            metrics.STANDBY_LAG_SECONDS.row(max(job.lag_seconds for job, _ in standbys)),
         ]
 
     def _decisions(self) -> Iterator[tuple[Job, JobDecision]]:
@@ -156,6 +160,7 @@ class JobBoard:
         ]
 
     def _manages(self, request: Request, job: Job) -> bool:
+        """Whether a request's user is an administrator, or owns a job that has an owner."""
         guard = self._guard
         return guard.administers(request) or "" != job.owner == guard.identity(request)
 
@@ -202,6 +207,7 @@ class JobBoard:
         return JobsChange(dropped=tuple(job.id for job in named if self._manages(request, job)))
 
     def _report(self, request: ReportJob) -> JobsChange:
+        """Check a job's report, and return the change that stores it and drops lapsed jobs."""
         report = decode_report(request.report)
         guard = self._guard
         record = self._authorize(request, report)
@@ -271,6 +277,7 @@ class JobBoard:
         return {max(ended, key=lambda job: self._ages.age(job.reported_ms)).id}
 
     def _check_rate(self, id: str) -> None:
+        """Count a job's report, and raise ``GraphError`` if it has sent too many this minute."""
         if (minute := int(self._clock() // 60)) != self._minute:
             self._minute, self._counts = minute, Counter()
         self._counts[id] += 1

@@ -47,7 +47,9 @@ class KeptViews:
         self._clock = clock
         self._wanted_until = -inf
         self._swept_index = 0
-        # Each entry of these three collections includes its expiry time.
+        # Each entry of these three collections ends with its expiry time. ``_named`` is keyed by
+        # (database, log index) and ``_watches`` by database number. A wait is (database number, log
+        # index, callback, expiry time).
         self._named: dict[tuple[ServerDatabase, int], tuple[View, float]] = {}
         self._watches: dict[int, float] = {}
         self._waits: list[tuple[int, int, _Then, float]] = []
@@ -58,6 +60,7 @@ class KeptViews:
         view = database.leader_view
         if view is not None and min(view.index, replica.unchanged_since(database)) <= index:
             return view
+        # Each recent view is (database, view, the log index at which it was replaced).
         recent = (replica.databases.replaced_views or deque()).copy()
         found = (v for of, v, end in recent if of is database and v.index <= index < end)
         return next(found, None) or self._named.get((database, index), (None,))[0]
@@ -97,10 +100,12 @@ class KeptViews:
                 self.find(number, index, partial(self._name, (database, index)))
 
     def _name(self, key: tuple[ServerDatabase, int], view: View | None) -> None:
+        """Keep a view that a reader has asked for, unless too many are kept."""
         if view is not None and (key in self._named or len(self._named) < limits.TRANSACTIONS_MAX):
             self._named[key] = view, self._wanted_until
 
     def _recent(self) -> deque[tuple[ServerDatabase, View, int]]:
+        """Return the recent views, and begin to collect them if that was not being done."""
         databases = self._replica().databases
         if databases.replaced_views is None:
             databases.replaced_views = deque(maxlen=RECENT_VIEWS_MAX)
@@ -115,6 +120,7 @@ class KeptViews:
         for number in self._watches:
             recent = self._recent()
             view = self._view(number, applied)
+            # Only a leader's views have a term, and a leader collects its replaced views itself.
             if view and not view.term and (database := replica.databases.get(number)):
                 recent.append((database, view, applied + 1))
         waits = self._waits

@@ -56,6 +56,7 @@ STOPPED_SECONDS = 90.0
 _OF_JOBS = (JobsChanged,)
 _OF_USERS = (UsersChanged, StateCopied)  # these have the hashes of passwords
 _P = PrivilegeAction
+# An index beyond every log, which asks for no entries.
 _NOWHERE = 1 << 62
 _PACKER = Packer()
 
@@ -149,6 +150,7 @@ class LogArchiving:
         )
 
     def _note(self, report: LogArchived) -> None:
+        """Remember an archiver's position, and propose it once every ``NOTE_SECONDS``."""
         if self._pending is None or report.index < self._pending.index:
             self._pending = report
         now = self._runtime.clock()
@@ -193,6 +195,8 @@ def _blanked(found: EntriesFound, classes: tuple[type, ...]) -> Iterator[Entry]:
         if not is_command or log_commands.class_of(first.data) not in classes:
             yield entry
         elif entry is first:
+            # ``DigestAsked`` changes no data. It takes the command's place, and keeps its
+            # timestamp.
             _, time_ms = log_commands.join([entry.data])
             ((_, nothing),) = log_commands.split(log_commands.encode(DigestAsked()), time_ms)
             yield entry._replace(data=nothing)
@@ -203,6 +207,7 @@ def _blanked(found: EntriesFound, classes: tuple[type, ...]) -> Iterator[Entry]:
 
 
 def _number(context: RequestContext, name: str, least: int = 0) -> int:
+    """Read an integer parameter of a request. Raises ``GraphError`` if it is below ``least``."""
     value = context.parameters.get(name)
     if type(value) is not int or value < least:
         raise GraphError(

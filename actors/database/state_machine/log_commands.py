@@ -27,6 +27,10 @@ One entry carries a whole batch of transactions; they are committed, or not, tog
 above ``FRAGMENT_BYTES`` is proposed as several consecutive entries (FRAGMENT ... COMMAND), so that
 no single message between servers grows large enough to hold up a heartbeat. ``split`` and ``join``
 put the time and the authors on a payload and take them off again, without copying the whole of it.
+
+A command's ``renewal`` is the change of the database directory that goes with a branch's merge,
+update or revert. To add a command, define its class, add it to ``Command``, give it a new kind in
+``_LAYOUTS`` (and in ``FIRST_FORMATS``), and add its handler to ``entry_handlers.py``.
 """
 
 import re
@@ -643,6 +647,7 @@ def is_transactions(data: bytes) -> bool:
 
 
 def _decode_fields(payload: bytes) -> Any:
+    """Decode a command by its entry in ``_LAYOUTS``. Raises ``ValueError`` if it is damaged."""
     (of, layout), rest, values = _LAYOUTS[payload[1]], memoryview(payload)[_HEAD.size :], {}
     for name, field in layout.items():
         size = len(rest) if field.size is None else field.size

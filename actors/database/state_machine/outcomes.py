@@ -166,20 +166,20 @@ class OutcomeTable:
 
     def record(self, transactions: Iterable[TransactionId], index: int) -> None:
         """Record the transactions that the log entry at ``index`` has committed."""
-        heard: dict[int, _GatewayOutcomes] = {}
-        for key, identity, acknowledged in transactions:
-            gateway = heard.get(key)
+        senders: dict[int, _GatewayOutcomes] = {}
+        for gateway_id, request_id, acknowledged in transactions:
+            gateway = senders.get(gateway_id)
             if gateway is None:
-                gateway = heard[key] = self._hear(key, identity, index)
-            if identity in gateway.committed:
-                again = (gateway.committed.pop(identity) >> _INDEX_BITS) + 1
-                gateway.committed[identity] = index | again << _INDEX_BITS
-            elif identity >= gateway.floor:  # otherwise its earlier batches may be forgotten
-                gateway.committed[identity] = index
+                gateway = senders[gateway_id] = self._hear(gateway_id, request_id, index)
+            if request_id in gateway.committed:
+                repetitions = (gateway.committed.pop(request_id) >> _INDEX_BITS) + 1
+                gateway.committed[request_id] = index | repetitions << _INDEX_BITS
+            elif request_id >= gateway.floor:  # otherwise its earlier batches may be forgotten
+                gateway.committed[request_id] = index
                 self._ids += 1
             if acknowledged > gateway.floor:
                 gateway.floor = acknowledged
-        for gateway in heard.values():
+        for gateway in senders.values():
             self._forget_answered(gateway)
         while len(self._gateways) > GATEWAYS_MAX:
             self._forget_gateway()
@@ -187,6 +187,7 @@ class OutcomeTable:
             self._forget_ids()
 
     def _hear(self, key: int, identity: int, index: int) -> _GatewayOutcomes:
+        """Get or create the record of the gateway ``key``, and note that it is active."""
         gateway = self._gateways.get(key)
         if gateway is None:
             # This gateway's earlier outcomes may have been evicted. Its request ids only increase,
@@ -230,6 +231,7 @@ class OutcomeTable:
         for identity, gateway in self._gateways.items():
             committed = gateway.committed
             parts.append(_GATEWAY.pack(identity, gateway.floor, gateway.heard_at, len(committed)))
+            # A value that exceeds 64 bits is stored in two parts. Its high bits go to ``carries``.
             if max(committed.values(), default=0) > _WORD_MASK:
                 wide = [pair for pair in committed.items() if pair[1] > _WORD_MASK]
                 carries += [_CARRY.pack(identity, one, word >> _WORD_BITS) for one, word in wide]
@@ -275,6 +277,7 @@ class OutcomeTable:
         self._forgot_gateways = True
 
     def _forget_ids(self) -> None:
+        """Forget all ids of the least recently active gateway that has any."""
         oldest = min((i for i, g in self._gateways.items() if g.committed), key=self._age)
         gateway = self._gateways[oldest]
         gateway.floor = max(gateway.floor, max(gateway.committed) + 1)
@@ -282,4 +285,5 @@ class OutcomeTable:
         gateway.committed.clear()
 
     def _age(self, identity: int) -> tuple[int, int]:
+        """The sort key by which the least recently active gateway comes first."""
         return self._gateways[identity].heard_at, identity

@@ -15,6 +15,10 @@ thread. It does not wait for a write that the state machine's thread is executin
 
 The name of a request's database is resolved in the state that the request gets. So a read on a
 follower finds a database that was created or replaced before the read began.
+
+A read for this server's own graph passes through the lists ``_arrived``, ``_too_old`` and
+``_unapplied``. A read that needs the leader's confirmation passes through ``_unconfirmed`` and, if
+its index is not applied yet, ``_unapplied``.
 """
 
 import threading
@@ -100,6 +104,7 @@ class PendingReads:
     # ----------------------------------------------------------------- on the leader
 
     def _confirm(self, contexts: Sequence[RequestContext]) -> None:
+        """Get a read index for these requests: at once under a lease, and else from Raft."""
         index = self._host.leased_index()
         if index >= 0:
             self._await_index(index, contexts)
@@ -147,6 +152,7 @@ class PendingReads:
 
     @confined_to(MACHINE)
     def _submit_local(self) -> None:
+        """Take over the reads that have arrived, or refuse them while this server restarts."""
         contexts = [self._arrived.popleft() for _ in range(len(self._arrived))]
         if not contexts:
             return
@@ -212,12 +218,12 @@ class PendingReads:
         to_confirm: list[RequestContext] = []
         waiting = self._too_old
         self._too_old = []
-        since = -inf
-        question = 0
+        needed_since = -inf
+        needed_question = 0
         for number, context in waiting:
-            allowed = self._executor.context_before_view(context).staleness_seconds
-            linearizable = not allowed
-            not_before = -inf if linearizable else context.received - allowed
+            staleness_seconds = self._executor.context_before_view(context).staleness_seconds
+            linearizable = not staleness_seconds
+            not_before = -inf if linearizable else context.received - staleness_seconds
             if linearizable:
                 is_fresh = freshness.confirmed >= number
             else:
@@ -228,14 +234,14 @@ class PendingReads:
                 fresh.append(context)
             else:
                 self._too_old.append((number, context))
-                since = max(since, not_before)
+                needed_since = max(needed_since, not_before)
                 if linearizable:
-                    question = number
+                    needed_question = number
         with self._mutex:
             self._unapplied += [(_bookmark(context), context) for context in fresh]
         if to_confirm:
             self._confirm(to_confirm)
-        if self._too_old and not freshness.ask(since, question):
+        if self._too_old and not freshness.ask(needed_since, needed_question):
             self._refuse_stale(self._too_old)
 
     def _seconds_max(self) -> float:
@@ -251,7 +257,7 @@ class PendingReads:
 
     def _await_index(self, index: int, contexts: Sequence[RequestContext]) -> None:
         ready: list[tuple[RequestContext, View]] = []
-        unprepared = False
+        needs_machine_thread = False
         with self._mutex:
             published = self._published_index
             for context in contexts:
@@ -260,13 +266,14 @@ class PendingReads:
                 view = context.database.leader_view
                 if needed > published or not is_bound or view is None:
                     self._unapplied.append((needed, context))
-                    unprepared |= needed <= published
+                    # The index is applied, but only the state machine's thread can make this view.
+                    needs_machine_thread |= needed <= published
                 elif view.index >= published:
                     ready.append((context, view))
                 else:  # the entries after ``view.index`` changed only other databases
                     later = View(view.root, published, view.term, view.version, view.ids)
                     ready.append((context, later))
-        if unprepared:
+        if needs_machine_thread:
             self._host.submit(self.serve)
         for context, view in ready:
             _continue_with_view(context, view)

@@ -174,6 +174,7 @@ class Recovery:
         return counts
 
     def _kept(self, restored: Restored) -> Sequence[Entry]:
+        """The log entries that the recovery applies: all, or those before ``before_entry``."""
         if self._before_entry is None:
             return restored.entries
         first = restored.snapshot.index + 1
@@ -185,6 +186,7 @@ class Recovery:
         return restored.entries[: self._before_entry - first]
 
     def _read(self) -> tuple[Recovered, Restored]:
+        """Read the log and the snapshot's position, without changing any file."""
         missing = [part for part in _PARTS if not self._disk.root.is_folder(part)]
         if missing:
             raise DirectoryRefused(f"{self.path} has no {' and no '.join(missing)} in it.")
@@ -295,6 +297,7 @@ class Recovery:
                 return meta
 
     def _state(self, restored: Restored) -> Replica:
+        """Build the replicated state from the newest snapshot and the entries that are kept."""
         replica = Replica()
         snapshots = SnapshotStore(OverlayDisk(self._disk.root))
         name = snapshots.newest()

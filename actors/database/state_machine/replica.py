@@ -13,6 +13,10 @@ their entries are committed after all, they arrive through the log like anybody 
 A graph has a UUID, which element ids show. It stays with the data: a snapshot, a backup and a
 recovered cluster keep it. Since log format 3 (``formats.ELEMENT_IDS``), the first database's UUID
 is the id of its original cluster. All servers assign it at the same log entry.
+
+A *head* is a database's newest graph, and a *view* its committed one. ``ours`` says that this
+server has proposed the entry as the leader. The *past* is a database's time-travel history, and a
+branch's *assignments* are the values that its commits have set (``past/branch_assignments.py``).
 """
 
 from collections import deque
@@ -252,6 +256,7 @@ class Replica:
         return database_names(self._applying, self.databases.directory)
 
     def _take(self, entry: Entry) -> Speculation | None:
+        """Act on one entry according to its kind. Returns the own proposal that it completes."""
         ours = bool(self.pending) and entry.term == self.leading_term
         if entry.kind is EntryKind.CONFIG:
             self.membership = entry.data
@@ -274,10 +279,12 @@ class Replica:
         return None
 
     def _end_fragments(self) -> None:
+        """Note where the command that has just ended began, and forget its fragments."""
         self.command_after = self.command_index - 1
         self._fragments.clear()
 
     def _complete(self, entry: Entry) -> Speculation:
+        """Commit this leader's oldest proposal: its roots become the views."""
         self.time_ms = log_commands.time_of(self._first_entry)
         self._end_fragments()
         speculation = self.pending.popleft()
@@ -309,6 +316,7 @@ class Replica:
         return command
 
     def _apply_payload(self, payload: bytes, index: int) -> None:
+        """Apply a command that this server has not executed already as the leader."""
         command = self._decode(payload)
         if not isinstance(command, Transactions):
             self._apply_gathered()
@@ -337,7 +345,7 @@ class Replica:
     ) -> None:
         """Add an entry's applied write sets to the retained history of their databases."""
         authors = self.authors()
-        for number, own in _by_number(write_sets, numbers).items():
+        for number, database_write_sets in _by_number(write_sets, numbers).items():
             if (past := self.pasts.to_change(number)) is not None:
                 self._applying = (number,)
                 database = self.numbered(number)
@@ -346,17 +354,19 @@ class Replica:
                 past.record(
                     self.applied_index,
                     self.time_ms,
-                    own,
+                    database_write_sets,
                     root,
                     with_triggers=self.past_has_triggers,
                     authors=authors.get(number, b""),
                 )
 
     def _apply_gathered(self) -> None:
+        """Apply the write sets that were buffered (see ``gathers_until``)."""
         for database, write_sets in self._gathered.take():
             self.apply_write_sets(database, write_sets)
 
     def apply_write_sets(self, database: ServerDatabase, write_sets: Sequence[bytes]) -> None:
+        """Apply logged write sets to a database, or suspend it if they meet damaged data."""
         self._applying = (database.record.number,)
         if not database.is_suspended:
             try:
@@ -369,6 +379,7 @@ class Replica:
                 return
             except DamageError:
                 self.databases.suspend(database)
+        # The database is suspended. A branch's parent must still not reuse the ids that it takes.
         self._note_write(database, None)
         if database.parent is not None:
             for encoded in write_sets:
@@ -420,6 +431,7 @@ class Replica:
         return structs.replace(change, stored=stored, dropped=dropped)
 
     def change_databases(self, change: DirectoryChange) -> None:
+        """Apply a change of the database directory, and begin or end histories to match."""
         if not self.has_branches:
             change = self._without_missing_branches(change)
         for number in change.dropped:
@@ -738,7 +750,7 @@ class Replica:
 
 def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int, list[bytes]]:
     """Group a log entry's write sets by database number, keeping their order."""
-    found: dict[int, list[bytes]] = {}
+    by_number: dict[int, list[bytes]] = {}
     for encoded, number in zip(write_sets, numbers, strict=False):
-        found.setdefault(number, []).append(encoded)
-    return found
+        by_number.setdefault(number, []).append(encoded)
+    return by_number

@@ -4,6 +4,10 @@ One thread calls ``StateMachine`` (``server/threads.py``). That thread owns the 
 executes writes and proposes their log entries, so the two happen in the same order. Clients'
 requests are handled by the components ``reading``, ``writer``, ``commands``, ``archiving`` and
 ``jobs``.
+
+The main entry points are ``apply`` for committed entries, ``run_pending`` after each batch of
+tasks, ``role_changed``, and ``sweep`` for periodic work. A *digest* is a hash of a graph that
+servers compare (``divergence.py``). *Room* is free disk space and memory.
 """
 
 from collections.abc import Mapping, Sequence
@@ -185,19 +189,19 @@ class StateMachine:
     def stuck(self) -> list[str]:
         """Describe this server's findings, and a leader's stuck background work."""
         databases = self._databases
-        found = []
+        texts = []
         now = self._clock()
         if self.replica.leading_term:
             for database in list(databases.open):
                 if database.is_open and database.is_available and database.record.number >= 0:
                     state = database.state(database.recent_root())
                     state = state._replace(has_user=self._trigger_users.has_user, now=now)
-                    found += [
+                    texts += [
                         f"in {database.name}, {text}" for p in PARTS for text in p.stuck(state)
                     ]
         if (migration := self.replica.upgrade.migration) is not None:
-            found += migration.stuck()
-        return found + self._findings
+            texts += migration.stuck()
+        return texts + self._findings
 
     @confined_to(MACHINE)
     def report_findings(self, about_indexes: list[str]) -> None:
@@ -265,8 +269,10 @@ class StateMachine:
         if sheds := self.replica.soft_state.leader not in (0, self.host.server_id):
             self.reading.begin_applying()
         first = entries[0].index
+        # After an entry has failed, entries are applied one by one, to find the exact one.
         self.replica.gathers_until = entries[-1].index if first > self.host.failed_index else 0
         for entry in entries:
+            # A write set that was staged in parts counts in full at the entry that commits it.
             staged = self.replica.staged.size
             is_end = staged and log_commands.is_staged_transactions(entry.data)
             size = len(entry.data) + (staged if is_end else 0)
@@ -301,14 +307,14 @@ class StateMachine:
             self._fail_at(first if self.replica.gathers_until else entry.index, entry, error)
         # Releases up to 0.9.0 hashed a date-time without the offset that it gets here.
         is_comparable = self.replica.format >= min(formats.ZONE_OFFSETS, self.replica.newest_format)
-        check = self.replica.digest_command if is_comparable else None
-        if isinstance(check, DigestAsked):
-            databases = filter(None, map(self._databases.get, check.databases))
+        digest_command = self.replica.digest_command if is_comparable else None
+        if isinstance(digest_command, DigestAsked):
+            databases = filter(None, map(self._databases.get, digest_command.databases))
             self.watch.asked(entry.index, *(d.committed() or Root.empty() for d in databases))
-            for number in check.databases:
+            for number in digest_command.databases:
                 self._databases.compared(number)
-        elif check is not None:
-            self.watch.agreed(check, entry.index)
+        elif digest_command is not None:
+            self.watch.agreed(digest_command, entry.index)
             self._look_for_divergence()
         return speculation
 
@@ -366,6 +372,7 @@ class StateMachine:
             self.writer.refused(token, reason)
 
     def _maybe_lead(self, term: int) -> None:
+        """Begin to execute writes, now that this leader's first entry of ``term`` is applied."""
         replica = self.replica
         if replica.soft_state.role is Role.LEADER and not replica.leading_term:
             replica.lead(term)

@@ -133,11 +133,11 @@ def shown_users(
     users = guard.users
     if isinstance(request, requests.ShowMyself):
         myself = guard.user(request)
-        found = [] if myself is None else [myself]
+        chosen_users = [] if myself is None else [myself]
         if request.with_privileges:
-            return _privileges(users, directory, found, _roles_of(found))
+            return _privileges(users, directory, chosen_users, _roles_of(chosen_users))
         administers = {"administers": guard.administers(request)}
-        return [_record(users, user) | administers | {"id": user.identity} for user in found]
+        return [_record(users, user) | administers | {"id": user.identity} for user in chosen_users]
     if request.wanted == "names":
         return _named_data(guard, directory, request)
     if request.wanted == "users":
@@ -147,8 +147,8 @@ def shown_users(
         records = [_record(users, user) for user in members]
         return {"users": records, "roles": dict.fromkeys(users.roles, "[]"), "databases": {}}
     if request.users:
-        found = [user for name in sorted(set(request.users)) if (user := users.named(name))]
-        return _privileges(users, directory, found, _roles_of(found))
+        chosen_users = [user for name in sorted(set(request.users)) if (user := users.named(name))]
+        return _privileges(users, directory, chosen_users, _roles_of(chosen_users))
     with_own = [] if request.roles else [user for user in users.all() if user.privileges]
     return _privileges(users, directory, with_own, request.roles or users.roles)
 
@@ -160,11 +160,11 @@ def _named_data(
     database = directory.named(request.database)
     if database is None or not guard.may(request, PrivilegeAction.ACCESS, database):
         return None
-    limits = guard.restrictions(request, database)
-    if limits is not None and not limits.may_write:
+    restrictions = guard.restrictions(request, database)
+    if restrictions is not None and not restrictions.may_write:
         return None
     number = database.number if database.parent is None else database.parent
-    return named_data(guard.users, number, limits)
+    return named_data(guard.users, number, restrictions)
 
 
 def _roles_of(found: Iterable[User]) -> set[str]:

@@ -94,15 +94,18 @@ class Export:
         return self.answer
 
     def keep(self, name: bytes) -> bool:
+        """Whether the target has a block already, so that it need not be read."""
         return name in self._known
 
     def put(self, name: bytes, data: bytes) -> None:
+        """Add a block to the current piece, unless the target has it."""
         if name not in self._known:
             self._known.add(name)
             self._records.append(PackedBlock.of(name, data).record)
             self._size += len(data)
 
     def _write(self, roots: Roots, manifest: MoveManifest | None) -> Iterator[None]:
+        """Write one round. It yields after each step, so that ``next_piece`` can cut it."""
         tops = {}
         for number, root in roots.items():
             tops[number] = yield from self._write_root(root)
@@ -114,6 +117,7 @@ class Export:
         self._round = None
 
     def _write_root(self, root: Root | StoredRoot) -> Steps[bytes]:
+        """Write the blocks of one graph, and return the name of its top block."""
         if isinstance(root, StoredGraph | UploadedGraph):
             source = root.checkpoint if isinstance(root, StoredGraph) else root.blocks
             for name in blocks_of(root.top, source, self._walked):
@@ -124,6 +128,7 @@ class Export:
 
 
 def _roots(replica: Replica, family: list[ServerDatabase]) -> Roots:
+    """The graphs of a database and its branches (its ``family``), with bases and histories."""
     roots: dict[int, Root | StoredRoot] = {}
     for database in family:
         for one in filter(None, (database.base, database)):

@@ -41,6 +41,7 @@ def advance_move(replica: Replica, command: MoveAdvanced, _ours: bool) -> None:
 
 
 def _leave(replica: Replica, database: ServerDatabase, moved: DatabaseRecord) -> None:
+    """Give up a database and its branches, which now belong to another group."""
     for one in replica.databases.with_branches(database):
         replica.forget_database(one.record.number)
     replica.note_replaced([moved])
@@ -48,9 +49,11 @@ def _leave(replica: Replica, database: ServerDatabase, moved: DatabaseRecord) ->
 
 
 def _arrive(replica: Replica, record: DatabaseRecord, manifest: MoveManifest, source: int) -> None:
+    """Begin to serve a database from the blocks that have arrived from group ``source``."""
     databases = replica.databases
     index = replica.applied_index
     roots = replica.arrivals.graphs(manifest)
+    # The first record is the database's own, and the others are those of its branches.
     records = manifest.records_with(record)[: None if replica.has_branches else 1]
     replica.note_replaced(records)
     replica.outcomes.names.take(manifest.keys, index, is_whole=manifest.has_all_keys)

@@ -2,6 +2,10 @@
 
 Steps wait in the queue of commands. So each is decided from the committed state, after all that an
 earlier command has proposed.
+
+The source group's leader answers ``Fetch`` with pieces of the database's blocks, which the target's
+leader logs on ``Store``. ``Advance`` takes a group to the next stage. While the database is
+*frozen*, it takes no writes, so that the last round of the copy is complete.
 """
 
 from collections.abc import Callable
@@ -134,6 +138,10 @@ class Mover:
     def _advance(
         self, context: RequestContext, stage: MoveStage, after: Transit, *, is_checked: bool
     ) -> None:
+        """Propose the next stage of a move, once the conditions for it are met.
+
+        ``is_checked`` says that a query thread has verified that all blocks have arrived.
+        """
         arrivals = self._arrivals
         manifest = None
         if after.stage is MoveStage.FROZEN:
@@ -180,6 +188,7 @@ class Mover:
         return "Transactions are open" if is_early and any(t.may_write for t in running) else ""
 
     def _fetch(self, context: RequestContext, step: Fetch, stage: MoveStage) -> None:
+        """Answer with the next piece of the database's blocks, or repeat the last one."""
         export, self._fetched_at = self._export, self._clock()
         if export is None or export.key != (step.move.id, step.copy):
             export = Export(step)
@@ -199,6 +208,7 @@ class Mover:
     # ----------------------------------------------------------------- in the target
 
     def _store(self, context: RequestContext, step: Store) -> None:
+        """Propose the blocks that have arrived, or answer why the sender must wait."""
         size = sum(len(block.unpack()) for block in split_records(step.blocks))
         needed = working_bytes(self._arrivals.blocks.held_bytes + size)
         free = self._writer.room.free_disk_bytes

@@ -72,14 +72,16 @@ def check_discardable(
     ``states`` has the ``work_state`` of each, or None if it is damaged.
     """
     in_backup = {_short_name(one): one.restored_state for one in saved}
-    kept = []
+    with_own_work = []
     for branch, state in states.items():
-        known = branch.restored_state, in_backup.get(_short_name(branch))
+        safe_states = branch.restored_state, in_backup.get(_short_name(branch))
         is_from_backup = bool(branch.restored_state) or _short_name(branch) in in_backup
-        if not (is_from_backup and (state is None or own_work.is_empty(state) or state in known)):
-            kept.append(branch.name)
-    if kept:
-        raise _would_discard(kept)
+        if not (
+            is_from_backup and (state is None or own_work.is_empty(state) or state in safe_states)
+        ):
+            with_own_work.append(branch.name)
+    if with_own_work:
+        raise _would_discard(with_own_work)
 
 
 def _short_name(branch: DatabaseRecord) -> str:

@@ -38,8 +38,10 @@ def end_restore(replica: Replica, command: RestoreEnded, ours: bool) -> None:
 
 
 def _replace_graph(replica: Replica, ended: RestoreEnded) -> None:
+    """Make the uploaded graph the database's committed graph."""
     database = replica.numbered(ended.database)
     with replica.unless_damaged(database):
+        # ``capture`` is set only if the leader could not open the old graph.
         if ended.capture:
             root = _restored(replica.restore_parts, ended)
             uuid = root.database or database.record.uuid
@@ -66,12 +68,14 @@ def _restored(restore_parts: RestoreParts, ended: RestoreEnded) -> Root:
 def _restore_branches(
     replica: Replica, parent: ServerDatabase, branches: RestoredBranches, *, stops_ttl: bool
 ) -> None:
+    """Create the backup's branches, each from the top blocks of its base and its graph."""
     replica.change_databases(branches.change)
     pairs = zip(branches.tops[::2], branches.tops[1::2], strict=True)
     for record, tops in zip(branches.change.stored, pairs, strict=True):
         if (branch := replica.databases.get(record.number)) is None:
             continue
         with replica.unless_damaged(branch):  # a base is never suspended without its branch
+            # ``~number`` is the number of the branch's base. Only the branch needs search indexes.
             for number, top in zip((~record.number, record.number), tops, strict=True):
                 database = replica.numbered(number)
                 lend = unfilled_index if number < 0 else partial(index_from, parent.head)

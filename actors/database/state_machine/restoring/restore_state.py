@@ -141,6 +141,7 @@ class StateSteps:
             self._responder.reply(context, context.reply(body=_row(state)))
             return
         denials = denials_on(users, records)
+        # Send only the databases that a denial may concern.
         places = {
             one.database for held in (*denials, *denials.roles.values()) for one in held.privileges
         }

@@ -17,6 +17,10 @@ by what the next leader finds in the log.
 
 Outcomes, the cluster's id and its members are not part of a graph and stay as they are. Every
 explicit transaction that was open before conflicts afterwards.
+
+The steps are ``_begin``, ``_blocks`` for each part, ``_end``, which loads the graph in a query
+thread, and ``_exchange``, which proposes the last entry. A graph's *top block* is the root of its
+tree of blocks.
 """
 
 from collections.abc import Callable
@@ -102,8 +106,10 @@ class _Upload(Struct):
     asked: BeginRestore
     used_at: float
     splitter: RecordSplitter = field(default_factory=RecordSplitter)
+    # The bytes that the client has sent, and the bytes that were proposed to the log.
     received: int = 0
     proposed: int = 0
+    # Whether a query thread works on this restore, so that it takes no statements.
     loading: bool = False
     tops: tuple[bytes, ...] = ()  # the top blocks of the branches and their bases
     # The present branches that have no work to lose, with the log index of their last write.
@@ -198,6 +204,7 @@ class Restorer:
                 self._cancel(context, upload)
 
     def _begin(self, context: RequestContext, statement: BeginRestore) -> None:
+        """Start an upload. If it would replace branches, first check that no work is lost."""
         if self._upload is not None:
             raise _refused("Another restore is in progress", codes.DATABASE_UNAVAILABLE)
         _check_target(context.database, statement)
@@ -225,6 +232,7 @@ class Restorer:
         self._runtime.run_reads(compare)
 
     def _begun(self, context: RequestContext, upload: _Upload, refusal: Exception | None) -> None:
+        """Answer the first statement of a restore with its id, or with the reason to refuse it."""
         if self._upload is not upload:
             self._refuse_lost(context)
         elif refusal is not None:
@@ -269,6 +277,7 @@ class Restorer:
         self._propose(upload, b"".join(block.record for block in blocks), context, is_last=True)
 
     def _end(self, context: RequestContext, upload: _Upload) -> None:
+        """Open the uploaded graphs in a query thread, and then continue with ``_exchange``."""
         if upload.splitter.rest or not upload.proposed:
             raise _refused(
                 "The last block of the uploaded backup is not complete",
@@ -279,27 +288,27 @@ class Restorer:
                 "$tops must have two block names for each branch", codes.STATEMENT_ARGUMENT_ERROR
             )
         upload.loading = True
-        gathered = self._parts
+        parts = self._parts
 
         def load() -> None:
             try:
-                root = gathered.graph()
+                root = parts.graph()
                 upload.has_ttl = ttl.is_running(root.schema)
                 branches = []
                 for record, tops in zip(
                     upload.asked.branches, batched(upload.tops, 2, strict=True), strict=True
                 ):
                     # Every server must be able to open the branches, too.
-                    base, branch = (gathered.branch(top, unfilled_index) for top in tops)
+                    base, branch = (parts.branch(top, unfilled_index) for top in tops)
                     upload.has_ttl |= ttl.is_running(branch.schema)
                     state = own_work.work_state(base, branch, checkpoint)
                     branches.append(structs.replace(record, restored_state=state))
                 upload.asked = structs.replace(upload.asked, branches=tuple(branches))
                 values.check_zoned_indexes(root)
-                found: Root | Exception = root
+                loaded: Root | Exception = root
             except Exception as error:
-                found = error
-            self.loaded.append(partial(self._exchange, context, upload, found))
+                loaded = error
+            self.loaded.append(partial(self._exchange, context, upload, loaded))
             self._host.submit(self.run_pending)
 
         self._runtime.run_reads(load)

@@ -135,6 +135,7 @@ class SnapshotFetch:
         if self.name or chunk.index < self._at_least or not chunk.data:
             return
         source = leader, (chunk.index, chunk.term)
+        # The first chunk of another snapshot, or from another server, starts the fetch anew.
         if chunk.offset == 0 and source != (self._sender, self._mark):
             (self._sender, self._mark), self.offset = source, 0
             self.close()

@@ -86,6 +86,7 @@ def resume(disk: Disk, snapshots: SnapshotStore) -> DivergenceRecord | None:
     if not cases or cases[-1].closed:
         return None
     case = cases[-1]
+    # Each step is recorded in the file, so that a start after a crash continues with the next.
     if not case.aside:
         if case.base_index < 0:
             disk.make_directory(case.folder)
@@ -197,6 +198,7 @@ class QuarantinedMachine(LogOnlyMachine):
             self._close(name)
 
     def _close(self, image: str) -> NoReturn:
+        """Record the new state and restart. ``image`` is empty if Raft has installed a snapshot."""
         cases = _read(self._disk)
         case = replace(self._case, image=image, closed=not image)
         _write(self._disk, [*cases[:-1], case])
