@@ -6,6 +6,10 @@ array holds valid UTF-8, no null, and no string that is large enough to be charg
 Arrow imports pandas, if it is installed, whenever it converts objects or NumPy's arrays: also the
 indices of ``take``, and in ``to_numpy``. That would stall a server for a second. So all conversions
 are made here, through buffers.
+
+A *kernel* is a function that processes a whole column at once, such as those of
+``pyarrow.compute``. A function here that returns None tells its caller to use Python strings
+instead.
 """
 
 from collections.abc import Callable, Sequence
@@ -139,6 +143,7 @@ class ArrowTexts(Vector):
         codes = to_numpy(encoded.indices).astype(np.int64)
         if not nulls.any():
             return texts, codes
+        # Null gets its code in the order of appearance too, so the later codes move up by one.
         null_code = int(codes[: nulls.argmax()].max(initial=-1)) + 1
         texts.insert(null_code, None)
         places = np.full(len(self), null_code)
@@ -178,6 +183,7 @@ class ArrowTexts(Vector):
         alike = [vector for vector in vectors if isinstance(vector, ArrowTexts)]
         if len(alike) < len(vectors):
             return Vector._concat(self, vectors)
+        # Where each distinct array begins in the concatenation of the arrays.
         starts: dict[_Strings, int] = {}
         count = 0
         for vector in alike:

@@ -45,6 +45,7 @@ class Work:
         self.elements = 0
         self.level = 0
         self.check = check
+        # The number of elements at which the next check is due.
         self.due = ELEMENTS_MAX if check is None else _CHECK_ELEMENTS
 
     def next_value(self) -> None:
@@ -292,6 +293,7 @@ def materialise_column(
     values = vector.to_list()
     if kind is not Kind.OBJECT or vector.plain_size() < _CHECK_ELEMENTS:
         return values
+    # Collect the ids in all values, fetch those entities in bulk, and then put them in place.
     nodes: set[int] = set()
     relationships: set[int] = set()
     found_any = False
@@ -381,6 +383,7 @@ def _collect(value: Any, nodes: set[int], relationships: set[int], work: Work) -
 
 
 def _resolve(value: Any, nodes: dict[int, Node], relationships: dict[int, Relationship]) -> Any:
+    """Copy a value, with each reference replaced by its entity from the two dictionaries."""
     cls = type(value)
     if cls is NodeRef:
         return nodes[value.id]

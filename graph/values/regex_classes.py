@@ -149,6 +149,7 @@ def range_members(first: str, last: str, flags: Set[str]) -> str:
         low = first
         high = last
         others = set()
+    # Without the flag u, only ASCII letters have another case.
     pairs = _case_pairs(_CASED_END if "u" in flags else 128)
     matched = pairs[bisect_left(pairs, (low,)) : bisect_left(pairs, (high + "\0",))]
     others.update(character for _, character in matched)

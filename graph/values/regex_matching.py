@@ -128,6 +128,7 @@ _REFERENCE = re.compile(r"\\(?P<escaped>.?)|\$(?:(?P<number>\d{1,9})|\{(?P<name>
 
 
 def _filled(new: str, place: Any) -> Iterator[str]:
+    """Yield the pieces of the replacement ``new``, with the groups of the match ``place``."""
     at = 0
     while token := _REFERENCE.search(new, at):
         yield new[at : token.start()]

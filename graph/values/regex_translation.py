@@ -1,4 +1,4 @@
-r"""Translates a regular expression from Java's syntax to that of the ``regex`` package.
+"""Translates a regular expression from Java's syntax to that of the ``regex`` package.
 
 The two share their groups and quantifiers, but many classes, escapes, anchors and flags differ in
 meaning. So no flag is passed on, and each of the others is spelled out as Java 25 defines it
@@ -8,6 +8,10 @@ The translation also guards against two things that the package does with the in
 and without looking at its time limit. It unrolls the minimum count of each repeat, so the size of
 the unrolled pattern is limited. And it builds search tables for a run of literal characters in
 cubic time (3 s for 2,000 equal ones), so long runs are broken up.
+
+An *atom* is a part that a quantifier can repeat and that is no group: a character, a class or an
+anchor. While it translates, ``_Translator`` also bounds the cost of a match, so that
+``regex_matching.py`` can run cheap patterns without a timer.
 """
 
 import re
@@ -106,7 +110,10 @@ class _Translator:
         # and the value of ``size`` before the operand.
         self.operand = 0, 0
         self.previous = ""  # the kind of the last token: "atom", "group", "repeat" or ""
+        # ``size`` is the length with all repetitions unrolled. For ``repeats``, see
+        # ``Translation``.
         self.atoms = self.size = self.repeats = 0
+        # The number of paths through the alternatives and optional parts; infinite if unbounded.
         self.ways = 1.0
         self.captures = 0  # the number of capturing groups that have begun
         self.has_stray_brace = False
@@ -132,6 +139,7 @@ class _Translator:
         return self.at
 
     def take(self, tokens: re.Pattern[str]) -> re.Match[str]:
+        """Match one of ``tokens`` at the current position, and advance past it."""
         token = tokens.match(self.pattern, self.at)
         if token is None:
             raise ValueError("missing ]")
@@ -221,6 +229,7 @@ class _Translator:
         self.size += 1 + len(text) // 32  # a long class or anchor costs more memory and time
 
     def add_repeat(self, text: str, least: int) -> None:
+        """Add a quantifier, which repeats the last operand at least ``least`` times."""
         if not self.previous and text[0] == "{":  # with nothing to repeat, a brace is a character
             self.at -= len(text) - 1
             self.add_atom(r"\{")
@@ -237,6 +246,8 @@ class _Translator:
             self.pieces.append(")")
         self.pieces.append(text)
         self.size += (self.size - size_before) * least
+        # Update the cost: "?" doubles the paths, a repeated group is unbounded, and a repeated atom
+        # of variable length may end anywhere in the text.
         if text[0] == "?":
             self.ways *= 2
         elif self.previous != "atom":
@@ -246,6 +257,7 @@ class _Translator:
         self.previous = "repeat"
 
     def set_flags(self, on: str, off: str, *, opens: bool) -> None:
+        """Apply ``(?on-off)`` to the current group, or with ``opens`` begin ``(?on-off:``."""
         if unknown := set(on + off) - set(_FLAGS):
             raise ValueError(f"unknown flag {min(unknown)}")
         flags = self.groups[-1].flags.union(on.replace("U", "Uu")) - set(off.replace("U", "Uu"))

@@ -35,7 +35,8 @@ from rayft.graph.values.values import DeletedRelationship
 # The result of ``compare`` for a number and NaN: neither less, greater, equal nor null.
 UNORDERED = 2
 
-# Ranks give the order of types from least to greatest.
+# Ranks give the order of types from least to greatest. The five types of dates and times are
+# adjacent, so ``ZONED_DATETIME <= rank <= LOCAL_TIME`` tests for any of them.
 (
     MAP,
     NODE,

@@ -79,8 +79,8 @@ class LazyLists(ListVector):
                 rows = order[start:stop]
                 places = self._places.take(rows)
                 # Build each list once, although expanding a pattern may have repeated its row.
-                places, shared = distinct_codes(places) if len(rows) > 1 else (places, 0)
-                numbers[rows] = count + shared
+                places, list_indexes = distinct_codes(places) if len(rows) > 1 else (places, 0)
+                numbers[rows] = count + list_indexes
                 ids.append(maker(places).ravel())
                 count += len(places)
             sizes = np.empty(count, np.int64)

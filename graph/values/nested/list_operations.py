@@ -32,6 +32,7 @@ def typed_lists(vector: Vector) -> ListVector | None:
         return vector if isinstance(vector, ListVector) else None
     length = len(vector)
     width = len(vector.fields)
+    # The fields are concatenated one after the other. Reorder the elements row by row.
     order = np.arange(length * width).reshape(width, length).T.ravel()
     elements = concat_values(vector.fields).take(order)
     return ListVector.of_elements(np.full(length, width), elements, vector.present)

@@ -102,12 +102,14 @@ class FlatLists(ListTable):
         return [] if self._made is None else self._made[0][self._made[1]].tolist()
 
     def _listed(self, numbers: IntArray) -> list[list[Any]]:
+        """Build the Python lists with these numbers, in batches with deadline checks between."""
         lists: list[list[Any]] = []
         for rows, offsets, counts in segments(self.sizes.take(numbers), repeat(_MADE_AT_ONCE)):
             if lists:
                 self.check()
             values = _values(self._elements(numbers[rows], offsets, counts))
             parts = [values[a:b] for a, b in pairwise([0, *counts.cumsum().tolist()])]
+            # A batch may begin within a list, and empty lists between two batches are in neither.
             if rows.start < len(lists):
                 lists[-1] += parts.pop(0)
             lists += [[] for _ in range(rows.start - len(lists))] + parts
@@ -115,6 +117,7 @@ class FlatLists(ListTable):
 
 
 def _values(vector: Vector) -> list[Any]:
+    """Like ``boxed``, but in a long vector of entities, equal ones share one reference."""
     are_entities = vector.kind in (Kind.NODE, Kind.RELATIONSHIP) and vector.valid is None
     if not are_entities or len(vector) < _SHARED_REFERENCES_MIN:
         return boxed(vector)

@@ -140,6 +140,7 @@ class PathVector(StructVector):
 
 
 def _id_tuples(lists: Vector) -> list[tuple[int, ...]]:
+    """Convert a column of lists of entities to a tuple of ids for each row."""
     if not isinstance(lists, ListVector) or not len(lists):
         return [tuple([each.id for each in items]) for items in lists.data.tolist()]
     if len(lists) == 1:

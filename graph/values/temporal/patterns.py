@@ -11,6 +11,11 @@ in mail headers. Names are English.
 The predefined patterns, such as ``iso_week_date``, ignore case, and their weeks follow ISO 8601.
 All others are *strict*, as Neo4j and APOC pass them to Java: they parse case-sensitively, and begin
 weeks on Sunday.
+
+``date_pattern`` is the entry point. A pattern is split into elements: ``dd.MM`` has the letter
+``d`` with a count of 2, a literal dot, and ``M`` with a count of 2. ``DatePattern.write`` formats
+each element (``_field_text``). ``DatePattern.read`` matches a regular expression with one group for
+each letter (``_expression``), and converts the groups to fields (``_take``).
 """
 
 from __future__ import annotations
@@ -179,6 +184,8 @@ class _PatternElement(Struct, frozen=True):
 
 
 def _parts(text: str, strict: bool) -> tuple[_PatternElement, ...]:
+    """Split a pattern into its elements. Raises ``ValueError`` if it is malformed."""
+    # A stack with the elements of the whole pattern, and those of each open ``[`` section.
     levels: list[list[_PatternElement]] = [[]]
     known = "aBEGS" + _ZONE_LETTERS + "".join(_NUMBERS) + "cFgNW"
     width = 0
@@ -204,6 +211,7 @@ def _parts(text: str, strict: bool) -> tuple[_PatternElement, ...]:
             quoted = token["quoted"]
             literal = other if quoted is None else quoted.replace("''", "'") or "'"
             levels[-1].append(_PatternElement(literal))
+    # Close the sections that are still open at the end.
     while len(levels) > 1:
         inner = tuple(levels.pop())
         levels[-1].append(_PatternElement("", inner=inner))
@@ -248,24 +256,25 @@ class DatePattern:
             raise ValueError(f"Unsupported field: {missing}") from None
 
     def _written(self, parts: tuple[_PatternElement, ...], fields: Fields) -> str:
-        found: list[str] = []
+        """Format elements. An optional section is left out if one of its fields is missing."""
+        texts: list[str] = []
         for part in parts:
             if part.inner is not None:
                 try:
-                    found.append(self._written(part.inner, fields))
+                    texts.append(self._written(part.inner, fields))
                 except _MissingField:
                     continue
             elif not part.width and (name := _PLAIN.get((part.text, part.count))):
-                found.append(str(_field(fields, name)).zfill(part.count))
+                texts.append(str(_field(fields, name)).zfill(part.count))
             elif part.count:
                 text = _strict_text(part.text, part.count, fields) if self.strict else None
                 text = text or _field_text(part.text, part.count, fields)
                 if 0 < part.width < len(text):
                     raise ValueError(f"'{text}' is longer than its padding, {'p' * part.width}")
-                found.append(text.rjust(part.width))
+                texts.append(text.rjust(part.width))
             else:
-                found.append(part.text)
-        return "".join(found)
+                texts.append(part.text)
+        return "".join(texts)
 
     # ------------------------------------------------------------------------- reading
 
@@ -275,8 +284,8 @@ class DatePattern:
         Raises:
             ValueError: it does not fit the pattern.
         """
-        found = self._expression.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
-        if found is None:
+        matched = self._expression.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
+        if matched is None:
             raise ValueError(f"Text '{text[:TEXT_CHARS_MAX]}' could not be parsed at index 0")
         if self.strict and self._unread:
             raise ValueError(
@@ -284,7 +293,7 @@ class DatePattern:
                 "parse them."
             )
         fields: Fields = {"offset": 0} if self._instant else {}
-        for (letter, count), value in zip(self._letters, found.groups(), strict=True):
+        for (letter, count), value in zip(self._letters, matched.groups(), strict=True):
             if value is None:
                 continue
             if self.strict and letter in _INDIRECT:
@@ -293,6 +302,7 @@ class DatePattern:
                 fields[name] = int(value)
             else:
                 _take(fields, letter, count, value)
+        # Derive the date and the hour from fields that give them only indirectly.
         _resolve(fields)
         half = fields.pop("half", None)
         if fields.get("hour of half", 0) > 12:
@@ -306,22 +316,23 @@ class DatePattern:
         return fields
 
     def _read(self, parts: tuple[_PatternElement, ...]) -> str:
-        found: list[str] = []
+        """Build the regular expression for elements, and append their letters to ``_letters``."""
+        expressions: list[str] = []
         for place, part in enumerate(parts):
             if part.inner is not None:
-                found.append(f"(?:{self._read(part.inner)})?")
+                expressions.append(f"(?:{self._read(part.inner)})?")
             elif part.count:
                 self._letters.append((part.text, part.count))
-                found.append(f" {{0,{part.width}}}+" if part.width else "")
+                expressions.append(f" {{0,{part.width}}}+" if part.width else "")
                 following = parts[place + 1] if place + 1 < len(parts) else _PatternElement("")
                 tight = following.count > 0 and following.text in {*_NUMBERS, "S"}
                 if self.strict and (words := _words(part.text, part.count)):
-                    found.append(f"({'|'.join(words)})")
+                    expressions.append(f"({'|'.join(words)})")
                     continue
-                found.append(f"({_expression(part.text, part.count, tight)})")
+                expressions.append(f"({_expression(part.text, part.count, tight)})")
             else:
-                found.append(re.escape(part.text))
-        return "".join(found)
+                expressions.append(re.escape(part.text))
+        return "".join(expressions)
 
 
 def _words(letter: str, count: int) -> list[str]:
@@ -344,6 +355,7 @@ def _take_indirect(fields: Fields, letter: str, count: int, value: str) -> None:
     elif letter in "ec":
         if not 1 <= number <= len(DAYS):
             raise ValueError(f"Days of the week are numbered 1 to 7. A week has no day {number}.")
+        # The field counts from Monday = 1, but a number in a strict pattern from Sunday = 1.
         fields["weekday"] = number if words else (number + 5) % 7 + 1
     elif letter in "AN":
         seconds, fields["nano"] = divmod(number * (10**6 if letter == "A" else 1), 10**9)
@@ -377,6 +389,11 @@ def _resolve(fields: Fields) -> None:
 
 
 def _expression(letter: str, count: int, tight: bool) -> str:
+    """Return the regular expression for a letter that is repeated ``count`` times.
+
+    ``tight`` says that another number follows directly, as in ``yyyyMMdd``, so that the number of
+    digits must be fixed.
+    """
     if letter in "AN" and not tight:
         return r"\d{1,14}"
     if letter == "I":
@@ -428,6 +445,7 @@ def _take(fields: Fields, letter: str, count: int, value: str) -> None:
 
 
 def _take_zone(fields: Fields, name: str) -> None:
+    """Store a zone's text in ``fields``: as an offset if it is one, and else as a name."""
     if re.fullmatch(r"(GMT|UTC|UT)?([+-].*)?|Z", name):
         fields["offset"] = _offset_of(name)
         return
@@ -439,6 +457,7 @@ def _take_zone(fields: Fields, name: str) -> None:
 
 
 def _offset_of(text: str) -> int:
+    """Convert a text such as ``+01:30``, ``GMT-5`` or ``Z`` to seconds east of Greenwich."""
     digits = re.sub(r"\D", "", text)
     if len(digits) % 2:
         digits = "0" + digits
@@ -530,10 +549,12 @@ def week_number(letter: str, fields: Fields) -> int:
 
 
 def _name(name: str, count: int) -> str:
+    """Shorten the name of a month or day: a count of 3 gives Jan, 4 January, and 5 J."""
     return name[:3] if count <= 3 else name if count == 4 else name[:1]
 
 
 def _number(letter: str, fields: Fields) -> int:
+    """Return the value of a numeric pattern letter. Weeks follow ISO 8601 here."""
     if letter in "hkK":
         hour = _field(fields, "hour")
         return hour % 12 if letter == "K" else (hour % 12 or 12) if letter == "h" else hour or 24
@@ -550,6 +571,7 @@ def _number(letter: str, fields: Fields) -> int:
 
 
 def _zone_text(letter: str, count: int, fields: Fields) -> str:
+    """Format a zone or an offset. The letter and its count choose the notation."""
     name = fields.get("zone")
     if letter == "R":
         if name is None:

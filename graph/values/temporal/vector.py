@@ -150,6 +150,7 @@ class TemporalVector(Vector):
         cells = np.concatenate([vector.cells for vector in alike])
         zones = self.zones
         if any(vector.zones != zones for vector in alike):
+            # The vectors have different lists of zones. Merge those, and renumber the column.
             places: dict[tzinfo | None, int] = {}
             moved = [[places.setdefault(zone, len(places)) for zone in v.zones] for v in alike]
             pairs = zip(moved, alike, strict=True)
@@ -159,6 +160,7 @@ class TemporalVector(Vector):
             zones = tuple(places)
         nulls = np.concatenate([vector.null_mask() for vector in alike])
         joined = TemporalVector(self.type, cells, ~nulls if nulls.any() else None, zones)
+        # Keep the Python objects if all parts have them already.
         sources = [vector._source for vector in alike if vector._source]
         if len(sources) == len(alike) and all(array is sources[0][0] for array, _ in sources):
             joined._source = sources[0][0], np.concatenate([places for _, places in sources])
@@ -235,6 +237,7 @@ def pack(values: Sequence[Any]) -> TemporalVector | None:
 
 
 def _cell(value: Any, zones: dict[tzinfo | None, int]) -> tuple[int, int, int, int]:
+    """Convert a value to its row of four integers. A new zone is added to ``zones``."""
     if isinstance(value, driver.Duration):
         carry, nanos = divmod(value.nanoseconds, NANOS_PER_SECOND)
         return value.months, value.days, value.seconds + carry, nanos

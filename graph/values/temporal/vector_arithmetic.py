@@ -101,6 +101,7 @@ def _divided(values: IntArray, unit: int) -> tuple[IntArray, IntArray]:
 
 
 def _add_months(days: IntArray, months: IntArray) -> IntArray:
+    """Add months to days since 1970. A day that the new month lacks becomes its last day."""
     if not months.any():
         return days
     month = month_of(days)
@@ -122,6 +123,7 @@ def moved(values: TemporalVector, by: TemporalVector, sign: int, single: Single)
         day += toward_zero(nanos, NANOS_PER_DAY)
         return clocks.result(_T.DATE, (day,), single, values, by)
     nanos = nanos + cells[:, TICKS]
+    # Seconds pass in real time, so the clock shifts by any change of the offset meanwhile.
     offsets = clocks.offsets(day + nanos // NANOS_PER_DAY)
     nanos += (offsets - clocks.offsets(day)) * NANOS_PER_SECOND
     more, ticks = _divided(nanos, NANOS_PER_DAY)
@@ -159,6 +161,7 @@ def distance(a: TemporalVector, b: TemporalVector, unit: str, single: Single) ->
     clocks = _Clocks(a if a.type is _T.ZONED_DATETIME else b)
     if a.type is b.type is _T.DATE and unit == "days":
         return clocks.result(_T.DURATION, (0, b.cells[:, DAY] - a.cells[:, DAY]), single, a, b)
+    # Both operands as seconds since 1970. One without a zone takes the zone of the other.
     start, end = (
         epoch_seconds(v.cells)
         - (0 if v.type is _T.ZONED_DATETIME else clocks.offsets(v.cells[:, DAY]))
@@ -169,6 +172,7 @@ def distance(a: TemporalVector, b: TemporalVector, unit: str, single: Single) ->
     fraction = remainder(b.cells[:, TICKS], NANOS_PER_SECOND)
     months = days = np.zeros(len(a), dtype=np.int64)
     if unit != "seconds":
+        # Count whole months and then whole days on the local clock. The seconds take the rest.
         end_day, second = _divided(end + clocks.offsets(b.cells[:, DAY]), 86_400)
         later = np.sign(second * NANOS_PER_SECOND + fraction - ticks)
         if unit != "days":

@@ -126,6 +126,7 @@ def epoch_seconds(cells: IntArray) -> IntArray:
 
 
 def _monday(days: IntArray) -> IntArray:
+    """Return the Monday of each day's week. Day 0, 1970-01-01, was a Thursday."""
     return (days + 3) // 7 * 7 - 3
 
 
@@ -143,6 +144,7 @@ UNIT_STARTS: dict[str, _Column] = {
 
 
 def _day_of(unit: str) -> _Column:
+    """Return a function that gives each day's number within its ``unit``, from 1."""
     return lambda days: days - UNIT_STARTS[unit](days) + 1
 
 

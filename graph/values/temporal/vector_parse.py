@@ -84,6 +84,7 @@ def _by_length(data: Bytes, lengths: IntArray) -> Iterator[tuple[IntArray | slic
 
 
 def _fits(form: re.Match[str], type: TemporalType, gaps: str, in_utc: bool) -> bool:
+    """Whether a text's form suits ``type``: a date has no time, and a local value no zone."""
     if form["gap"] is None or type is TemporalType.DATE:
         return form["gap"] is None and type is TemporalType.DATE
     is_zoned = type is TemporalType.ZONED_DATETIME
@@ -97,6 +98,8 @@ def _cells(matrix: Bytes, form: re.Match[str]) -> tuple[IntArray, ...] | None:
     """
     columns = np.ascontiguousarray(matrix.T)
     digits = columns - np.uint8(ord("0"))
+    # Where the first text has a digit, all must have one. Elsewhere all must be equal to it, except
+    # for the sign of the offset.
     is_right = np.where(digits[:, 0] < 10, digits.max(axis=1) < 10, np.ptp(columns, axis=1) == 0)
     signs = columns[form.start("sign")]
     if form["sign"]:
