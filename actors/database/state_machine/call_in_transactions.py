@@ -177,6 +177,7 @@ class BatchedRun:
             self._queue_step()
 
     def _go_on(self) -> None:
+        """Process the known outcomes in order, then start the next batch or end the run."""
         batches = self._batches
         while batches and (outcome := batches[0].outcome) is not None:
             # The outcome's context refers to its batch. That cycle would keep the statement's rows

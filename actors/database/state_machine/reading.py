@@ -256,6 +256,7 @@ class PendingReads:
     # ----------------------------------------------------------------- waiting for an index
 
     def _await_index(self, index: int, contexts: Sequence[RequestContext]) -> None:
+        """Serve requests from the published view, or queue them until it includes ``index``."""
         ready: list[tuple[RequestContext, View]] = []
         needs_machine_thread = False
         with self._mutex:

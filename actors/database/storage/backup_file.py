@@ -25,6 +25,9 @@ blocks that the client lacks (``packed_blocks.py``).
 
 Formats 4 and 5 are formats 2 and 3 with a manifest (``backup_manifest.py``), which has the number
 -3 and follows the directory. They may also hold the graphs of branches and of their bases.
+
+A *manifest* describes what a backup holds besides graphs. The *outline* of a backup is its head,
+its directory and its manifest. A branch's *base* is the graph from which it was forked.
 """
 
 import hashlib
@@ -288,15 +291,18 @@ def _stored_head(head: DatabasesHead, manifest: Manifest | None) -> dict[str, An
 
 
 def _outline(directory: DatabaseDirectory, manifest: Manifest | None) -> Iterator[bytes]:
+    """Yield the sections with the directory and, if there is one, the manifest."""
     yield from _numbered(_DIRECTORY, [directory.encode().encode()])
     yield from _numbered(_MANIFEST, [manifest.encode()] if manifest else [])
 
 
 def _section_of(record: DatabaseRecord) -> int:
+    """The section number of a graph. A base's number is negative, and is moved to ``_BASES``."""
     return record.number if record.number >= 0 else _BASES + ~record.number
 
 
 def _graph_number(section: int) -> int:
+    """The inverse of ``_section_of``."""
     return section if section < _BASES else ~(section - _BASES)
 
 
@@ -319,6 +325,7 @@ def _head_fields(
 
 
 def _numbered(number: int, pieces: Iterable[bytes]) -> Iterator[bytes]:
+    """Cut bytes into sections, each of which begins with ``number``."""
     return (_NUMBER.pack(number) + piece for piece in in_pieces(pieces, _SECTION_BYTES))
 
 
@@ -340,12 +347,14 @@ def in_pieces(pieces: Iterable[bytes], size: int) -> Iterator[bytes]:
 
 def read_backup_head(reader: FileReader) -> BackupHead:
     """Read a backup's head, which must have a known format."""
-    found = reader.head().get("format")
-    if found == ONE_GRAPH:
+    file_format = reader.head().get("format")
+    if file_format == ONE_GRAPH:
         return typed_head(reader, BackupHead, ONE_GRAPH)
-    if found in (DATABASES, _WITH_MANIFEST[DATABASES]):
-        return typed_head(reader, DatabasesHead, found)
-    return typed_head(reader, BlocksHead, BLOCKS if found == BLOCKS else _WITH_MANIFEST[BLOCKS])
+    if file_format in (DATABASES, _WITH_MANIFEST[DATABASES]):
+        return typed_head(reader, DatabasesHead, file_format)
+    return typed_head(
+        reader, BlocksHead, BLOCKS if file_format == BLOCKS else _WITH_MANIFEST[BLOCKS]
+    )
 
 
 def read_outline(reader: FileReader) -> BackupContents:
@@ -388,6 +397,7 @@ def _read_outline(
         directory = DatabaseDirectory.decode(take(_DIRECTORY).decode())
     except ValueError as error:
         raise CorruptionError("its directory of databases cannot be read") from error
+    # The keys of ``_WITH_MANIFEST`` are the formats without a manifest.
     manifest = None if head.format in _WITH_MANIFEST else Manifest.decode(take(_MANIFEST))
     return BackupContents(head, directory, {}, manifest=manifest)
 
@@ -444,6 +454,7 @@ def graph_files(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
 
 
 def _sections(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
+    """Group consecutive sections by their number, and yield each number with its bytes."""
     size = _NUMBER.size
     for prefix, sections in groupby(reader.stream(), lambda section: section[:size]):
         yield int.from_bytes(prefix, "little", signed=True), (one[size:] for one in sections)
@@ -469,6 +480,7 @@ def check_digest(root: Root, hashed: str) -> None:
     """Read a whole graph, and compare its digest with the one that a backup states."""
     if digest(root).hex() == hashed:
         return
+    # An earlier release may have made the backup, so try the digest as it computed it.
     if digest(root, Verbatim.AS_RELEASED).hex() != hashed:
         raise CorruptionError(
             "its graph differs from the one that was backed up (the digests differ)"

@@ -3,6 +3,11 @@
 A checkpoint (``checkpoint.py``) stores its graphs as blocks in several such files
 (``block_files.py``), and later checkpoints share most of them. This module also marks the blocks of
 missing files as damaged, and repairs blocks from their files' parity.
+
+A *place* is the tuple (block name, file number, offset, size). A *draft* is a checkpoint under
+construction, and a *series* a set of additional files that are written beside it. The *settled*
+block holds the sorted table of a checkpoint's blocks (``block_table.py``). A *spare* is a second
+copy of such metadata (``spares.py``).
 """
 
 import threading
@@ -105,10 +110,16 @@ class BlockDirectory:
 
         A checkpoint that frees space may use most of the disk's reserve.
         """
+        # Leave an eighth of the reserve free while freeing space, and otherwise half of it.
         parts = 8 if self.frees_space else 2
         return self._disk.free_bytes() - limits.DISK_FREE_BYTES_MIN // parts
 
     def _on_bad_block(self, place: Place, what: str, was_viewed: bool) -> bytes:
+        """Return a good copy of a block that cannot be read, or else have the keeper raise.
+
+        It tries a copy that a repair has obtained, then a spare, and then another place in the
+        newest checkpoint. ``was_viewed`` says that the damaged bytes were in use already.
+        """
         name = place[0]
         damage = self.damage
         if was_viewed:

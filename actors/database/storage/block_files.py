@@ -4,6 +4,8 @@ A *block* is a piece of a graph (``graph/storage/base/blocks.py``). Its name is 
 bytes, so the name is also its checksum, and equal blocks are stored once. A file holds blocks,
 each at a multiple of ``ALIGNMENT``, and then their parity (``parity.py``), which earlier releases
 did not write. A table (``block_table.py``) says where the blocks are.
+
+A *place* is the tuple (block name, file number, offset, size).
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -119,15 +121,16 @@ class BlockFile:
         The bytes come from a system call and not from the mapping. So other threads run while the
         disk works, and a bad sector is an error instead of SIGBUS.
         """
-        found = _read_verified(self._file.read, place, self.path)
+        data_or_error = _read_verified(self._file.read, place, self.path)
         offset = place[2]
-        if isinstance(found, bytes):
+        if isinstance(data_or_error, bytes):
             self._verified.add(offset)
-            return found
+            return data_or_error
         self._is_verified = False
         self._verified.discard(offset)
-        found = self.loss if offset + place[3] > self.present_bytes else found
-        return self._on_bad_block(place, found, offset in self._viewed)
+        # If the block lies beyond the file's end, report that instead of a wrong checksum.
+        data_or_error = self.loss if offset + place[3] > self.present_bytes else data_or_error
+        return self._on_bad_block(place, data_or_error, offset in self._viewed)
 
     def release_pages(self) -> None:
         release_pages(self._file)
@@ -181,6 +184,7 @@ class MappedBlock(PeekableExtent):
         return self._file.view(self._place)
 
     def peek(self, start: int, size: int) -> bytes | None:
+        """Read a part of the block without verifying it; None if that is not possible."""
         file = self._file
         offset = self._place[2]
         if not isinstance(file, BlockFile):
@@ -241,12 +245,13 @@ class BlockWriter:
 
     def view(self, place: Place) -> memoryview:
         """Read back a block that was added."""
-        found = _read_verified(self._read, place, self._path)
-        if isinstance(found, str):
-            found = self._on_bad_block(place, found, False)
-        return memoryview(found)
+        data_or_error = _read_verified(self._read, place, self._path)
+        if isinstance(data_or_error, str):
+            data_or_error = self._on_bad_block(place, data_or_error, False)
+        return memoryview(data_or_error)
 
     def _read(self, offset: int, size: int) -> bytes:
+        """Read bytes from the write buffer, the read cache, or else the file."""
         if (at := offset - (self.size - len(self._unwritten))) >= 0:
             return bytes(self._unwritten[at : at + size])
         start, data = self._read_back

@@ -103,6 +103,7 @@ class Settled:
         keys = self._keys
         key = int.from_bytes(name[: _KEY.itemsize], "little", signed=True)
         at = bisect_left(keys, key)
+        # A key is only a prefix of the name, so several rows may share it.
         while at < len(keys) and keys[at] == key:
             if self.rows.item(at)[0] == name:
                 return at
@@ -155,12 +156,14 @@ class BlockTable:
         before = self.recent.pop(row.name, settled)
         if row != settled and (row.is_live or settled is not None):
             self.recent[row.name] = row
+        # Take the old row out of the byte counts, and put the new one in.
         for counted, sign in ((before, -1), (row, 1)):
             if counted is not None and counted.is_live:
                 self._use(counted.place, sign)
                 self.size += sign * counted.size
 
     def _use(self, place: Place, sign: int) -> None:
+        """Add a block to its file's live bytes (``sign`` 1), or subtract it (-1)."""
         _, file, _, size = place
         self.used[file] = self.used.get(file, 0) + sign * padded(size)
         if not self.used[file]:
@@ -178,6 +181,7 @@ class BlockTable:
         if file is not None and file not in self.settled.files:
             return np.array(recent, ROW)
         is_kept = np.ones(len(settled), bool) if file is None else settled["file"] == file
+        # Leave out the settled rows that a recent row overrides.
         is_kept[[at for at in map(self.settled.index, self.recent) if at is not None]] = False
         return np.concatenate([settled[is_kept], np.array(recent, ROW)])
 

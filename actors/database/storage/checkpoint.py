@@ -11,6 +11,9 @@ The blocks are one tree (``checkpoint_catalog.py``), and a table says where each
     recent   the table's recent rows
 
 So the files can be merged, cleaned and sent without opening any graph.
+
+A *place* is the tuple (block name, file number, offset, size). The *settled* rows are the sorted
+part of the table, which checkpoints share, and the *recent* rows override them.
 """
 
 import struct

@@ -13,6 +13,9 @@ because a witness writes no checkpoints that could merge them.
 A block of which the sender has found no good copy travels as a *placeholder*, so that the other
 databases still reach a new server. A receiver that may hold the last good copy refuses that, and a
 checkpoint with a suspended database as well.
+
+The *settled rows* are the sorted part of the table of blocks (``block_table.py``). A *place* is the
+tuple (block name, file number, offset, size).
 """
 
 import struct
@@ -55,6 +58,7 @@ class Outgoing:
         self._last = -1, b""  # the row and the bytes of the block in which the last read ended
 
     def read(self, offset: int, size: int, lost: Container[bytes] = ()) -> bytes:
+        """Read a range of the transfer. Blocks named in ``lost`` are sent as placeholders."""
         end = min(offset + size, self.size)
         parts = [self._head[offset:end]]
         offset += len(parts[0])
@@ -82,19 +86,21 @@ class _Lacking(Struct, frozen=True):
 def _kept_places(rows: list[Row], base: Checkpoint, blocks: BlockDirectory) -> dict[bytes, Place]:
     """Find the blocks of ``rows`` that ``base`` has and that can stay in their current files."""
     kept = {own.name: own.place for row in rows if (own := base.table.get(row.name)) is not None}
-    used = Counter[int]()
+    kept_bytes_by_file = Counter[int]()
     for _, file, _, size in kept.values():
-        used[file] += padded(size)
+        kept_bytes_by_file[file] += padded(size)
 
     def places_in(file: int) -> list[Place]:
         return [place for place in kept.values() if place[1] == file]
 
-    lacking = sum(row.size for row in rows if row.name not in kept)
+    lacking_bytes = sum(row.size for row in rows if row.name not in kept)
     sizes = {number: file.size for number, file in base.files.items()}
     if blocks.frees_space:
-        emptied = files_to_empty(used, blocks.to_empty, blocks.room_bytes() - lacking)
+        emptied = files_to_empty(
+            kept_bytes_by_file, blocks.to_empty, blocks.room_bytes() - lacking_bytes
+        )
         return {name: place for name, place in kept.items() if place[1] not in emptied}
-    for name, _, _, _ in blocks_to_move(used, sizes, places_in, lacking):
+    for name, _, _, _ in blocks_to_move(kept_bytes_by_file, sizes, places_in, lacking_bytes):
         del kept[name]
     return kept
 
@@ -128,10 +134,12 @@ class BlockReceiver:
             self._expect(Row(*manifest.settled))
 
     def _expect(self, row: Row) -> None:
+        """Add a block to those that must be received, at the next offset of the transfer."""
         self._lacking.append(_Lacking(row, self._end, self._end + row.size))
         self._end += row.size
 
     def _list_blocks(self, settled: Settled) -> None:
+        """Go through the sender's table, and either keep or expect each of its blocks."""
         rows = [Row(*row) for row in self._manifest.table(settled).rows().tolist()]
         kept = _kept_places(rows, self._base, self._blocks)
         self._has_rows = True
@@ -143,6 +151,7 @@ class BlockReceiver:
                 self._end += row.size
 
     def _enter(self, row: Row, place: Place) -> None:
+        """Record where a block is on this server, with the sender's reference counts."""
         self._table.set(Row(*place, row.as_leaf, row.as_directory))
 
     @property

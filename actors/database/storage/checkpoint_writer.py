@@ -2,6 +2,11 @@
 
 The live blocks are found by counting references, which visits only the directories that are new or
 no longer used. So an unchanged graph costs nothing, and neither do the blocks that graphs share.
+
+A checkpoint is a tree of blocks. A *directory* block lists other blocks, a *leaf* holds data, and
+the *top* is the root of a graph's tree. A *place* is the tuple (block name, file number, offset,
+size). The *base* is the previous checkpoint. The *settled* block holds the sorted table of all
+blocks (``block_table.py``). To *mend* a damaged block is to write a good copy of it.
 """
 
 from collections import Counter
@@ -99,6 +104,7 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         self.mended: Mapping[bytes, bytes | memoryview] = {}
 
     def keep(self, name: bytes) -> bool:
+        """Whether this checkpoint can refer to a block without being given its bytes."""
         return name in self._added or self._base.table.get(name) is not None
 
     def put(self, name: bytes, data: bytes) -> None:
@@ -142,6 +148,13 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         """Write the graphs and the directory of databases durably, but not the manifest.
 
         Raises ``NoDiskRoom`` before the disk is full.
+
+        The steps are:
+
+        1. Write the new blocks of the changed graphs, and the catalog that lists all graphs.
+        2. Update the reference counts, which determines the live blocks.
+        3. Move blocks: good copies of damaged ones, and those of files that are to be emptied.
+        4. Finish the table and the files, and open the result as a ``Checkpoint``.
         """
         base = self._base
         table = self._table
@@ -246,6 +259,7 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         return self._finish(steps)
 
     def _finish(self, steps: Steps[bytes]) -> bytes:
+        """Run a generator of writing steps to its end, and return the top block that it names."""
         try:
             while True:
                 next(steps)
@@ -272,6 +286,8 @@ class CheckpointWriter(MendingSink, SeparatingSink):
                     continue
                 row = self._row(name)
                 self._table.set(row._replace(as_directory=row.as_directory + change))
+                # ``row`` has the old count. A directory that becomes live adds a reference to each
+                # block that it lists, and one that dies takes those away.
                 if not row.as_directory:
                     listed = DirectoryReader(self, name)
                     directories.update(listed.directories)
@@ -375,9 +391,9 @@ class CheckpointWriter(MendingSink, SeparatingSink):
             is_large = sum([used[file] for file in emptied]) >= self._lasting.file_bytes // 2
         else:
             room -= limits.DISK_FREE_BYTES_MIN // 2
-            waits = self._has_spare_room and self._defers_merges()
+            is_loading = self._has_spare_room and self._defers_merges()
             written = self._written_bytes
-            moved = blocks_to_move(used, sizes, places_in, written, room, is_loading=waits)
+            moved = blocks_to_move(used, sizes, places_in, written, room, is_loading=is_loading)
         for place in moved:
             files[place[1]].is_left = True
             if place != settled:

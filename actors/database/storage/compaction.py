@@ -215,25 +215,29 @@ class Compaction:
         """
         if self._threshold < 0:
             return 1
-        kept = 0 if frees_space else max(self._threshold // KEPT_DIVISOR, 1)
+        kept_count = 0 if frees_space else max(self._threshold // KEPT_DIVISOR, 1)
         kept_bytes = min(limits.LOG_KEPT_BYTES_MAX, self.kept_bytes_max)
-        first = max(index + 1 - kept, self._first_within(kept_bytes), self._first_sendable)
+        first_kept = max(
+            index + 1 - kept_count, self._first_within(kept_bytes), self._first_sendable
+        )
+        # Also keep what follows the snapshot that a follower is being sent, up to a limit.
         if sending is not None:
             sent_bytes = min(
                 limits.LOG_BYTES_MAX, max(2 * self.bytes_max, limits.LOG_KEPT_BYTES_MAX)
             )
-            first = min(first, max(sending + 1, self._first_within(sent_bytes)))
+            first_kept = min(first_kept, max(sending + 1, self._first_within(sent_bytes)))
+        # Also keep what the archive lacks. If that is too much, note the gap instead.
         if archived and archived != self.unarchived:
             fitting = max(self._fitting, self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX))
             self._fitting = fitting
-            if max(archived, fetched) + 1 < min(first, fitting):
+            if max(archived, fetched) + 1 < min(first_kept, fitting):
                 self.unarchived = archived
             else:
-                first = min(first, max(archived + 1, fitting))
-        first = max(1, min(first, index + 1))
-        while self._runs and self._runs[0][0] < first:
+                first_kept = min(first_kept, max(archived + 1, fitting))
+        first_kept = max(1, min(first_kept, index + 1))
+        while self._runs and self._runs[0][0] < first_kept:
             self._runs.popleft()
-        return first
+        return first_kept
 
     def _first_within(self, size_max: int) -> int:
         """The first index from which the log, as far as it is tracked, fits in ``size_max``."""

@@ -87,14 +87,14 @@ class ServerIdentity:
 
     def encode(self) -> bytes:
         """Encode the identity as the contents of ``identity.json``."""
-        found = asdict(self)
+        contents = asdict(self)
         if self.witness:
-            found["format"] = WITNESS_FORMAT_VERSION
+            contents["format"] = WITNESS_FORMAT_VERSION
         else:
-            del found["witness"]
+            del contents["witness"]
         if not self.recovered_from:
-            del found["recovered_from"]
-        return (json.dumps(found, indent=2) + "\n").encode()
+            del contents["recovered_from"]
+        return (json.dumps(contents, indent=2) + "\n").encode()
 
 
 class DataDirectory:
@@ -168,21 +168,21 @@ class DataDirectory:
             make_directories(path)
         root, lock = DataDirectory.open_locked(path)
         try:
-            found = DataDirectory.inspect(path, server_id)
+            stored_identity = DataDirectory.inspect(path, server_id)
             check_in_place(root)
-            if found is not None and found.removed:
+            if stored_identity is not None and stored_identity.removed:
                 raise ServerRemoved(removed_text(server_id, path))
             if root.exists("recovering/plan.json"):
                 raise DirectoryRefused(
                     f"A recovery of {path} was interrupted. Finish it: rayft recover {path}"
                 )
             check_not_rolled_back(path, server_id)
-            if found is not None:
+            if stored_identity is not None:
                 with _refused_if_unusable(path):
                     remove_leftovers(root)
-            if found is not None and durable:
+            if stored_identity is not None and durable:
                 _sync_found_files(root)
-            before = found or ServerIdentity(FORMAT_VERSION, server_id, "", 0)
+            before = stored_identity or ServerIdentity(FORMAT_VERSION, server_id, "", 0)
             identity = replace(
                 before,
                 format=FORMAT_VERSION,
@@ -421,6 +421,7 @@ def lock_holder(path: Path) -> str:
 
 
 def _checked(path: Path, server_id: int) -> ServerIdentity:
+    """Read and validate a directory's ``identity.json``, which must be that of ``server_id``."""
     file = path / _IDENTITY
     try:
         fields = json.loads(file.read_text("utf-8"))

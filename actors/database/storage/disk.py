@@ -220,6 +220,7 @@ def release_pages(file: MappedFile) -> None:
 
 
 def _take_alone(descriptor: int, path: str) -> bool:
+    """Whether the file has one link, and no process has it locked under another name."""
     return os.fstat(descriptor).st_nlink == 1 and exclude_other_names(descriptor, path)
 
 
@@ -367,6 +368,7 @@ class FileDisk:
             raise DiskFailure(f"cannot read the free space of {self.root.path}: {error}") from error
 
     def _sync_name(self, path: str) -> None:
+        """Sync the directory that contains ``path``, so that a change of that name is durable."""
         if not self.is_durable:
             return
         folder = os.path.dirname(path)

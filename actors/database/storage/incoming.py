@@ -69,6 +69,7 @@ class Incoming:
             self._damage = error
 
     def _begin(self, data: bytes) -> None:
+        """Buffer the first bytes until they show the kind of snapshot, and prepare for the rest."""
         beginning = self._beginning
         beginning += data
         if len(beginning) < PREFIX.size:

@@ -53,12 +53,13 @@ def blocks_to_move(
     if not is_loading or sum(used.values()) < LIVE_FRACTION_MIN * sum([sizes[n] for n in used]):
         chosen += [n for n in by_use if used[n] < LIVE_FRACTION_MIN * sizes[n] and n not in chosen]
     moved: list[Place] = []
-    left = min(3 * small_bytes + written, room)
+    # Bound the work of one checkpoint. ``place[3]`` below is a block's size.
+    budget_bytes = min(3 * small_bytes + written, room)
     for place in (place for number in chosen for place in places_in(number)):
-        if left <= 0:
+        if budget_bytes <= 0:
             break
         moved.append(place)
-        left -= padded(place[3])
+        budget_bytes -= padded(place[3])
     return moved
 
 

@@ -54,12 +54,14 @@ class OverlayDisk(FileDisk):
         self._changed: dict[str, _MemoryFile | None] = {}  # None: removed
 
     def _find(self, path: str) -> _MemoryFile | None:
+        """The in-memory version of a file; None if it is unchanged. Raises if it was removed."""
         found = self._changed.get(path)
         if found is None and path in self._changed:
             raise FileNotFoundError(path)
         return found
 
     def _copy(self, path: str) -> _MemoryFile:
+        """The in-memory version of a file, which is created from the real one if necessary."""
         if (found := self._changed.get(path)) is None:
             exists = path not in self._changed and self.root.exists(path)
             found = self._changed[path] = _MemoryFile([super().read(path)] if exists else [])

@@ -4,6 +4,8 @@ Servers store a graph in different blocks, so a block may exist only once in a c
 is the XOR of all stripes of the file's blocks. XORed with the stripes as they are now, it leaves
 the *syndrome*: the bits that have changed, but not the stripe that they are in. That is found by
 trying, since a block's name is its checksum.
+
+A *stripe* is ``STRIPE_BYTES`` consecutive bytes of the file.
 """
 
 from collections.abc import Callable
@@ -38,6 +40,7 @@ class Parity:
         """XOR the bytes at an offset into the parity. Doing so again removes them."""
         start = offset % STRIPE_BYTES
         added = np.frombuffer(data, np.uint8)
+        # The data is a part up to the next stripe boundary, whole stripes, and a remainder.
         first = min(STRIPE_BYTES - start, len(data))
         last = len(data) - (len(data) - first) % STRIPE_BYTES
         self._stripe[start : start + first] ^= added[:first]
@@ -52,6 +55,7 @@ def read_leniently(read: _Read, offset: int, size: int) -> bytes:
     """Read bytes, with zeros in place of the pages that cannot be read."""
     with suppress(OSError):
         return read(offset, size).ljust(size, b"\0")
+    # Some page is unreadable. Split the range at a page boundary, and read each half.
     middle = (offset + size // 2) // _PAGE_BYTES * _PAGE_BYTES
     middle += _PAGE_BYTES if middle <= offset else 0
     if middle >= offset + size:
@@ -76,8 +80,10 @@ def corrected(name: bytes, offset: int, data: bytes, syndrome: bytes) -> bytes |
     """Repair the damaged block ``data`` at file ``offset``; None if no repair matches ``name``."""
     if len(data) > _BLOCK_BYTES_MAX:
         return None
+    # The syndrome is doubled, so that a slice may wrap around the end of a stripe.
     changed = np.frombuffer(syndrome * 2, np.uint8)
     end = offset + len(data)
+    # Assume in turn that the damage begins at each page, undo it there, and test the checksum.
     for page in range(offset - offset % _PAGE_BYTES, end, _PAGE_BYTES):
         first = max(page, offset)
         at = max(page, offset) % STRIPE_BYTES

@@ -132,15 +132,15 @@ def typed_head[T](reader: FileReader, kind: type[T], version: int) -> T:
 
     Raises ``CorruptionError`` for damage, and for a format that is not known here.
     """
-    found = reader.head()
-    if found.get("format") != version:
+    head = reader.head()
+    if head.get("format") != version:
         raise CorruptionError(
-            f"it has format {found.get('format')}, this version reads format {version}: "
+            f"it has format {head.get('format')}, this version reads format {version}: "
             "use the version that wrote it"
         )
     kinds = {field.name: field.type for field in fields(kind)}  # type: ignore[arg-type]
-    if found.keys() != kinds.keys() or not all(
-        type(value) is kinds[name] for name, value in found.items()
+    if head.keys() != kinds.keys() or not all(
+        type(value) is kinds[name] for name, value in head.items()
     ):
         raise CorruptionError("its header does not have the expected fields")
-    return kind(**found)
+    return kind(**head)

@@ -80,15 +80,15 @@ class SnapshotMeta:
 
     def fields(self) -> dict[str, Any]:
         """The metadata as the head of a snapshot file."""
-        found = {entry.name: getattr(self, entry.name) for entry in fields(self)}
+        head = {entry.name: getattr(self, entry.name) for entry in fields(self)}
         for name in ("users", "databases", "roles"):
-            if not found[name]:
-                del found[name]
+            if not head[name]:
+                del head[name]
         if not any(self.archived):
-            found.pop("archived", None)
+            head.pop("archived", None)
         if self.language == 5:
-            found.pop("language", None)
-        return found
+            head.pop("language", None)
+        return head
 
     def decoded_membership(self) -> Membership | None:
         """Decode the snapshot's membership. Raises ``ValueError`` if it is damaged or too new."""
@@ -333,6 +333,7 @@ class SnapshotStore:
             raise
 
     def _verified_file(self, name: str) -> bytes:
+        """Read a snapshot's own file. If it is damaged, replace it by its spare first."""
         with suppress(CorruptionError):
             return verified(self.disk.read(self._path(name)))
         self.blocks.spares.mend_snapshot(name)
@@ -437,6 +438,8 @@ class SnapshotStore:
                     self._forget(other)
 
     def remove_unused_blocks(self) -> None:
+        """Remove the block files that no snapshot and no checkpoint under construction uses."""
+
         def stored() -> list[Checkpoint]:
             with self._lock:
                 names = self.names()
@@ -457,6 +460,7 @@ class SnapshotStore:
         return f"{self.directory}/{name}"
 
     def _open(self, path: str) -> tuple[SnapshotMeta, FileReader]:
+        """Open a snapshot's file, and return its metadata and a reader for its stream."""
         reader = FileReader(partial(self.disk.read, path), self.disk.size(path), SNAPSHOT_MAGIC)
         try:
             head = reader.head()

@@ -54,6 +54,7 @@ class Spares:
                         self._compared.add(new)
 
     def _contents(self, name: str, checkpoint: Checkpoint) -> dict[str, Callable[[], list[bytes]]]:
+        """For each spare file that a checkpoint needs, a function that reads its contents."""
         catalog = checkpoint.catalog
         table = checkpoint.table
 
@@ -78,6 +79,7 @@ class Spares:
 
     def mend_snapshot(self, newest: str) -> None:
         """Replace the newest snapshot's file by its spare, if it is damaged or gone."""
+        # Skip older snapshots and intact files. A damaged or missing file raises, and is replaced.
         for name in self._snapshot_names():
             with suppress(CorruptionError, OSError):
                 if name < newest or self._snapshot_file(name):

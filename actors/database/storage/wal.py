@@ -17,6 +17,9 @@ A segment is removed when a later one exists and all its entries lie below the c
 each segment therefore begins with the newest (term, vote), and one that a crash left empty is given
 it when the log is opened. The *spare*, a small file beside the segments, gets each new (term, vote)
 before the log does. After a compaction and at the close, it also learns where the log ends.
+
+A *torn* frame is one that a crash has left half written. The *floor* is where the log ended before
+it lost entries to damage.
 """
 
 from collections.abc import Sequence
@@ -247,6 +250,7 @@ class WriteAheadLog:
         return pair_record(RecordType.HARD_STATE, self._hard_state) + floor
 
     def _write_frame(self, body: bytes) -> None:
+        """Append one frame with the next number and the chained checksum. It is not synced."""
         assert self._file is not None
         assert len(body) <= FRAME_BYTES_MAX
         self._number += 1
@@ -258,6 +262,7 @@ class WriteAheadLog:
         self._may_look_torn = self._may_look_torn or may_look_torn(body, self._file.size())
 
     def _note_synced(self) -> None:
+        """Record that the log is durable up to its present end."""
         assert self._file is not None
         self._unsynced = 0
         self._may_look_torn = False
@@ -266,6 +271,7 @@ class WriteAheadLog:
             self._floor = NO_END
 
     def _write_spare(self) -> None:
+        """Durably rewrite the spare file, if its contents have changed."""
         spare = Spare(self._hard_state, self._floor, *self._synced)
         if spare != self._spare:
             self._disk.replace(f"{self._directory}/{SPARE}", spare.encode())

@@ -13,6 +13,10 @@ are lost that the server may have acknowledged. It then gets
 * a *floor*: where its log ended, or else the end of its term. It votes as if its log still reached
   that far (``raft/election.py``);
 * the next term, which deposes a leader that still counts on the lost entries.
+
+A *frame* is one checksummed append, and a *segment* a file of frames (``wal_format.py``). The
+*spare* is a small file with a second copy of the term and vote, and with a position up to which the
+log was synced.
 """
 
 import struct
@@ -92,6 +96,8 @@ class StoredLog:
         self.spare: Spare | None = None
         self._directory = directory
         self._found = Recovered()
+        # The runs of entries before the first damage and after the last. Without damage they are
+        # one.
         self._first = self._last = _EntryRun(end=NO_END)
         self._damaged_to = WalPosition(0, 0)
         self._knows_vote = True
@@ -139,6 +145,8 @@ class StoredLog:
             found.has_lost_vote = True
             least = HardState(max(snapshot.term, (end or NO_END).term), 0)
             found.hard_state = max(found.hard_state, least)
+        # Entries are lost if the log's end is unknown, or lies beyond both the snapshot and the
+        # run.
         if end is None or (end != kept.end and end.index > snapshot.index):
             term = found.hard_state.term
             found.has_lost_entries = True
@@ -195,6 +203,8 @@ class StoredLog:
             return False
         # Skip the body of a valid header: it holds client data, which may look like a header.
         end = offset + 1 if header is None else offset + HEADER_BYTES + header.length
+        # Each later header says how many frames before it were unsynced. If the bad frame is older
+        # than those, it had been synced, and so is damaged.
         behind = first_behind = find_header(data, end)
         while behind is not None:
             start, later = behind
@@ -211,17 +221,20 @@ class StoredLog:
         """Note the damage at ``offset``, and return where the next frame begins."""
         header = Header.at(data, offset)
         first = self.segments[-1].first
+        # Only the body is damaged, so the header says where the frame ends.
         if header is not None and header.number > self.number:
             end = min(offset + HEADER_BYTES + header.length, len(data))
             length = header.length
             number = header.number
             self.crc = header.crc
         else:
-            behind = find_header(data, offset + 1)
+            next_frame = find_header(data, offset + 1)
             # An old frame number means client data that only looks like a header.
-            while behind is not None and behind[1].number <= self.number:
-                behind = find_header(data, behind[0] + 1)
-            end, number = (behind[0], behind[1].number - 1) if behind else (len(data), 0)
+            while next_frame is not None and next_frame[1].number <= self.number:
+                next_frame = find_header(data, next_frame[0] + 1)
+            end, number = (
+                (next_frame[0], next_frame[1].number - 1) if next_frame else (len(data), 0)
+            )
             length = end - offset - HEADER_BYTES
             number = max(number, self.number + 1)
             self.crc = Header.unchecked_crc(data, offset)
@@ -269,7 +282,7 @@ class StoredLog:
             offset += length
 
     def _take_record(self, kind: int, payload: bytes) -> None:
-        found = self._found
+        recovered = self._found
         run = self._last
         if kind == RecordType.ENTRY:
             index, term, entry_kind = ENTRY.unpack_from(payload)
@@ -280,20 +293,21 @@ class StoredLog:
         elif kind == RecordType.COMMITTED:
             (run.committed,) = INDEX.unpack(payload)
         elif kind == RecordType.HARD_STATE:
-            found.hard_state = HardState(*PAIR.unpack(payload))
+            recovered.hard_state = HardState(*PAIR.unpack(payload))
             self._knows_vote = True
         elif kind == RecordType.RESET:
-            found.reset = SnapshotMark(*PAIR.unpack(payload))
+            recovered.reset = SnapshotMark(*PAIR.unpack(payload))
             run.entries.clear()
-            run.end = LogEnd(found.reset.term, found.reset.index)
+            run.end = LogEnd(recovered.reset.term, recovered.reset.index)
             self._first = run  # nothing before a reset counts
         elif kind == RecordType.FLOOR:
-            found.floor = max(found.floor, LogEnd(*PAIR.unpack(payload)))
+            recovered.floor = max(recovered.floor, LogEnd(*PAIR.unpack(payload)))
         else:
             raise ValueError("unknown record type")
 
 
 def _put(entries: list[Entry], entry: Entry) -> None:
+    """Append an entry. One with an index that is there already truncates the list first."""
     if entries and entry.index <= entries[-1].index:
         del entries[max(0, entry.index - entries[0].index) :]
     if entries and entry.index != entries[-1].index + 1:

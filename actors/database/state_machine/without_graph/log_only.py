@@ -105,6 +105,7 @@ class SnapshotFetch:
             self._ask(leader, now)
 
     def _ask(self, leader: int, now: float) -> None:
+        """Request one chunk at the present offset, or at offset 0 from a new leader."""
         if leader != self._sender:
             self._sender = leader
             self._mark = (0, 0)
