@@ -48,12 +48,14 @@ Array = npt.NDArray[Any]
 
 def _safe_add(a: Array, b: Array) -> Array | None:
     total = a + b
+    # A sum has overflowed if its sign differs from the signs of both operands.
     overflow = ((a ^ total) & (b ^ total)) < 0
     return None if overflow.any() else total
 
 
 def _safe_subtract(a: Array, b: Array) -> Array | None:
     difference = a - b
+    # A difference has overflowed if the operands' signs differ, and its sign is not that of ``a``.
     overflow = ((a ^ b) & (a ^ difference)) < 0
     return None if overflow.any() else difference
 
@@ -75,6 +77,7 @@ def _safe_divide(a: Array, b: Array) -> Array | None:
     if (b == 0).any() or (a == INT_MIN).any():
         return None
     quotient = a // b
+    # NumPy rounds down, whereas Cypher rounds toward zero.
     quotient += (quotient * b != a) & ((a < 0) != (b < 0))
     return quotient
 
@@ -118,7 +121,11 @@ def both_valid(a: Vector, b: Vector, length: int) -> BoolArray | None:
 def _calculated(
     operator: str, left: Vector, right: Vector, length: int, context: Context
 ) -> Vector:
-    """Apply an arithmetic operator to two vectors. Either may be a constant of length 1."""
+    """Apply an arithmetic operator to two vectors. Either may be a constant of length 1.
+
+    The vectorized forms are tried in turn: for lists, for strings, for numbers, and for temporal
+    values plus or minus a duration. If none applies, the scalar operator runs for each row.
+    """
     if (isinstance(left, NestedVector) or isinstance(right, NestedVector)) and (
         lists := counted_lists(_appended(operator, left, right, length), context)
     ):
@@ -187,8 +194,8 @@ def _joined_codes(left: Vector, right: Vector, length: int) -> Vector | None:
             count = count * width
         if 2 * count > length or (len(side) > 1 and not isinstance(side, TextVector)):
             return None
-    met, places = distinct_codes(pairs)
-    rows = np.empty(len(met), np.int64)
+    distinct_pairs, places = distinct_codes(pairs)
+    rows = np.empty(len(distinct_pairs), np.int64)
     rows[places] = np.arange(length)
     left, right = (side if len(side) == 1 else side.take(rows) for side in (left, right))
     texts = _joined("+", left, right, len(rows))
@@ -196,6 +203,7 @@ def _joined_codes(left: Vector, right: Vector, length: int) -> Vector | None:
 
 
 def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
+    """Apply an operator to INT or FLOAT vectors; None if the scalar operators must do it."""
     valid = both_valid(left, right, length)
     if operator in ("||", "^"):
         # The scalar path raises the error of ``||``. It also calls C's power, from which NumPy's

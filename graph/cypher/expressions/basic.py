@@ -143,9 +143,13 @@ class PropertyNode(Compiled):
 
 
 class OwnReadNode(Compiled):
-    """Evaluates a read of ``variable`` in a write, which knows the rows that hold each entity.
+    """Wraps a read such as ``n.x`` in a write clause, so that it is recorded for each entity.
 
-    ``node`` must read nothing of the graph but the ``part`` of that entity.
+    When many rows are written together, their reads and writes are compared to detect conflicts
+    (``operators/writes/batches.py``). ``context.own_read`` records that each row reads the property
+    key or ``part`` of its own ``variable``, so rows with different entities do not conflict.
+
+    ``node`` must read nothing of the graph but that part of that entity.
     """
 
     node: Compiled
@@ -277,6 +281,7 @@ class HasLabelsNode(Compiled):
         return bool_vector([self._of(value, context) for value in boxed(subject)])
 
     def _of(self, value: Any, context: Context) -> bool | None:
+        """The test for a single value, in a column that mixes several types."""
         if value is None:
             return None
         if isinstance(value, NodeRef):

@@ -1,4 +1,9 @@
-"""Evaluates list and map literals, map projections, indexing and slicing."""
+"""Evaluates list and map literals, map projections, indexing and slicing.
+
+Each node has two forms. For many rows, the result is columnar: ``[a, b]`` becomes a
+``TupleVector``, and ``{x: a}`` a ``MapVector``, which hold one vector for each position or key. For
+few rows, or values that have no such form, it is a vector of Python lists or dictionaries.
+"""
 
 import math
 import operator
@@ -101,17 +106,28 @@ def property_columns(entities: Vector, context: Context) -> dict[str, Vector] | 
     if entities.kind not in (Kind.NODE, Kind.RELATIONSHIP) or entities.null_mask().any():
         return None
     ids = distinct_codes(entities.data)[0]
-    for some in (ids[:NESTED_ROWS_MIN], ids):  # a small sample usually shows if the keys differ
-        held = dict(islice(root.keys_held(some, of_nodes=of_nodes), VECTORS_MAX + 1))
-        if len(held) > VECTORS_MAX or {*map(len, held.values())} != {len(some)}:
+    for checked_ids in (
+        ids[:NESTED_ROWS_MIN],
+        ids,
+    ):  # a small sample usually shows if the keys differ
+        rows_by_key = dict(islice(root.keys_held(checked_ids, of_nodes=of_nodes), VECTORS_MAX + 1))
+        if len(rows_by_key) > VECTORS_MAX or {*map(len, rows_by_key.values())} != {
+            len(checked_ids)
+        }:
             return None
-    if any(root.may_be_large(k, of_nodes=of_nodes) or not root.has_short_values(k) for k in held):
+    if any(
+        root.may_be_large(k, of_nodes=of_nodes) or not root.has_short_values(k) for k in rows_by_key
+    ):
         return None
-    return {key: property_vector(entities, key, context) for key in held}
+    return {key: property_vector(entities, key, context) for key in rows_by_key}
 
 
 class MapProjectionNode(Compiled):
-    """``subject {.key, .*, key: value}``; null where the subject is null."""
+    """``subject {.key, .*, key: value}``; null where the subject is null.
+
+    ``items`` has a key and an expression for each entry. The expression is None for ``.key``, and
+    the entry ``("*", None)`` stands for ``.*``.
+    """
 
     subject: Compiled
     items: Sequence[tuple[str, Compiled | None]]
@@ -119,29 +135,32 @@ class MapProjectionNode(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         length = chunk.length
         subject = self.subject.evaluate(chunk, context)
-        stored: dict[str, Vector] | None = None
+        all_properties: dict[str, Vector] | None = None
         if _is_struct(length, len(self.items)):
-            stored = property_columns(subject, context) if ("*", None) in self.items else {}
-        if stored is not None:
+            all_properties = property_columns(subject, context) if ("*", None) in self.items else {}
+        if all_properties is not None:
             fields: dict[str, Vector] = {}
             for key, node in self.items:
                 if node is not None:
                     fields[key] = node.evaluate(chunk, context)
                 else:
                     fields |= (
-                        stored if key == "*" else {key: property_vector(subject, key, context)}
+                        all_properties
+                        if key == "*"
+                        else {key: property_vector(subject, key, context)}
                     )
             nulls = subject.null_mask()
             return _maps(fields, ~nulls if nulls.any() else None)
+        # The columnar form does not apply, so build a dictionary for each row.
         subjects = boxed(subject)
         rows: list[dict[str, Any] | None] = [None if s is None else {} for s in subjects]
         for key, node in self.items:
             if node is None and key == "*":
-                wider = (
+                with_all_properties = (
                     None if row is None else row | (properties_of(value, context) or {})
                     for row, value in zip(rows, subjects, strict=True)
                 )
-                rows = counted(wider, context)
+                rows = counted(with_all_properties, context)
                 continue
             if node is None:
                 column = boxed(property_vector(subject, key, context))
@@ -249,10 +268,10 @@ class SliceNode(Compiled):
         ends = [
             None if end is None else end.operand(chunk, context) for end in (self.start, self.stop)
         ]
-        given = [end for end in ends if end is not None]
-        are_integers = all(end.kind is Kind.INT for end in given)
+        written_ends = [end for end in ends if end is not None]
+        are_integers = all(end.kind is Kind.INT for end in written_ends)
         if are_integers and len(subject) == length and (lists := typed_lists(subject)):
-            for end in given:
+            for end in written_ends:
                 lists = lists if end.valid is None else lists.with_nulls(end.valid)
             start, stop = ends
             found = sliced(lists, start.data if start else 0, stop.data if stop else lists.sizes)

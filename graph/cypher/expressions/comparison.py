@@ -4,6 +4,10 @@ Typed pairs (numbers, booleans, nodes, relationships, strings) are compared by N
 loop; everything else pair by pair with ``semantics``. An INT vector is converted to floats for
 comparison with a FLOAT vector only if that is exact (up to 2^53), because Cypher compares the
 unrounded numbers.
+
+``compare_vectors`` chooses the method by the kinds of the two columns. Stored strings are
+dictionary-encoded (``is_coded``), so they can often be compared by their integer codes, or once for
+each distinct string (``texts.py``).
 """
 
 import itertools
@@ -96,6 +100,7 @@ def _greater(a: Any, b: Any, work: Work | None = None) -> bool | None:
 
 def _greater_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
     order = compare(a, b, work)
+    # ``UNORDERED`` is not negative, so it must be excluded separately.
     return None if order is None else 0 <= order != UNORDERED
 
 
@@ -131,6 +136,7 @@ class CompareNode(BinaryNode):
             and chunk.length >= KERNEL_ROWS_MIN
             and not (operator in ("=", "<>") and _have_one_dictionary(left, right))
         ):
+            # Replace the strings of both columns by their ranks in a common sort order.
             ranks = for_dictionaries(self, [left, right], kernels.text_ranks, context)
             left, right = ranks or (left, right)
         return compare_vectors(operator, left, right, chunk.length, context)
@@ -138,10 +144,12 @@ class CompareNode(BinaryNode):
     def _of_texts(
         self, operator: str, texts: TextVector, constant: Vector, context: Context
     ) -> Vector:
+        """Compare a column of dictionary-encoded strings with a constant."""
         constant = constant.slice(0, 1)
         if operator in ("=", "<>") and type(text := constant.data[0]) is str:
             codes = text_codes(self, texts, lambda: [text], context)
             if codes is not None:
+                # A string that is not in the dictionary gets -1, which equals no code.
                 code = codes[0] if len(codes) else -1
                 return unless_null(_PYTHON[operator](texts.codes, code), texts)
             if (equal := searched(self, "=", texts, text, context)) is not None:
@@ -230,6 +238,7 @@ def _numpy(operator: str, left: Vector, right: Vector, length: int) -> Vector:
 
 
 def _moments(operator: str, left: TemporalVector, right: TemporalVector) -> Vector:
+    """Compare temporal values of one type, by the first of their sort keys that differs."""
     (a, b), *others = zip(order_keys(left, [right]), order_keys(right, [left]), strict=True)
     order = a - b
     for a, b in others:
@@ -239,6 +248,7 @@ def _moments(operator: str, left: TemporalVector, right: TemporalVector) -> Vect
 
 
 def _have_one_dictionary(left: TextVector, right: TextVector) -> bool:
+    """Whether two strings of these columns are equal exactly if their codes are."""
     return left.dictionary == right.dictionary and left.dictionary.is_distinct
 
 

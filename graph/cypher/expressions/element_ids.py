@@ -1,4 +1,8 @@
-"""Compares ``elementId(x)`` with other values by numeric entity ids, without its string."""
+"""Compares ``elementId(x)`` with other values by numeric entity ids, without its string.
+
+For ``elementId(n) = $id``, the parameter is converted to a number once, and compared with
+``id(n)``. That saves building a string for each node.
+"""
 
 from typing import Any
 
@@ -28,7 +32,11 @@ class ElementIdOrder(CompareNode):
 
 
 def _ranks(ids: Vector) -> Vector:
-    """Integers in the order of the ids' strings: by their digits, and then by length."""
+    """Integers in the order of the ids' strings: by their digits, and then by length.
+
+    As strings, "10" sorts before "9". So each id is padded with zeros on the right to a fixed
+    number of digits. The number of its own digits breaks the tie between "1" and "10".
+    """
     digits = _POWERS[1:].searchsorted(ids.data, "right")
     return Vector(Kind.INT, ids.data * _POWERS[::-1].take(digits) * 16 + digits, ids.valid)
 

@@ -3,6 +3,13 @@
 A label expression is evaluated on a column of ids. Each label name needs one vectorized read from
 the store, and the operators combine the resulting masks. Dynamic names (``$(...)``) may differ from
 row to row. Rows with the same names are evaluated together.
+
+``_Nodes``, ``_RelationshipColumn`` and ``_Virtual`` give the three kinds of entity one interface:
+
+* ``known(name)`` is false if the graph has no such label or type at all.
+* ``has(name)`` is the mask of the entities with that label or type.
+* ``has_each(names)`` tests entity i for ``names[i]``.
+* ``any()`` is the mask of the entities that have some label or type, for ``%``.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -174,6 +181,7 @@ class MatchesLabelsNode(Compiled):
     def _holds(
         self, term: LabelTerm, entities: _EntityColumn, chunk: Chunk, context: Context
     ) -> BoolArray:
+        """The mask of the ``entities`` that satisfy one term of the label expression."""
         if isinstance(term, LabelName):
             return entities.has(term.name)
         if isinstance(term, AnyLabel):
@@ -194,6 +202,7 @@ class MatchesLabelsNode(Compiled):
     def _named(
         self, term: DynamicLabels, entities: _EntityColumn, chunk: Chunk, context: Context
     ) -> BoolArray:
+        """The mask of the ``entities`` that have the labels or types which ``$(...)`` names."""
         values = boxed(self.names[term].operand(chunk, context))
         if len(values) == 1:
             names = given_names(values[0])

@@ -102,6 +102,7 @@ class JunctionNode(Compiled):
         part = chunk
         for operand in self.operands:
             true, valid = as_bools(operand.evaluate(part, context))
+            # A true operand decides OR, and a false one decides AND. Null decides neither.
             decides = true if not self.conjunction else ~true if valid is None else valid & ~true
             if valid is not None and not valid.all():
                 unknown = np.zeros(length, dtype=np.bool_) if unknown is None else unknown
@@ -133,16 +134,16 @@ class ChainNode(Compiled):
         for operator, operand in zip(self.operators, self.operands[1:], strict=True):
             right = operand.evaluate(part, context)
             true, valid = as_bools(compare_vectors(operator, left, right, part.length, context))
-            holds = true if valid is None else true | ~valid
+            is_not_false = true if valid is None else true | ~valid
             if valid is not None:
                 unknown[rows[~valid]] = True
-            if not holds.all():
-                result[rows[~holds]] = False
-                rows = rows[holds]
+            if not is_not_false.all():
+                result[rows[~is_not_false]] = False
+                rows = rows[is_not_false]
                 if not len(rows):
                     break
-                part = part.take(holds, len(rows))
-                right = right.take(holds)
+                part = part.take(is_not_false, len(rows))
+                right = right.take(is_not_false)
             left = right
         return Vector(Kind.BOOL, result, ~unknown | ~result if unknown.any() else None)
 
@@ -188,6 +189,9 @@ class CaseNode(Compiled):
 
     With a subject, each WHEN has a value that is compared with the subject. If ``tests`` is set,
     each WHEN is instead a predicate, which reads the subject from the column ``CASE_COLUMN``.
+
+    Each branch is evaluated for the rows that take it, and the others go on to the next branch.
+    ``names`` are the variables that the expression reads.
     """
 
     subject: Compiled | None
@@ -211,20 +215,20 @@ class CaseNode(Compiled):
             if subject is None:
                 taken = true_rows(condition.evaluate(part, context))
             else:
-                other = condition.operand(part, context)
-                taken = true_rows(compare_vectors("=", subject, other, part.length, context))
+                when_value = condition.operand(part, context)
+                taken = true_rows(compare_vectors("=", subject, when_value, part.length, context))
             if not taken.any():
                 continue
             hits = taken.nonzero()[0]
-            chosen = part.take(hits, len(hits)) if len(hits) < len(rows) else part
-            pieces.append((rows.take(hits), value.operand(chosen, context)))
+            branch_rows = part.take(hits, len(hits)) if len(hits) < len(rows) else part
+            pieces.append((rows.take(hits), value.operand(branch_rows, context)))
             is_last = number == len(self.branches)
             if is_last and self.otherwise is None:
                 break
-            left = (~taken).nonzero()[0]
-            rows = rows.take(left)
-            part = part.take(left, len(rows))
-            subject = None if subject is None or is_last else subject.take(left)
+            remaining = (~taken).nonzero()[0]
+            rows = rows.take(remaining)
+            part = part.take(remaining, len(rows))
+            subject = None if subject is None or is_last else subject.take(remaining)
         if len(rows) and self.otherwise is not None:
             pieces.append((rows, self.otherwise.operand(part, context)))
         if len(pieces) == 1 and len(pieces[0][1]) == length:

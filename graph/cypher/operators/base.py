@@ -5,6 +5,11 @@ of chunks; whatever one run needs lives in the generator's locals or in ``Execut
 call ``stream``, which also counts rows when the client asked for a PROFILE.
 
 Chunks that come out are at most ``execution.chunk_rows`` long and never empty.
+
+A *chunk* is a batch of rows, stored as one vector for each column. An *inner plan*, such as that of
+a subquery, runs once for a whole chunk of *outer rows*, which it gets as ``execution.argument``.
+"Below a LIMIT" means that ``execution.soon`` is set: the consumer may stop after a few rows, so
+operators begin with small batches.
 """
 
 from __future__ import annotations

@@ -35,6 +35,8 @@ class ProcedureCallOperator(UnaryOperator):
 
     A procedure without output columns passes the input rows on unchanged. A procedure that writes
     is called for all input rows, in order, before any row is passed on.
+
+    ``yields`` has pairs of a procedure's output and the variable that receives it.
     """
 
     procedure: Procedure
@@ -61,6 +63,7 @@ class ProcedureCallOperator(UnaryOperator):
     def _written(
         self, execution: Execution, chunks: Iterable[Chunk], wanted: frozenset[str]
     ) -> list[Chunk]:
+        """Call a writing procedure for all rows, apply its changes, and return the output."""
         root = execution.context.root
         changes = ProcedureWrites(execution)
         found = []
@@ -91,25 +94,31 @@ class ProcedureCallOperator(UnaryOperator):
         """Yield each row's arguments as they are after the calls for the rows before it.
 
         They are evaluated together, and used until a write conflicts with what they have read.
+
+        The reads of that evaluation are recorded in ``log``. While ``writer.watching`` is active, a
+        write that conflicts with them marks the log as refused. The remaining rows are then
+        evaluated one by one.
         """
         writer = writer_of(execution)
-        done = 0
+        rows_done = 0
         if writer.is_optimized and chunk.length > 1:
             call.changes.flush()
-            early: _Arguments = ()
+            precomputed: _Arguments = ()
             numbered = with_row_numbers(chunk, WATCHED_ROW)
             with recorded(execution) as log, suppress(GraphError, OutOfOrderError):
-                own = BatchRows(execution, numbered, log, [WATCHED_ROW]).reading(execution)
-                early = self._evaluated(own, chunk)
+                recording_execution = BatchRows(execution, numbered, log, [WATCHED_ROW]).reading(
+                    execution
+                )
+                precomputed = self._evaluated(recording_execution, chunk)
             with writer.watching(log) as watch:
-                for arguments in early:
+                for arguments in precomputed:
                     if log.is_refused:
                         break
-                    watch.row = done
+                    watch.row = rows_done
                     call.changes.begin_row()
                     yield arguments
-                    done += 1
-        for row in range(done, chunk.length):
+                    rows_done += 1
+        for row in range(rows_done, chunk.length):
             call.changes.begin_row()
             yield from self._of_one_row(execution, call.changes, chunk.slice(row, row + 1))
 
@@ -118,6 +127,7 @@ class ProcedureCallOperator(UnaryOperator):
         writer = writer_of(execution)
         log = changes.log
         if writer.is_optimized and log.has_writes:
+            # First try without the pending writes. The log is refused if a read would see them.
             context = replace(execution.context, root=RecordedReads(writer.root, log))
             with (
                 suppress(GraphError, OutOfOrderError, NeedsRootError),
@@ -133,6 +143,7 @@ class ProcedureCallOperator(UnaryOperator):
     def _rows(
         self, execution: Execution, call: Call, chunk: Chunk, arguments: _Arguments
     ) -> Iterator[Chunk]:
+        """Call the procedure with each row's ``arguments``, and join the row with its results."""
         procedure = self.procedure
         if procedure.rows is not None:
             yield from self._together(execution, call, chunk, arguments)
@@ -152,32 +163,33 @@ class ProcedureCallOperator(UnaryOperator):
         self, execution: Execution, call: Call, chunk: Chunk, arguments: _Arguments
     ) -> Iterator[Chunk]:
         """Call the procedure for each row of a chunk, and yield the joined results in batches."""
-        give = self.procedure.rows
-        assert give is not None, "asked only where there is one"
-        places = [self.procedure.columns.index(name) for name, _ in self.yields]
+        procedure_rows = self.procedure.rows
+        assert procedure_rows is not None, "asked only where there is one"
+        output_positions = [self.procedure.columns.index(name) for name, _ in self.yields]
         size = 1 if execution.soon else execution.chunk_rows
         numbers: list[int] = []
         found: list[tuple[Any, ...]] = []
         for number, values in enumerate(arguments):
             execution.budget.check()
-            for row in give(call, values):
+            for row in procedure_rows(call, values):
                 if not self.procedure.columns:
                     continue
                 numbers.append(number)
                 found.append(row)
                 if len(found) >= size:
-                    yield self._joined(chunk, numbers, found, places)
+                    yield self._joined(chunk, numbers, found, output_positions)
                     numbers = []
                     found = []
                     size = execution.chunk_rows
             if not self.procedure.columns:
                 numbers.append(number)
         if numbers:
-            yield self._joined(chunk, numbers, found, places)
+            yield self._joined(chunk, numbers, found, output_positions)
 
     def _joined(
         self, chunk: Chunk, numbers: list[int], found: list[tuple[Any, ...]], places: list[int]
     ) -> Chunk:
+        """Join the input rows ``numbers`` with the values at ``places`` in ``found``."""
         added = {
             variable: tighten([row[place] for row in found])
             for place, (_, variable) in zip(places, self.yields, strict=True)

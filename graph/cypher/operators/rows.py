@@ -2,6 +2,11 @@
 
 Each processes a row independently of all others, one chunk of rows at a time. ``base.py`` describes
 the protocol of operators.
+
+Several operators evaluate expressions in the same pattern. They measure how much
+``budget.lent_bytes`` grows, which counts the large values that the expressions create. After the
+chunk is passed on, ``budget.returned`` releases that memory, unless a later operator may have kept
+the chunk (``runtime/budget.py``).
 """
 
 from collections.abc import Iterator
@@ -39,7 +44,12 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 
 class FilterOperator(UnaryOperator):
-    """Keeps the rows for which the predicate is true."""
+    """Keeps the rows for which the predicate is true.
+
+    ``timing`` and ``remainder`` say how an error of the predicate is handled
+    (``deferred_errors.py``). The rows that pass are reported to ``estimate``, so that later plans
+    can correct a wrong estimate.
+    """
 
     predicate: Compiled
     timing: Timing
@@ -116,7 +126,7 @@ class ProjectOperator(UnaryOperator):
 
 
 class PruneOperator(UnaryOperator):
-    """Drops columns."""
+    """Keeps only the columns ``names``, and the hidden columns that number outer rows."""
 
     names: tuple[str, ...]
 
@@ -144,6 +154,8 @@ class UnwindOperator(UnaryOperator):
 
     If the list is a call of ``range``, ``bounds`` has its arguments, so that the list need not be
     built.
+
+    ``dropped`` are the input columns that are left out of the output.
     """
 
     source: Compiled
@@ -170,6 +182,7 @@ class UnwindOperator(UnaryOperator):
             budget.returned(lent, holdings)
 
     def _many(self, chunk: Chunk, lists: ListVector, execution: Execution) -> Iterator[Chunk]:
+        """Unwind a column of lists, one for each row of ``chunk``."""
         for rows, elements in lists.pieces(page_sizes(execution, FEW_ROWS)):
             execution.budget.check()
             yield pick(chunk, rows, {self.variable: elements})
@@ -193,6 +206,7 @@ class UnwindOperator(UnaryOperator):
         return self.source.evaluate(chunk, context)
 
     def _one(self, chunk: Chunk, value: Any, execution: Execution) -> Iterator[Chunk]:
+        """Unwind the list or range ``value`` for a chunk that has a single row."""
         members = unwound(value)
         for page in pages(len(members), page_sizes(execution, FEW_ROWS)):
             execution.budget.check()
@@ -232,7 +246,10 @@ class AsEntityOperator(UnaryOperator):
 
 
 class BuildPathOperator(UnaryOperator):
-    """Builds each row's path from its columns of nodes, relationships and relationship lists."""
+    """Builds each row's path from its columns of nodes, relationships and relationship lists.
+
+    With ``acyclic``, a row is dropped if its path visits a node twice.
+    """
 
     variable: str
     nodes: tuple[str, ...]
@@ -246,11 +263,11 @@ class BuildPathOperator(UnaryOperator):
             nodes = [chunk.columns[name] for name in self.nodes]
             steps = [chunk.columns[name] for name in self.relationships]
             paths = _path_column(root, nodes, steps) or _path_objects(root, nodes, steps)
-            found = chunk.with_columns({self.variable: paths})
+            output = chunk.with_columns({self.variable: paths})
             if self.acyclic:
-                once = [p is None or len(set(p.nodes)) == len(p.nodes) for p in boxed(paths)]
-                found = pick(found, np.flatnonzero(once), {})
-            yield found
+                is_acyclic = [p is None or len(set(p.nodes)) == len(p.nodes) for p in boxed(paths)]
+                output = pick(output, np.flatnonzero(is_acyclic), {})
+            yield output
 
 
 def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> Vector | None:
@@ -265,27 +282,28 @@ def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> 
     relationships = joined(list(map(as_lists, steps)))
     if relationships is None or any(v.null_mask().any() for v in (*nodes, relationships)):
         return None
-    at = nodes[0].data
-    walked = [singletons(nodes[0])]
+    current_nodes = nodes[0].data
+    node_lists = [singletons(nodes[0])]
     for place, step in enumerate(steps, 1):
         if not isinstance(step, ListVector):
-            at = nodes[place].data
-            walked.append(singletons(nodes[place]))
+            current_nodes = nodes[place].data
+            node_lists.append(singletons(nodes[place]))
         elif step.sizes.any():
             # A relationship's far end is ``near ^ source ^ target``, so a running XOR gives all
             # nodes of the paths.
             sources, targets = root.relationship_ends(step.elements().data)
             changes = np.bitwise_xor.accumulate(np.append(0, sources ^ targets))
             ends = step.sizes.cumsum()
-            origins = at ^ changes.take(ends - step.sizes)
+            origins = current_nodes ^ changes.take(ends - step.sizes)
             reached = Vector(Kind.NODE, origins.repeat(step.sizes) ^ changes[1:])
-            walked.append(ListVector.of_elements(step.sizes, reached))
-            at = origins ^ changes.take(ends)
-    passed = joined(walked)
-    return None if passed is None else PathVector([passed, relationships])
+            node_lists.append(ListVector.of_elements(step.sizes, reached))
+            current_nodes = origins ^ changes.take(ends)
+    path_nodes = joined(node_lists)
+    return None if path_nodes is None else PathVector([path_nodes, relationships])
 
 
 def _path_objects(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> Vector:
+    """Build a ``PathRef`` for each row, which works for any input columns."""
     if any(vector.null_mask().all() for vector in steps):  # for example after a ``PathSummary``
         return Vector.nulls(Kind.OBJECT, len(nodes[0]))
     ids = [vector.to_list() for vector in nodes]

@@ -2,6 +2,8 @@
 
 A match begins with one of these, or with an index lookup (``index_scans.py``). Each runs for every
 row of its input.
+
+In a parallel read, ``execution.ids_of`` limits a scan to the range of ids that one worker covers.
 """
 
 from collections.abc import Callable, Iterator
@@ -86,9 +88,9 @@ class NodeScanOperator(UnaryOperator):
         first, end = execution.ids_of(self)
         sizes = page_sizes(execution, FEW_ROWS)
         for chunk in self.input.stream(execution):
-            holders = self._holders(execution)
-            if holders is not None:
-                for ids in holders:
+            hinted_ids = self._holders(execution)
+            if hinted_ids is not None:
+                for ids in hinted_ids:
                     execution.budget.check()
                     ids = _between(ids, first, end)
                     if len(ids):
@@ -147,7 +149,11 @@ def denoted_id(value: Any, number_of: Callable[[str], int | None]) -> int | None
 
 
 class IdSeekOperator(UnaryOperator):
-    """Finds entities by id or element id. A later filter checks the exact predicate."""
+    """Finds entities by id or element id. A later filter checks the exact predicate.
+
+    With ``many``, ``value`` is a list of ids, as in ``id(n) IN $ids``. ``timing`` and ``remainder``
+    say how an error in ``value`` is handled (``deferred_errors.py``).
+    """
 
     variable: str
     value: Compiled

@@ -116,6 +116,8 @@ class Procedure:
         """Fill in default arguments, check their types, and run the procedure."""
         missing = len(self.inputs) - len(arguments)
         if arguments and self.inputs[-1] == SUBGRAPH and isinstance(arguments[0], dict):
+            # The optional subgraph is declared as the last input, but a call passes it first. Move
+            # it to the end, behind the defaults of the inputs that were left out.
             between = self.defaults[len(self.defaults) - missing - 1 : -1]
             arguments = (*arguments[1:], *between, arguments[0])
             missing = 0

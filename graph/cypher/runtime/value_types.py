@@ -77,6 +77,7 @@ def conforms(value: Any, wanted: ValueType, work: Work | None = None) -> bool:
 
 
 def _holds(values: Any, element: ValueType, work: Work) -> bool:
+    """Whether all ``values`` of a list are of the type ``element``."""
     work.enter(len(values))
     found = all(conforms(value, element, work) for value in values)
     work.level -= 1
@@ -145,6 +146,7 @@ def _covers(list_type: TypeName, other: TypeName) -> bool:
 
 
 def _place(each: TypeName) -> tuple[Any, ...]:
+    """The sort key of a type within a union."""
     inner = () if each.element is None else each.element.alternatives
     vector = each.coordinates or "", each.dimension or 0
     return _ORDER[each.name], len(inner), tuple(map(_place, inner)), vector

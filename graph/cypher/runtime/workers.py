@@ -3,6 +3,8 @@
 The statement's own thread puts morsels into a queue, and takes them out again when they are done. A
 worker may always hand a morsel back undone, and then the statement's thread runs it. So no failure
 of a worker changes an answer, and errors arise only in that thread.
+
+A *morsel* is a part of the read: its plan, run for one range of the ids that the first scan gives.
 """
 
 from collections.abc import Sequence

@@ -79,6 +79,7 @@ class Automaton:
         search.bound = back, length
         while search.width and search.depth < length:
             search.grow()
+        # Search backwards once more, within the forward search's distances, and collect the steps.
         again = _AutomatonSearch(self, execution, chunk, row, target, backwards=True)
         again.bound, again.walked = (search, length), [np.zeros(0, dtype=np.int64)]
         while again.width and again.depth < length:

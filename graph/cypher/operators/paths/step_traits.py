@@ -17,6 +17,10 @@ def step_traits(expression: s.Expression) -> tuple[bool, str | None]:
 
     The key is None unless the value depends only on parameters, and on the hop's relationship and
     nodes.
+
+    A cheap expression has no pattern or subquery, and calls only built-in functions other than
+    ``range``. For example, ``r.km < $limit`` is cheap and has a key. ``r.km < a.limit`` is cheap,
+    but has no key, because it reads the variable ``a`` of the input row.
     """
     parts = descendants(expression)
     if has_pattern(expression) or any(isinstance(part, _SUBQUERIES) for part in parts):

@@ -5,6 +5,10 @@ sees what earlier rows wrote, except in what is computed first (``DESIGN.md``).
 ``WriteOperator.row_by_row`` is that definition, and is all that runs with ``CYPHER optimizer=off``.
 Otherwise the rows are first tried as a batch (``batches.py``), and then as generated code
 (``generated_rows.py``). ``DESIGN.md`` says why that gives the same outcome.
+
+A *batch* evaluates and writes many rows as vectors, and is undone if one row turns out to depend on
+another. *Generated code* is a Python function that is compiled from the plan, and runs the rows one
+by one much faster than the operators. A subclass implements only ``write_rows``.
 """
 
 from collections.abc import Iterable, Iterator
@@ -24,6 +28,7 @@ class WriteOperator(UnaryOperator):
 
     generated: GeneratedRows
     history: BatchHistory = field(default_factory=BatchHistory)
+    # False if more items of the same clause follow, so that unique keys are not checked yet.
     ends_clause: bool = True
     # Whether ``write_rows`` gives the output. Otherwise the input rows are passed on.
     gives_rows: bool = True
@@ -60,6 +65,7 @@ class WriteOperator(UnaryOperator):
             return self._output(execution, self.row_by_row(execution, rows))
         if (found := try_batch(self.write_rows, execution, rows, self.history)) is not None:
             return found
+        # The batch has failed or was not tried. Smaller batches may still be free of conflicts.
         if rows.length > execution.chunk_rows:
             parts = slices(rows, execution.chunk_rows)
             return [chunk for part in parts for chunk in self.write(execution, part)]

@@ -76,6 +76,7 @@ def delete(execution: Execution, nodes: IntArray, relationships: IntArray, detac
 
 
 def _remove(execution: Execution, nodes: IntArray, relationships: IntArray) -> None:
+    """Apply the deletion, after saving the relationships' types and ends for later reads."""
     context = execution.context
     writer = writer_of(execution)
     if len(relationships):
@@ -98,6 +99,7 @@ def _joined(arrays: list[IntArray]) -> IntArray:
 
 
 def _gather(vector: Vector, nodes: list[IntArray], relationships: list[IntArray]) -> None:
+    """Append the ids of a column's entities and paths to ``nodes`` and ``relationships``."""
     if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
         ids = vector.data if vector.valid is None else vector.data[vector.valid]
         (nodes if vector.kind is Kind.NODE else relationships).append(ids)

@@ -2,6 +2,10 @@
 
 The operators take a hundred microseconds for a single row. So a generated function runs the rows,
 in pieces (``codegen/pieces.py``). If it abandons a small piece, the operators run that.
+
+A *piece* is a batch of consecutive rows for one call of that function. The function *abandons* a
+piece that it cannot finish, and then returns None. After an abandoned piece, the same rows are
+tried in a piece of ``_ROWS_MIN`` rows.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -41,22 +45,22 @@ class GeneratedRows(Struct, frozen=True):
 
         ``row_by_row`` runs rows on the operators, where generated code is not used.
         """
-        generated = writer_of(execution).run_piece if chunk.length >= _ROWS_MIN else None
+        run_piece = writer_of(execution).run_piece if chunk.length >= _ROWS_MIN else None
         start = 0
         size = _ROWS_MAX
-        skipped = _ROWS_MIN
+        operator_rows = _ROWS_MIN
         while start < chunk.length:
             piece = chunk.slice(start, start + size)
-            found = None if generated is None else generated(self, execution, piece)
-            if found is not None:
+            output = None if run_piece is None else run_piece(self, execution, piece)
+            if output is not None:
                 start = start + size
                 size = min(2 * size, _ROWS_MAX)
-                skipped = _ROWS_MIN
-                if found.length:
-                    yield found
+                operator_rows = _ROWS_MIN
+                if output.length:
+                    yield output
                 continue
             if size == _ROWS_MIN:  # the operators take twice as many rows after each failure
-                yield from row_by_row(execution, chunk.slice(start, start + skipped))
-                start = start + skipped
-                skipped = 2 * skipped
+                yield from row_by_row(execution, chunk.slice(start, start + operator_rows))
+                start = start + operator_rows
+                operator_rows = 2 * operator_rows
             size = _ROWS_MIN

@@ -23,7 +23,8 @@ from rayft.graph.values.vector import Chunk
 class WritingApplyOperator(WriteOperator, kw_only=True):
     """Runs an inner plan that writes. ``is_clause`` says that this plan is one clause.
 
-    ``survivors`` names the returned columns that a merge of nodes has yielded.
+    ``survivors`` names the returned columns that come from a procedure which merges several nodes
+    into one. A node in these columns is replaced by the node that it was finally merged into.
     """
 
     inner: Operator
@@ -40,7 +41,8 @@ class WritingApplyOperator(WriteOperator, kw_only=True):
         chunks = super().run(execution)
         if not self.survivors:
             return chunks
-        # All rows are written before the first is given. Each may merge an earlier one's node away.
+        # All rows are written before the first is output. A later row may have merged a node of an
+        # earlier row into another node.
         return (writer_of(execution).survivors.in_columns(rows, self.survivors) for rows in chunks)
 
     def rows_max(self, execution: Execution) -> int | None:

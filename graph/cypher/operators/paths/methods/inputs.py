@@ -42,6 +42,7 @@ def gathered(chunks: Iterator[Chunk], execution: Execution) -> Iterator[Chunk]:
 
 
 def _is_light(vector: Vector) -> bool:
+    """Whether a column's size is known to be small: it has numbers, ids or only empty lists."""
     return vector.typed or (isinstance(vector, ListVector) and not vector.sizes.any())
 
 
@@ -76,11 +77,13 @@ def groups_of(chunk: Chunk, names: Iterable[str]) -> IntArray:
             _, groups = numbered(groups * (chunk.length + 1) + codes)
     if chunk.length == 1 or (groups[1:] >= groups[:-1]).all():
         return groups
+    # Renumber the groups in the order of their first rows.
     _, firsts = np.unique(groups, return_index=True)
     return numbered(firsts.take(groups))[1]
 
 
 def _identities(vector: Vector) -> IntArray:
+    """An integer for each row, which is equal only for identical values."""
     if vector.typed:
         data = vector.data
         return data.view(np.int64) if vector.kind is Kind.FLOAT else data.astype(np.int64)

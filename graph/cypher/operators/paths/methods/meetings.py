@@ -36,7 +36,11 @@ _FEW_PATHS = 64  # randomized: 0..16
 
 
 class CommonEndsOperator(UnaryOperator):
-    """Joins each input row with every node at which paths from its two source nodes meet."""
+    """Joins each input row with every node at which paths from its two source nodes meet.
+
+    ``listing`` is the fallback plan, which enumerates the paths. It runs if there are few paths, or
+    if the algorithm fails inside ``with Attempt(...)``, which suppresses the error.
+    """
 
     plan: p.CommonEnds
     listing: Operator
@@ -63,6 +67,7 @@ class CommonEndsOperator(UnaryOperator):
             yield pick(chunk, found.columns[ROW].data, {target: found.columns[target]})
 
     def _reached(self, execution: Execution, chunk: Chunk, sources: IntArray) -> Subgraph:
+        """The subgraph of all that the pattern's relationships reach from ``sources``."""
         steps = Steps(self.plan.types or None, self.plan.direction, 0, None, None)
         return reached_subgraph(steps.network(execution, chunk, 0), sources)
 
@@ -77,6 +82,7 @@ class CommonEndsOperator(UnaryOperator):
             paths_max = _FEW_PATHS * chunk.length
             if len(subgraph.targets) > paths_max:
                 return False
+            # Count the paths without listing them. A count is negative if it overflows.
             starts = subgraph.positions(sources)
             ends = np.ones(len(subgraph.nodes), dtype=np.bool_)
             paths = PathSet(subgraph, starts, ends, 0, None, "relationships", False, budget)

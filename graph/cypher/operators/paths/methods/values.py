@@ -2,6 +2,9 @@
 
 Some of those may lie on no matching path, so an error here must not reach the user. The operator
 then falls back to listing the paths (``base.py``).
+
+To *list* paths is to enumerate them one by one. An algorithm asks for that by raising
+``MustListError``, which ``Attempt`` catches.
 """
 
 from __future__ import annotations
@@ -94,6 +97,7 @@ class RowContext:
 
 
 def _numbers_in(vector: Vector) -> Numbers:
+    """Convert a vector to an array of numbers. With nulls or mixed types, it holds objects."""
     if vector.kind not in (Kind.INT, Kind.FLOAT):
         values = boxed(vector)
         if not {*map(type, values)} <= {int, float, type(None)}:
