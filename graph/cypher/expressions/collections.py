@@ -106,14 +106,9 @@ def property_columns(entities: Vector, context: Context) -> dict[str, Vector] | 
     if entities.kind not in (Kind.NODE, Kind.RELATIONSHIP) or entities.null_mask().any():
         return None
     ids = distinct_codes(entities.data)[0]
-    for checked_ids in (
-        ids[:NESTED_ROWS_MIN],
-        ids,
-    ):  # a small sample usually shows if the keys differ
-        rows_by_key = dict(islice(root.keys_held(checked_ids, of_nodes=of_nodes), VECTORS_MAX + 1))
-        if len(rows_by_key) > VECTORS_MAX or {*map(len, rows_by_key.values())} != {
-            len(checked_ids)
-        }:
+    for some in (ids[:NESTED_ROWS_MIN], ids):  # a small sample usually shows if the keys differ
+        rows_by_key = dict(islice(root.keys_held(some, of_nodes=of_nodes), VECTORS_MAX + 1))
+        if len(rows_by_key) > VECTORS_MAX or {*map(len, rows_by_key.values())} != {len(some)}:
             return None
     if any(
         root.may_be_large(k, of_nodes=of_nodes) or not root.has_short_values(k) for k in rows_by_key

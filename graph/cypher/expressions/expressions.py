@@ -395,7 +395,7 @@ def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
 
 def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     inner = scope.child({expression.accumulator: None, expression.variable: None})
-    accumulator = expression.accumulator
+    total = expression.accumulator
     name = expression.variable
     names = variables_in(expression)
     initial, source = (
@@ -406,18 +406,12 @@ def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     match body:
         # For the body ``CASE WHEN test THEN ... ELSE accumulator END``, first filter the list by
         # ``test`` in one vectorized pass. The other elements would not change the accumulator.
-        case syntax.Case(None, ((test, then),), syntax.Variable(other)) if (
-            other == accumulator != name
-        ):
-            if (
-                isinstance(step, CaseNode)
-                and not step.volatile
-                and accumulator not in variables_in(test)
-            ):
+        case syntax.Case(None, ((test, then),), syntax.Variable(other)) if other == total != name:
+            if isinstance(step, CaseNode) and not step.volatile and total not in variables_in(test):
                 body, (passes, step) = then, step.branches[0]
                 source = ComprehensionNode(name, source, passes, None, names)
-    is_linear = [*walk(body)].count(syntax.Variable(accumulator)) == 1
-    return ReduceNode(accumulator, initial, name, source, step, names, is_linear)
+    is_linear = [*walk(body)].count(syntax.Variable(total)) == 1
+    return ReduceNode(total, initial, name, source, step, names, is_linear)
 
 
 def _call(expression: syntax.FunctionCall, scope: Scope) -> Compiled:

@@ -82,11 +82,9 @@ class FallbackNode(Compiled):
         inputs = narrow(chunk, self.names)
         representatives = self._first_equals(inputs, context)
         mask = np.full(chunk.length, default)
-        distinct_rows = np.flatnonzero(representatives == np.arange(chunk.length))
-        for rows, values in self.first.evaluate(
-            inputs.take(distinct_rows, len(distinct_rows)), context
-        )[0]:
-            mask[distinct_rows[rows]] = _truths(values, default)
+        firsts = np.flatnonzero(representatives == np.arange(chunk.length))
+        for rows, values in self.first.evaluate(inputs.take(firsts, len(firsts)), context)[0]:
+            mask[firsts[rows]] = _truths(values, default)
         return Vector(Kind.BOOL, mask[representatives])
 
     def _first_equals(self, chunk: Chunk, context: Context) -> IntArray:

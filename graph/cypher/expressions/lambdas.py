@@ -179,10 +179,8 @@ class OncePerList(Compiled):
             grouper = Grouper(len(columns), keeps_keys=False)
             groups, count = grouper.assign(list(map(_identities, columns)), length)
             if 2 * count <= length:
-                first_of_each_group = narrow(chunk, self.names).take(
-                    first_rows(groups, 0, count), count
-                )
-                return self.inner.evaluate(first_of_each_group, context).take(groups)
+                firsts = narrow(chunk, self.names).take(first_rows(groups, 0, count), count)
+                return self.inner.evaluate(firsts, context).take(groups)
         return self.inner.evaluate(chunk, context)
 
 
@@ -429,7 +427,7 @@ class ReduceNode(Compiled):
             return None
         sums = None
         valid = ~initial.null_mask()
-        magnitude_bound = float(np.abs(initial.data * 1.0).max())
+        sum_bound = float(np.abs(initial.data * 1.0).max())
         bodies = [term for _, term in self.terms]
         for rows, piece in _pieces(chunk, lists, self.names, self.variable, context, bodies):
             terms = [body.evaluate(piece, context) for body in bodies]
@@ -439,10 +437,10 @@ class ReduceNode(Compiled):
             kind = max(kind, initial.kind)
             sums = sums or Vector.of(kind, initial.data.copy())
             if kind is Kind.INT:
-                magnitude_bound += len(rows) * sum(
+                sum_bound += len(rows) * sum(
                     max(int(t.data.max()), -int(t.data.min())) for t in terms
                 )
-            if kind is not sums.kind or (kind is Kind.INT and magnitude_bound > _SAFE_SUM):
+            if kind is not sums.kind or (kind is Kind.INT and sum_bound > _SAFE_SUM):
                 return None
             _add_terms(sums, rows, [sign for sign, _ in self.terms], terms)
             for term in terms:

@@ -108,16 +108,12 @@ class AggregationOperator(UnaryOperator):
         for chunk in by_bytes(rows, self.keys_read, execution):
             # If no two rows can have the same keys, each row is a group, and needs no hashing.
             if order is not None and not groups.count and (places := order.row_keys(execution)):
-                group_per_row = _Groups(self, execution, RowGrouper)
-                group_per_row.add(chunk)
-                if all(
-                    order.are_unique(group_per_row.grouper.pieces(place)[0]) for place in places
-                ):
-                    yield from group_per_row.finish()
+                per_row = _Groups(self, execution, RowGrouper)
+                per_row.add(chunk)
+                if all(order.are_unique(per_row.grouper.pieces(place)[0]) for place in places):
+                    yield from per_row.finish()
                     continue
-                deque(
-                    group_per_row.finish(), 0
-                )  # discard the result, to release the groups' memory
+                deque(per_row.finish(), 0)  # discard the result, to release the groups' memory
             # With sorted input, the groups of earlier nodes are complete. Output them to free their
             # memory, provided that a key identifies the node.
             if order is not None and groups.count > _HELD_GROUPS:
@@ -357,14 +353,8 @@ def _counted(
     value = keys[0][1]
     if not isinstance(value, PropertyNode) or not isinstance(value.subject, VariableNode):
         return None
-    only_counts_rows = all(
-        isinstance(a.aggregate, CountAggregate) and not a.arguments for a in aggregates
-    )
-    return (
-        (input.label, value.key)
-        if only_counts_rows and value.subject.name == input.variable
-        else None
-    )
+    is_count = all(isinstance(a.aggregate, CountAggregate) and not a.arguments for a in aggregates)
+    return (input.label, value.key) if is_count and value.subject.name == input.variable else None
 
 
 class DistinctOperator(UnaryOperator):

@@ -106,10 +106,8 @@ class ProcedureCallOperator(UnaryOperator):
             precomputed: _Arguments = ()
             numbered = with_row_numbers(chunk, WATCHED_ROW)
             with recorded(execution) as log, suppress(GraphError, OutOfOrderError):
-                recording_execution = BatchRows(execution, numbered, log, [WATCHED_ROW]).reading(
-                    execution
-                )
-                precomputed = self._evaluated(recording_execution, chunk)
+                recording = BatchRows(execution, numbered, log, [WATCHED_ROW]).reading(execution)
+                precomputed = self._evaluated(recording, chunk)
             with writer.watching(log) as watch:
                 for arguments in precomputed:
                     if log.is_refused:

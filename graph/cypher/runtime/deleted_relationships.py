@@ -39,10 +39,8 @@ class DeletedRelationships:
     def _find(self, id: int) -> tuple[str, int, int] | None:
         """The type, source and target of a deleted relationship, indexed on first use."""
         for names, columns in self._buried:
-            for deleted_id, type_number, source, target in zip(
-                *(c.tolist() for c in columns), strict=True
-            ):
-                self._known[deleted_id] = (names[type_number], source, target)
+            for deleted, number, source, target in zip(*(c.tolist() for c in columns), strict=True):
+                self._known[deleted] = (names[number], source, target)
         self._buried.clear()
         return self._known.get(id)
 

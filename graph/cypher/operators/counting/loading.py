@@ -342,12 +342,10 @@ class Factors:
             return pairs
         tested_variables = [part.node for part, _ in self._compiled.parts]
         is_tested = self._compiled.pattern.links[number].target in tested_variables
-        sample_stride = len(nodes) // _SAMPLED_NODES + 1
-        estimated_entries = sample_stride * _entries(
-            matrix, _rows_of(matrix, nodes[sample_stride // 2 :: sample_stride])
-        )
+        stride = len(nodes) // _SAMPLED_NODES + 1
+        entry_count = stride * _entries(matrix, _rows_of(matrix, nodes[stride // 2 :: stride]))
         share = _TESTED_SHARE if is_tested or self._is_piece else _COPIED_SHARE
-        if estimated_entries * share >= pairs.size:
+        if entry_count * share >= pairs.size:
             return pairs
         places = _rows_of(matrix, nodes)
         self._room.hold(24 * _entries(matrix, places))

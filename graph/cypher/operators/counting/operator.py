@@ -269,9 +269,8 @@ class CountMatchesOperator(UnaryOperator):
             simplify(network, [term.nodes[variable] for variable in variables], room)
             room.hold(network.size_bytes)
             simplified.append((term, network))
-        if (
-            not simplified or simplified[0][1].is_empty
-        ):  # the other terms match subsets of the first term
+        # The other terms match subsets of the first term.
+        if not simplified or simplified[0][1].is_empty:
             return
         whole_pattern = simplified[0][1]
         remaining_nodes = whole_pattern.weights[variables[0]].nodes

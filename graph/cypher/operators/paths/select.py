@@ -116,16 +116,14 @@ class SelectPathsOperator(UnaryOperator):
                     yield from self._joined(execution, chunk, waiting[rows[chosen]], found, chosen)
                 # For rows with many trails, ask the automaton instead of only raising the limit.
                 has_many_trails = cut_trails > min(_ROW_TRAILS_MAX, _TRAILS_MAX // len(waiting))
-                rows_to_search_alone = waiting[
-                    is_unfinished & (cut_trails > _ALONE_FACTOR * _ROW_TRAILS_MAX)
-                ]
+                alone_rows = waiting[is_unfinished & (cut_trails > _ALONE_FACTOR * _ROW_TRAILS_MAX)]
                 rows = waiting[is_unfinished & has_many_trails & ~asked_automaton[waiting]]
                 waiting = waiting[is_unfinished]
                 settled: list[int] = []
                 if len(rows):
                     asked_automaton[rows] = True
                     settled = yield from self._by_walks(execution, chunk, rows, counts, shortest)
-                for row in sorted(shortest.keys() & {*rows_to_search_alone.tolist()} - {*settled}):
+                for row in sorted(shortest.keys() & {*alone_rows.tolist()} - {*settled}):
                     paths = self._near_walks(execution, chunk, row, counts, shortest.pop(row))
                     if paths is not None:
                         yield from paths

@@ -90,9 +90,7 @@ class MergeOperator(WriteOperator, kw_only=True):
         # Evaluate the pattern's properties, then find or create the pattern for each row.
         values = self._values(BatchRows(execution, rows).reading(execution), rows)
         mark = self._mark(values)
-        with _searching(
-            execution, (search._replace(merge=mark) for search in self._searches(values))
-        ):
+        with _searching(execution, (each._replace(merge=mark) for each in self._searches(values))):
             joined, created = self._joined(unrecorded(execution), rows, values, mark)
         if execution.budget.read_dependencies is not None:
             for dependency in self._read_dependencies(execution, joined, created, values):
@@ -192,16 +190,12 @@ class MergeOperator(WriteOperator, kw_only=True):
         }
         find = finders.get(self.plan.fast)
         parts = []
-        for part_rows, *wanted in zip(
-            *[slices(each, size) for each in (rows, *values)], strict=True
-        ):
+        for some, *wanted in zip(*[slices(each, size) for each in (rows, *values)], strict=True):
             execution.budget.check()
-            with execution.budget.reserving(_ROW_BYTES * part_rows.length):
-                places, ids, keys = (find or self._matches)(execution, part_rows, wanted)
+            with execution.budget.reserving(_ROW_BYTES * some.length):
+                places, ids, keys = (find or self._matches)(execution, some, wanted)
                 keys += [vector for each in wanted for vector in each.columns.values()]
-                parts.append(
-                    _completed(execution, part_rows, self.blueprint, (places, ids, keys), mark)
-                )
+                parts.append(_completed(execution, some, self.blueprint, (places, ids, keys), mark))
         return concat_chunks([part for part, _ in parts]), np.concatenate([m for _, m in parts])
 
     def _matches(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:

@@ -71,10 +71,8 @@ def matching_nodes(
         for id, key in zip(ids.tolist(), stored, strict=True):
             if key is not None and key in ids_by_key:
                 ids_by_key[key].append(id)
-    ids_by_row = [*map(ids_by_key.__getitem__, keys)]
-    return np.arange(len(keys)).repeat([*map(len, ids_by_row)]), np.fromiter(
-        chain(*ids_by_row), np.int64
-    )
+    row_ids = [*map(ids_by_key.__getitem__, keys)]
+    return np.arange(len(keys)).repeat([*map(len, row_ids)]), np.fromiter(chain(*row_ids), np.int64)
 
 
 def _candidates(

@@ -78,12 +78,10 @@ class UpdateOperator(WriteOperator, kw_only=True):
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
         writer = writer_of(execution)
         batch = BatchRows(execution, rows)
-        recording_execution = batch.reading(execution)
+        recording = batch.reading(execution)
         for group in self.groups:
-            subject = group.subject.evaluate(rows, recording_execution.context)
-            steps = (
-                group.steps if writer.batch is None else _in_waves(group, recording_execution, rows)
-            )
+            subject = group.subject.evaluate(rows, recording.context)
+            steps = group.steps if writer.batch is None else _in_waves(group, recording, rows)
             for kind, places, ids in _subjects(subject):
                 part = rows if places is None else rows.take(places, len(places))
                 pending = writer.new_step()
@@ -92,7 +90,7 @@ class UpdateOperator(WriteOperator, kw_only=True):
                 if writer.batch is not None and group.steps[0].action == "replace":
                     writer.batch.add(Access(Action.READ, SPACES[kind], None, entities))
                 for step in steps:
-                    _add(step, kind, ids, part, recording_execution, pending)
+                    _add(step, kind, ids, part, recording, pending)
                 writer.update(pending, entities)
         return ()
 

@@ -98,18 +98,16 @@ def named_values_in_waves(
     keys = boxed(name.evaluate(rows, context))
     if {*map(type, keys)} != {str} or not alive(subject.data).all():
         return None
-    key_numbers = {key: number for number, key in enumerate(dict.fromkeys(keys))}
+    numbers = {key: number for number, key in enumerate(dict.fromkeys(keys))}
     # A cell is a pair of an entity and a property key, encoded as one integer.
-    cells = subject.data * len(key_numbers) + np.fromiter(
-        map(key_numbers.__getitem__, keys), np.int64
-    )
+    cells = subject.data * len(numbers) + np.fromiter(map(numbers.__getitem__, keys), np.int64)
     waves = _waves(cells) or [cells.argsort()]
     last_cells = cells[waves[0]]
     if not is_ascending(last_cells):  # there are too many waves
         return None
     reader = root.node_reader if subject.kind is Kind.NODE else root.relationship_reader
-    readers = [*map(reader, key_numbers)]
-    places = (divmod(cell, len(key_numbers)) for cell in last_cells.tolist())
+    readers = [*map(reader, numbers)]
+    places = (divmod(cell, len(numbers)) for cell in last_cells.tolist())
     results = [tighten([readers[number](id) for id, number in places])]
     for wave in waves:
         execution.budget.check()

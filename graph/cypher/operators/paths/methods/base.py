@@ -172,17 +172,13 @@ class PathMethodOperator(UnaryOperator):
             paths_max = (
                 MANY_PATHS if is_shallow else _FEW_PATHS * (stop - start) * (group_count > 1)
             )
-            row_count = bounds[stop] - bounds[start]
-            if row_count >= _FOREST_ROWS_MIN and self._may_be_forest(
-                execution, rows_of(start, stop)
-            ):
-                paths_max = max(paths_max, _FOREST_PATHS * row_count)
+            rows = bounds[stop] - bounds[start]
+            if rows >= _FOREST_ROWS_MIN and self._may_be_forest(execution, rows_of(start, stop)):
+                paths_max = max(paths_max, _FOREST_PATHS * rows)
             paths_max //= self.row_cost
-            if (
-                listed_chunks := self.listed_if_few(execution, rows_of(start, stop), paths_max)
-            ) is not None:
+            if (few := self.listed_if_few(execution, rows_of(start, stop), paths_max)) is not None:
                 listed_rows = 0
-                for output in listed_chunks:
+                for output in few:
                     listed_rows += output.length
                     yield output
                 batch_size *= 4 if 16 * listed_rows < MANY_PATHS else 1
@@ -318,10 +314,8 @@ class PathMethodOperator(UnaryOperator):
             ends &= among(subgraph.nodes, distinct(group.columns[step.target].data))
         elif (test := self.parts.ends) is not None:
             nodes = Vector(Kind.NODE, subgraph.nodes[ends])
-            first_row_repeated = np.zeros(len(nodes), dtype=np.int64)
-            ends[ends.nonzero()] = test.passed(
-                execution, pick(group, first_row_repeated, {step.target: nodes})
-            )
+            zeros = np.zeros(len(nodes), dtype=np.int64)
+            ends[ends.nonzero()] = test.passed(execution, pick(group, zeros, {step.target: nodes}))
         if has_deferred_error(execution):  # a recheck above must see each row and each end
             raise MustListError
         unique = _UNIQUE.get(step.mode, "relationships")

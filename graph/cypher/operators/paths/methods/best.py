@@ -163,15 +163,11 @@ class BestPathsOperator(PathMethodOperator):
         elif is_single and (route := self.cheapest_route(execution, group)):
             yield route, inf
             return
-        elif not self.parts.expansion.into and (
-            local_search := self.surroundings(execution, group)
-        ):
-            weights = local_search.network.subgraph.weights
+        elif not self.parts.expansion.into and (nearby := self.surroundings(execution, group)):
+            weights = nearby.network.subgraph.weights
             assert weights is not None
             mean_weight = float(weights[:: 1 + len(weights) // _SAMPLED_WEIGHTS].mean())
-            yield from (
-                (local_search.within(1.001 * n * mean_weight), n * mean_weight) for n in _RADII
-            )
+            yield from ((nearby.within(1.001 * n * mean_weight), n * mean_weight) for n in _RADII)
         yield None, inf
 
     def _first(

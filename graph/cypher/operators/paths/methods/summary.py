@@ -126,10 +126,8 @@ class PathSummaryOperator(PathMethodOperator):
         if step.direction is Direction.BOTH or step.mode is PathMode.ACYCLIC:
             return ways  # these searches treat paths back to their own source specially
         ways[_Sharing.POOLED] = read_later
-        keeps_paths_apart = plan.continued or any(
-            each.wanted is p.Wanted.EACH for each in plan.measures
-        )
-        if not keeps_paths_apart and (step.into or step.target not in plan.kept):
+        is_apart = plan.continued or any(each.wanted is p.Wanted.EACH for each in plan.measures)
+        if not is_apart and (step.into or step.target not in plan.kept):
             ways[_Sharing.BACKWARDS] = bound_target
         return ways
 
@@ -168,10 +166,8 @@ class PathSummaryOperator(PathMethodOperator):
             if not group.length:
                 return nearby_output
         # Read the subgraph. For a least cost between two nodes, one cheapest path is enough.
-        wants_only_least = [each.wanted for each in plan.measures] == [
-            p.Wanted.LEAST
-        ] and not plan.count
-        route = self.cheapest_route(execution, group) if wants_only_least else None
+        is_least = [each.wanted for each in plan.measures] == [p.Wanted.LEAST] and not plan.count
+        route = self.cheapest_route(execution, group) if is_least else None
         paths = self.path_set(execution, group, race, self._sources(group, way), route)
         if plan.added and not route and _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
