@@ -350,17 +350,15 @@ class ServerDatabase:
 
         The parent must never use these ids.
         """
-        id_bounds = Root.empty()
+        ids = Root.empty()
         for created in write_set:
             if isinstance(created, CreateNodes):
-                id_bounds.next_node_id = max(
-                    id_bounds.next_node_id, int(created.ids.max(initial=-1)) + 1
-                )
+                ids.next_node_id = max(ids.next_node_id, int(created.ids.max(initial=-1)) + 1)
             elif isinstance(created, CreateRelationships):
                 last = int(created.ids.max(initial=-1))
-                id_bounds.next_relationship_id = max(id_bounds.next_relationship_id, last + 1)
+                ids.next_relationship_id = max(ids.next_relationship_id, last + 1)
         assert self.parent is not None
-        self.parent.note_branch_ids(id_bounds)
+        self.parent.note_branch_ids(ids)
 
     def drop(self) -> None:
         """Remove the graph from later checkpoints. Transactions that have it may still read it."""
@@ -528,11 +526,11 @@ class ServerDatabase:
         is idle.
         """
         head = self.head
-        new_ids = _used_ids(head) - self._opened_ids
-        new_ids_min = max(limits.REOPENED_IDS_MIN, (head.node_count + head.relationship_count) // 2)
-        if new_ids < new_ids_min or self.record.is_branch:
+        new = _used_ids(head) - self._opened_ids
+        least = max(limits.REOPENED_IDS_MIN, (head.node_count + head.relationship_count) // 2)
+        if new < least or self.record.is_branch:
             return False
-        self._opened_ids += new_ids
+        self._opened_ids += new
         return True
 
     def _show_head(self) -> None:

@@ -141,15 +141,15 @@ class Databases:
 
     def find(self, name: str) -> ServerDatabase | RemoteDatabase:
         """The database with a name or alias. Raises ``GraphError`` if there is none."""
-        cache = self._by_name
-        if (database := cache.get(name)) is not None:
+        found = self._by_name
+        if (database := found.get(name)) is not None:
             return database
         while (record := self.directory.named(name)) is not None:
             if not self.directory.holds(record):
                 return RemoteDatabase(record)
             if (database := self._by_number.get(record.number)) is not None:
                 if name in record.names:
-                    cache[name] = database
+                    found[name] = database
                 # If the lookup by number fails, the database was just dropped, and the loop retries
                 # with the newer directory.
                 return database
@@ -239,11 +239,11 @@ class Databases:
             if own is not None and theirs is not None:
                 own.take_graph_of(theirs)
         if database.parent is not None and other.parent is not None:
-            own_nodes, own_relationships = database.parent.branch_ids
-            other_nodes, other_relationships = other.parent.branch_ids
+            a, b = database.parent.branch_ids
+            c, d = other.parent.branch_ids
             database.parent.branch_ids = (
-                max(own_nodes, other_nodes),
-                max(own_relationships, other_relationships),
+                max(a, c),
+                max(b, d),
             )
             self.branched[database.parent] = None
         self.pasts.take_over(database.record.number, pasts)
@@ -325,8 +325,8 @@ class Databases:
                     self.suspend(database)
             # Keep the current graph fields: a write may have changed them since the leader decided
             # this change.
-            current_record = database.record
-            database.record = record.with_graph_fields_of(current_record)
+            now = database.record
+            database.record = record.with_graph_fields_of(now)
             database._quota = None  # the quota did not count writes while there was no limit
             stored.append(database.record)
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))

@@ -290,14 +290,10 @@ class Executor:
         statement = context.statement
         transaction = context.transaction
         assert statement is not None and transaction is not None, "the dispatcher has opened it"
-        statement_context = self.context_of(transaction)
-        read_only = statement_context.engine.read_only_engine is not None and _only_reads(
-            transaction
-        )
-        prepared = statement_context.engine.prepare(
-            statement.query, read_only, limits=statement_context.limits
-        )
-        bound = self.binder.bind(statement_context, prepared)
+        own = self.context_of(transaction)
+        read_only = own.engine.read_only_engine is not None and _only_reads(transaction)
+        prepared = own.engine.prepare(statement.query, read_only, limits=own.limits)
+        bound = self.binder.bind(own, prepared)
         context.prepared = prepared
         context.bound = bound
         transaction.rights |= bound.rights
@@ -578,19 +574,17 @@ class Executor:
         assert view is not None, "the transaction has begun"
         if transaction.work is None and not transaction.autocommit:
             self.transactions.check_room(transaction)
-        statement_context = self.context_of(transaction)
+        own = self.context_of(transaction)
         if not transaction.may_write:
             clock = None if transaction.autocommit else self.runtime.now
-            transaction.work = statement_context.new_transaction(view.root, clock=clock)
+            transaction.work = own.new_transaction(view.root, clock=clock)
             return view
         newest = database.leader_view
         begin = transaction.request
         if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
         assert view.ids is not None and type(begin) is Begin, "a leader's view"
-        recording = transaction.recording = Recording(
-            statement_context, view.root, view.ids, begin.serializable
-        )
+        recording = transaction.recording = Recording(own, view.root, view.ids, begin.serializable)
         transaction.work = recording.work
         return view
 
@@ -626,18 +620,14 @@ class Executor:
 
     def context_of(self, transaction: OpenTransaction) -> StatementContext:
         """Return the transaction's cached ``StatementContext``, rebuilding it if it is outdated."""
-        statement_context = transaction.context
+        found = transaction.context
         record = transaction.database.record
-        if (
-            statement_context is not None
-            and statement_context.version == self.guard.version
-            and statement_context.database is record
-        ):
-            return statement_context
-        statement_context = self.binder.context(transaction.request, record)
+        if found is not None and found.version == self.guard.version and found.database is record:
+            return found
+        found = self.binder.context(transaction.request, record)
         keeps_dependencies = transaction.database.keeps_read_dependencies
-        query_limits = replace(
-            statement_context.limits,
+        own = replace(
+            found.limits,
             deadline_s=transaction.deadline,
             cancelled=transaction.should_stop,
             authorize=partial(self._authorize, transaction),
@@ -647,22 +637,18 @@ class Executor:
             caller=self._caller,
             workers=self.runtime.workers,
         )
-        statement_context = replace(
-            statement_context,
-            limits=query_limits,
+        found = replace(
+            found,
+            limits=own,
             staleness_seconds=self._staleness_seconds(transaction),
         )
-        if record.is_branch and (
-            hiding := self.guard.past_restrictions(statement_context.user, record)
-        ):
-            statement_context = replace(
-                statement_context, check_start=partial(check_branch, transaction, hiding)
-            )
+        if record.is_branch and (hiding := self.guard.past_restrictions(found.user, record)):
+            found = replace(found, check_start=partial(check_branch, transaction, hiding))
         # Cache the context only while the transaction is alive. The two refer to each other, and
         # nothing would break that cycle after the transaction has closed.
         if transaction.aborted is None:
-            transaction.context = statement_context
-        return statement_context
+            transaction.context = found
+        return found
 
     def morsel_context(self) -> StatementContext:
         """The context for a morsel of another process's parallel read, which has no user."""
@@ -767,8 +753,8 @@ class Executor:
 
     def pull(self, context: RequestContext, cursor: ResultCursor) -> None:
         """Schedule the reply to a Pull or Discard request on an open cursor."""
-        is_quick = cursor.result.held is not None or type(context.request) is Discard
-        self.scheduler.run(partial(self._pull, cursor), context, short=is_quick)
+        at_hand = cursor.result.held is not None or type(context.request) is Discard
+        self.scheduler.run(partial(self._pull, cursor), context, short=at_hand)
 
     def _pull(self, cursor: ResultCursor, context: RequestContext, short: bool) -> Reply:
         request = context.request

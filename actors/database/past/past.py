@@ -243,7 +243,7 @@ class Past:
         clock was set back. The journal then gets only the cells that the entry names.
         """
         period = self.periods[-1]
-        to_journal = []
+        kept = []
         size_bytes = sum(map(len, write_sets), len(authors))
         work = size_bytes // _BYTES_PER_WORK
         with reading_by(Verbatim.AS_STORED):  # they may be encoded again
@@ -252,36 +252,32 @@ class Past:
         for encoded, write_set in zip(
             write_sets, decoded if work <= WORK_MAX else (), strict=False
         ):
-            trigger_changes = write_set.triggers if with_triggers else ()
-            trigger_changes = trigger_changes and tuple(
-                change for change in trigger_changes if type(change) is not Fail
-            )
-            if write_set.steps or trigger_changes or write_set.sources or write_set.confirmed:
+            changes = write_set.triggers if with_triggers else ()
+            changes = changes and tuple(change for change in changes if type(change) is not Fail)
+            if write_set.steps or changes or write_set.sources or write_set.confirmed:
                 work += _work(write_set, root)
-                has_extras = write_set.capture or write_set.projections or write_set.triggers
+                has_more = write_set.capture or write_set.projections or write_set.triggers
                 # Re-encode write sets with matrices too: the journal may move to a group whose
                 # servers cannot read that encoding yet.
-                is_reencoded = has_extras or has_matrices(encoded)
-                journaled = WriteSet(
-                    write_set.steps, triggers=trigger_changes, sources=write_set.sources
-                )
-                to_journal.append(encode(journaled) if is_reencoded else encoded)
-        if decoded and not any(each.steps or each.triggers or each.sources for each in decoded):
+                is_reencoded = has_more or has_matrices(encoded)
+                journaled = WriteSet(write_set.steps, triggers=changes, sources=write_set.sources)
+                kept.append(encode(journaled) if is_reencoded else encoded)
+        if decoded and not any(one.steps or one.triggers or one.sources for one in decoded):
             authors = without_load_commits(authors)
         # All servers must agree on the first state that includes triggers. So that state starts a
         # new period, even if this entry adds nothing to the journal.
         begins_triggers = with_triggers and not period.has_triggers
         is_large = work > WORK_MAX or not decoded
-        if is_large or begins_triggers or (to_journal and self._is_set_back(time_ms)):
+        if is_large or begins_triggers or (kept and self._is_set_back(time_ms)):
             if decoded:
                 serial, journal = self._open
                 cells = assignments.Assignments(decoded).encode()
                 mark = self._mark(index, time_ms, root)
                 self._open = serial, with_assignments(journal, mark, cells)
             self.retain(index, time_ms, root, with_triggers=with_triggers, authors=authors)
-        elif to_journal:
+        elif kept:
             mark = self._mark(index, time_ms, root)
-            journal = appended(self._open[1], mark, to_journal)
+            journal = appended(self._open[1], mark, kept)
             self._open = period.serial, with_authors(journal, mark, authors)
             period.end = mark
             period.work += work
@@ -405,7 +401,7 @@ class Past:
         """
         oldest = self.oldest
         steps = self.clock_steps
-        state_readings = [Reading(*oldest[:2])]
+        found = [Reading(*oldest[:2])]
         for period in self.periods:
             start = period.start
             end = period.end
@@ -416,10 +412,8 @@ class Past:
             ):
                 journal = journal_in(self.journal_of(period))
                 marks = [mark for mark, _ in records(journal, period.shift)]
-            state_readings += (
-                Reading(*m[:2]) for m in (start, *marks) if m.log_index > oldest.log_index
-            )
-        return merge(state_readings, steps, key=lambda reading: reading.log_index)
+            found += (Reading(*m[:2]) for m in (start, *marks) if m.log_index > oldest.log_index)
+        return merge(found, steps, key=lambda reading: reading.log_index)
 
     def period_at(self, position: PastPosition) -> tuple[Period, Mark] | None:
         """The period that contains ``position``, or None if it precedes all periods.

@@ -270,10 +270,8 @@ class CapacityWatch:
     def admit(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> None:
         """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
         # A tiny write needs no check, unless some server is short of space.
-        needs_check = (
-            encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
-        )
-        if needs_check and (size_bytes := self.check(database, write_set, encoded_bytes)):
+        asks = encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
+        if asks and (size_bytes := self.check(database, write_set, encoded_bytes)):
             self._count(size_bytes, encoded_bytes)
 
     @confined_to(MACHINE)
@@ -346,19 +344,17 @@ class CapacityWatch:
         """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
         if size_bytes and self.disk_refusal:
             raise no_room(self.disk_refusal)
-        is_small = size_bytes <= SMALL_GROWTH_BYTES
-        if not size_bytes or (is_small and not self._pool.refusing):
+        small = size_bytes <= SMALL_GROWTH_BYTES
+        if not size_bytes or (small and not self._pool.refusing):
             return
         now = self._clock()
         for server, room in self._voters():
             if (memory := room.memory) is None:
                 continue
             # Add the admitted large writes that this server's measurement does not include yet.
-            unmeasured_bytes = sum(
-                size for index, size, _ in self._admitted if index > memory.index
-            )
-            fits = memory.data_bytes + unmeasured_bytes + size_bytes <= part * memory.limit_bytes
-            if room.refuses_small_writes if is_small else not fits:
+            coming = sum(size for index, size, _ in self._admitted if index > memory.index)
+            fits = memory.data_bytes + coming + size_bytes <= part * memory.limit_bytes
+            if room.refuses_small_writes if small else not fits:
                 room.refused_at = now
                 if self._pool.has_program:
                     raise no_room(_process_text(memory, size_bytes, self._graphs_bytes()))

@@ -166,20 +166,20 @@ class OutcomeTable:
 
     def record(self, transactions: Iterable[TransactionId], index: int) -> None:
         """Record the transactions that the log entry at ``index`` has committed."""
-        senders: dict[int, _GatewayOutcomes] = {}
-        for gateway_id, request_id, acknowledged in transactions:
-            gateway = senders.get(gateway_id)
+        heard: dict[int, _GatewayOutcomes] = {}
+        for key, identity, acknowledged in transactions:
+            gateway = heard.get(key)
             if gateway is None:
-                gateway = senders[gateway_id] = self._hear(gateway_id, request_id, index)
-            if request_id in gateway.committed:
-                repetitions = (gateway.committed.pop(request_id) >> _INDEX_BITS) + 1
-                gateway.committed[request_id] = index | repetitions << _INDEX_BITS
-            elif request_id >= gateway.floor:  # otherwise its earlier batches may be forgotten
-                gateway.committed[request_id] = index
+                gateway = heard[key] = self._hear(key, identity, index)
+            if identity in gateway.committed:
+                again = (gateway.committed.pop(identity) >> _INDEX_BITS) + 1
+                gateway.committed[identity] = index | again << _INDEX_BITS
+            elif identity >= gateway.floor:  # otherwise its earlier batches may be forgotten
+                gateway.committed[identity] = index
                 self._ids += 1
             if acknowledged > gateway.floor:
                 gateway.floor = acknowledged
-        for gateway in senders.values():
+        for gateway in heard.values():
             self._forget_answered(gateway)
         while len(self._gateways) > GATEWAYS_MAX:
             self._forget_gateway()

@@ -345,7 +345,7 @@ class Replica:
     ) -> None:
         """Add an entry's applied write sets to the retained history of their databases."""
         authors = self.authors()
-        for number, database_write_sets in _by_number(write_sets, numbers).items():
+        for number, own in _by_number(write_sets, numbers).items():
             if (past := self.pasts.to_change(number)) is not None:
                 self._applying = (number,)
                 database = self.numbered(number)
@@ -354,7 +354,7 @@ class Replica:
                 past.record(
                     self.applied_index,
                     self.time_ms,
-                    database_write_sets,
+                    own,
                     root,
                     with_triggers=self.past_has_triggers,
                     authors=authors.get(number, b""),
@@ -750,7 +750,7 @@ class Replica:
 
 def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int, list[bytes]]:
     """Group a log entry's write sets by database number, keeping their order."""
-    by_number: dict[int, list[bytes]] = {}
+    found: dict[int, list[bytes]] = {}
     for encoded, number in zip(write_sets, numbers, strict=False):
-        by_number.setdefault(number, []).append(encoded)
-    return by_number
+        found.setdefault(number, []).append(encoded)
+    return found

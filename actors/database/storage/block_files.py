@@ -121,16 +121,16 @@ class BlockFile:
         The bytes come from a system call and not from the mapping. So other threads run while the
         disk works, and a bad sector is an error instead of SIGBUS.
         """
-        data_or_error = _read_verified(self._file.read, place, self.path)
+        found = _read_verified(self._file.read, place, self.path)
         offset = place[2]
-        if isinstance(data_or_error, bytes):
+        if isinstance(found, bytes):
             self._verified.add(offset)
-            return data_or_error
+            return found
         self._is_verified = False
         self._verified.discard(offset)
         # If the block lies beyond the file's end, report that instead of a wrong checksum.
-        data_or_error = self.loss if offset + place[3] > self.present_bytes else data_or_error
-        return self._on_bad_block(place, data_or_error, offset in self._viewed)
+        found = self.loss if offset + place[3] > self.present_bytes else found
+        return self._on_bad_block(place, found, offset in self._viewed)
 
     def release_pages(self) -> None:
         release_pages(self._file)
@@ -245,10 +245,10 @@ class BlockWriter:
 
     def view(self, place: Place) -> memoryview:
         """Read back a block that was added."""
-        data_or_error = _read_verified(self._read, place, self._path)
-        if isinstance(data_or_error, str):
-            data_or_error = self._on_bad_block(place, data_or_error, False)
-        return memoryview(data_or_error)
+        found = _read_verified(self._read, place, self._path)
+        if isinstance(found, str):
+            found = self._on_bad_block(place, found, False)
+        return memoryview(found)
 
     def _read(self, offset: int, size: int) -> bytes:
         """Read bytes from the write buffer, the read cache, or else the file."""

@@ -86,21 +86,19 @@ class _Lacking(Struct, frozen=True):
 def _kept_places(rows: list[Row], base: Checkpoint, blocks: BlockDirectory) -> dict[bytes, Place]:
     """Find the blocks of ``rows`` that ``base`` has and that can stay in their current files."""
     kept = {own.name: own.place for row in rows if (own := base.table.get(row.name)) is not None}
-    kept_bytes_by_file = Counter[int]()
+    used = Counter[int]()
     for _, file, _, size in kept.values():
-        kept_bytes_by_file[file] += padded(size)
+        used[file] += padded(size)
 
     def places_in(file: int) -> list[Place]:
         return [place for place in kept.values() if place[1] == file]
 
-    lacking_bytes = sum(row.size for row in rows if row.name not in kept)
+    lacking = sum(row.size for row in rows if row.name not in kept)
     sizes = {number: file.size for number, file in base.files.items()}
     if blocks.frees_space:
-        emptied = files_to_empty(
-            kept_bytes_by_file, blocks.to_empty, blocks.room_bytes() - lacking_bytes
-        )
+        emptied = files_to_empty(used, blocks.to_empty, blocks.room_bytes() - lacking)
         return {name: place for name, place in kept.items() if place[1] not in emptied}
-    for name, _, _, _ in blocks_to_move(kept_bytes_by_file, sizes, places_in, lacking_bytes):
+    for name, _, _, _ in blocks_to_move(used, sizes, places_in, lacking):
         del kept[name]
     return kept
 

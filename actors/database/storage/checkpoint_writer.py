@@ -131,6 +131,7 @@ class CheckpointWriter(MendingSink, SeparatingSink):
         return self._file.size + self._runs.size
 
     def _check_room(self, size: int) -> None:
+        """Raise ``NoDiskRoom`` if ``size`` bytes do not fit. It checks only now and then."""
         if self._written_bytes + size - self._looked_at >= SYNC_BYTES:
             self._looked_at = self._written_bytes
             if self._blocks.room_bytes() < size:
@@ -391,9 +392,9 @@ class CheckpointWriter(MendingSink, SeparatingSink):
             is_large = sum([used[file] for file in emptied]) >= self._lasting.file_bytes // 2
         else:
             room -= limits.DISK_FREE_BYTES_MIN // 2
-            is_loading = self._has_spare_room and self._defers_merges()
+            waits = self._has_spare_room and self._defers_merges()
             written = self._written_bytes
-            moved = blocks_to_move(used, sizes, places_in, written, room, is_loading=is_loading)
+            moved = blocks_to_move(used, sizes, places_in, written, room, is_loading=waits)
         for place in moved:
             files[place[1]].is_left = True
             if place != settled:

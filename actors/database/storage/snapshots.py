@@ -80,15 +80,15 @@ class SnapshotMeta:
 
     def fields(self) -> dict[str, Any]:
         """The metadata as the head of a snapshot file."""
-        head = {entry.name: getattr(self, entry.name) for entry in fields(self)}
+        found = {entry.name: getattr(self, entry.name) for entry in fields(self)}
         for name in ("users", "databases", "roles"):
-            if not head[name]:
-                del head[name]
+            if not found[name]:
+                del found[name]
         if not any(self.archived):
-            head.pop("archived", None)
+            found.pop("archived", None)
         if self.language == 5:
-            head.pop("language", None)
-        return head
+            found.pop("language", None)
+        return found
 
     def decoded_membership(self) -> Membership | None:
         """Decode the snapshot's membership. Raises ``ValueError`` if it is damaged or too new."""

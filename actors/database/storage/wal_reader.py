@@ -228,13 +228,11 @@ class StoredLog:
             number = header.number
             self.crc = header.crc
         else:
-            next_frame = find_header(data, offset + 1)
+            behind = find_header(data, offset + 1)
             # An old frame number means client data that only looks like a header.
-            while next_frame is not None and next_frame[1].number <= self.number:
-                next_frame = find_header(data, next_frame[0] + 1)
-            end, number = (
-                (next_frame[0], next_frame[1].number - 1) if next_frame else (len(data), 0)
-            )
+            while behind is not None and behind[1].number <= self.number:
+                behind = find_header(data, behind[0] + 1)
+            end, number = (behind[0], behind[1].number - 1) if behind else (len(data), 0)
             length = end - offset - HEADER_BYTES
             number = max(number, self.number + 1)
             self.crc = Header.unchecked_crc(data, offset)
@@ -282,7 +280,7 @@ class StoredLog:
             offset += length
 
     def _take_record(self, kind: int, payload: bytes) -> None:
-        recovered = self._found
+        found = self._found
         run = self._last
         if kind == RecordType.ENTRY:
             index, term, entry_kind = ENTRY.unpack_from(payload)
@@ -293,15 +291,15 @@ class StoredLog:
         elif kind == RecordType.COMMITTED:
             (run.committed,) = INDEX.unpack(payload)
         elif kind == RecordType.HARD_STATE:
-            recovered.hard_state = HardState(*PAIR.unpack(payload))
+            found.hard_state = HardState(*PAIR.unpack(payload))
             self._knows_vote = True
         elif kind == RecordType.RESET:
-            recovered.reset = SnapshotMark(*PAIR.unpack(payload))
+            found.reset = SnapshotMark(*PAIR.unpack(payload))
             run.entries.clear()
-            run.end = LogEnd(recovered.reset.term, recovered.reset.index)
+            run.end = LogEnd(found.reset.term, found.reset.index)
             self._first = run  # nothing before a reset counts
         elif kind == RecordType.FLOOR:
-            recovered.floor = max(recovered.floor, LogEnd(*PAIR.unpack(payload)))
+            found.floor = max(found.floor, LogEnd(*PAIR.unpack(payload)))
         else:
             raise ValueError("unknown record type")
 

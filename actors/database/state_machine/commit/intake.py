@@ -181,7 +181,8 @@ class Intake:
         self._statements = []
         while candidates := contexts[:CHAINED_MAX]:
             done_count = self._chain(candidates) if len(candidates) > 1 else 0
-            # No chain has formed. ``count`` statements (0 or 1) are done, and the rest run singly.
+            # No chain has formed. ``done_count`` statements (0 or 1) are done, and the rest run
+            # singly.
             if done_count < 2:
                 for context in candidates[done_count:]:
                     self._run_statement(context, None)
