@@ -55,6 +55,7 @@ def fast_rp(graph: Graph, options: Options, budget: Budget, wanted: Collection[s
     matrix = graph.matrix(options["direction"])
     degrees = np.diff(matrix.indptr)
     with np.errstate(over="ignore", invalid="ignore"):
+        # Normalise each row, so that a product with the matrix is a weighted mean of neighbours.
         totals = np.repeat(_row_sums(matrix), degrees)
         matrix.data = (matrix.data / np.where(totals > 0, totals, 1)).astype(np.float32)
         vectors = _initial_vectors(graph, degrees, options, budget)
@@ -123,6 +124,7 @@ def _initial_vectors(graph: Graph, degrees: Any, options: Options, budget: Budge
 def _random_signs(ids: IntArray, width: int, seed: int) -> npt.NDArray[np.int8]:
     """For each id, ``width`` numbers of which a sixth are 1, a sixth -1, and the others 0."""
     keys = _mixed(_mixed(np.array([seed % 2**64], dtype=np.uint64)) + ids.astype(np.uint64))
+    # Each 64-bit hash yields four 16-bit random numbers.
     counters = np.arange(1, (width + 3) // 4 + 1, dtype=np.uint64) * _GOLDEN
     numbers = _mixed(keys[:, None] + counters).astype("<u8", copy=False).view("<u2")[:, :width]
     signs: npt.NDArray[np.int8] = (numbers < _SIXTH).view(np.int8)

@@ -138,6 +138,7 @@ class Neighbours:
         key = epochs, root.restrictions, labels, types, self.direction
         known = _accounts.get(whole.topology, {})
         if key not in known:
+            # Keep the newest entries, and add one for this selection.
             known = dict([*[*known.items()][1 - _SELECTIONS_MAX :], (key, _Account())])
             _accounts[whole.topology] = known
         return known[key]
@@ -151,6 +152,7 @@ class Neighbours:
         return whole.node_count + count * (2 if self.direction == "both" else 1)
 
     def _copied(self) -> FlatCopy | None:
+        """Build the flat copy of the selected lists. Returns None if the cache has no room."""
         whole = stored_root(self.root)
         size_bytes = 8 * self._copy_rows + _NUMBERED_BYTES * whole.node_count
         if not COPIES.has_room(size_bytes, size_bytes):

@@ -128,6 +128,8 @@ def routes(
     """
     with_paths = "path" in wanted or "costs" in wanted
     held = HeldMemory(budget)
+    # For each source, ``rows`` gets (sources, targets, costs), and ``ways`` gets (path sizes,
+    # nodes, relationships, cost up to each node). Both begin with empty arrays.
     rows: list[tuple[IntArray, IntArray, FloatArray]] = [(NO_IDS, NO_IDS, np.zeros(0))]
     ways: list[tuple[IntArray, IntArray, IntArray, FloatArray]] = [(NO_IDS, *rows[0])]
     for done, tree in enumerate(search.trees(sources, targets)):

@@ -157,6 +157,7 @@ def algorithm_procedures(runner: Runner = run_here) -> dict[str, Procedure]:
 
 
 def _spelled(spelling: _Spelling, runner: Runner) -> Procedure:
+    """Declare the procedure for an alias from MAGE."""
     algorithm = ALGORITHMS[spelling.algorithm]
     kinds = {name: kind for name, kind, _ in algorithm.outputs}
     return Procedure(
@@ -172,6 +173,7 @@ def _spelled(spelling: _Spelling, runner: Runner) -> Procedure:
 def _by_options(
     algorithm: Algorithm, runner: Runner, call: Call, arguments: tuple[Any, ...]
 ) -> Iterator[Chunk]:
+    """Run an ``algo.*`` procedure, whose only argument is a map of options."""
     names = {name: column for name, _, column in algorithm.outputs}
     return _run(f"algo.{algorithm.name}", algorithm, runner, call, arguments[0], names)
 
@@ -179,6 +181,7 @@ def _by_options(
 def _by_position(
     spelling: _Spelling, runner: Runner, call: Call, arguments: tuple[Any, ...]
 ) -> Iterator[Chunk]:
+    """Run an alias from MAGE, whose positional arguments become options."""
     algorithm = ALGORITHMS[spelling.algorithm]
     *others, part = arguments
     options = {**spelling.fixed, "subgraph": part}
@@ -202,21 +205,24 @@ def _run(
 ) -> Iterator[Chunk]:
     """Yield the result in chunks. ``names`` maps each output to a column of the algorithm."""
     options = read_options(name, algorithm.options, given)
-    wanted = frozenset([column for shown, column in names.items() if shown in call.wanted])
+    wanted = frozenset(
+        [column for output_name, column in names.items() if output_name in call.wanted]
+    )
     key = (algorithm.name, tuple(options.items()), wanted)
-    kept = call.memo.get("result")
-    if kept is None or kept[0] != key:
-        if kept is not None:
-            call.budget.release(result_bytes(kept[1]))
-        kept = call.memo["result"] = key, _result(algorithm, runner, call, options, wanted)
-    result = kept[1]
+    # The previous input row may have left a pair (key, result).
+    cached = call.memo.get("result")
+    if cached is None or cached[0] != key:
+        if cached is not None:
+            call.budget.release(result_bytes(cached[1]))
+        cached = call.memo["result"] = key, _result(algorithm, runner, call, options, wanted)
+    result = cached[1]
     kinds = {column: kind for _, kind, column in algorithm.outputs}
     length = _length(result)
     for start in range(0, length, step := _rows_at_once(result, kinds, wanted)):
         stop = min(start + step, length)
         vectors = {
-            shown: _output(result, column, kinds[column], start, stop)
-            for shown, column in names.items()
+            output_name: _output(result, column, kinds[column], start, stop)
+            for output_name, column in names.items()
             if column in wanted
         }
         yield Chunk(vectors, stop - start)
@@ -263,6 +269,7 @@ def _rows_at_once(result: Columns, kinds: Mapping[str, str], wanted: frozenset[s
 
 def _output(result: Columns, column: str, kind: str, start: int, stop: int) -> Vector:
     """Return rows ``start`` to ``stop`` of an output. A summary value repeats in every row."""
+    # The costs of all paths are concatenated, and are split where the paths end.
     if column == "costs":
         ends = result["path"].ends
         parts = np.split(result[column][: ends[stop - 1]], ends[max(start - 1, 0) : stop - 1])
@@ -275,16 +282,19 @@ def _output(result: Columns, column: str, kind: str, start: int, stop: int) -> V
 
 
 def _graph(algorithm: Algorithm, call: Call, options: dict[str, Any], relationships: bool) -> Graph:
-    """Project the graph that ``options`` select, and cache it for the CALL's next input row."""
+    """Project the graph that ``options`` select, and cache it for the CALL's next input row.
+
+    This removes the options that select the graph from ``options``.
+    """
     labels, types, part = [options.pop(name) for name in ("labels", "types", "subgraph")]
     weight = options.pop("weight", None)
     key = (labels, types, part, weight, relationships)
-    kept = call.memo.get("graph")
-    if kept is not None and kept[0] == key:
-        graph: Graph = kept[1]
+    cached = call.memo.get("graph")
+    if cached is not None and cached[0] == key:
+        graph: Graph = cached[1]
         return graph
-    if kept is not None:
-        call.budget.release(kept[1].size_bytes)
+    if cached is not None:
+        call.budget.release(cached[1].size_bytes)
     graph = project(
         call.root,
         call.budget,

@@ -32,26 +32,27 @@ def sample_neighbourhoods(
     each relationship, the index of the sampled neighbour and that of the expanded node.
     """
     rng = np.random.default_rng(seed)
-    done = 0
+    expanded_count = 0
     relationships = [_EMPTY]
     sources = [_EMPTY]
     targets = [_EMPTY]
     for fan_out in fan_outs:
-        if done == len(nodes):
+        if expanded_count == len(nodes):
             break
         met = [nodes]
-        for first, lists, keys in graph.pieces(nodes[done:]):
+        for first, lists, keys in graph.pieces(nodes[expanded_count:]):
             counts, index = _draw(*lists.of(keys), fan_out, rng, graph.budget)
             relationships.append(lists.relationships_at(index))
-            targets.append((np.arange(len(keys)) + (done + first)).repeat(counts))
+            targets.append((np.arange(len(keys)) + (expanded_count + first)).repeat(counts))
             met.append(lists.neighbours_at(index))
-        done = len(nodes)
+        expanded_count = len(nodes)
+        # Append the new neighbours to ``nodes``, and translate all sampled ones to indexes there.
         ids, ranks = numbered(np.concatenate(met))
         positions = np.full(len(ids), -1)
-        positions[ranks[:done]] = np.arange(done)
+        positions[ranks[:expanded_count]] = np.arange(expanded_count)
         new = np.flatnonzero(positions < 0)
-        positions[new] = np.arange(done, len(ids))
-        sources.append(positions[ranks[done:]])
+        positions[new] = np.arange(expanded_count, len(ids))
+        sources.append(positions[ranks[expanded_count:]])
         nodes = np.concatenate((nodes, ids[new]))
     return nodes, np.concatenate(relationships), np.concatenate(sources), np.concatenate(targets)
 

@@ -79,15 +79,15 @@ class UserCatalog:
         name_of = self.caller.name_of
         if found is not None and not owner:
             return found
-        others = [each for each in self.visible() if each.name == name]
+        same_name = [each for each in self.visible() if each.name == name]
         if owner:
-            return next((each for each in others if name_of(each.owner) == owner), None)
-        if len(others) > 1:
-            owners = ", ".join(f"'{name_of(each.owner)}'" for each in others)
+            return next((each for each in same_name if name_of(each.owner) == owner), None)
+        if len(same_name) > 1:
+            owners = ", ".join(f"'{name_of(each.owner)}'" for each in same_name)
             raise refusal(
                 f"The users {owners} each have a graph `{name}`. Name the owner with `username`."
             )
-        return others[0] if others else None
+        return same_name[0] if same_name else None
 
     def get(self, name: Any, owner: str | None = None) -> StoredProjection:
         """Look up a projection. Raises ``GraphError`` if there is none."""
@@ -187,6 +187,7 @@ def drop_drafts(execution: Execution, names: Container[str]) -> None:
 
 
 def _apply(execution: Execution, change: CatalogChange) -> None:
+    """Add a change to the transaction, or split it into several if it is too large for one."""
     if execution.writer is None:
         raise refusal(
             "A graph cannot be projected in SHOW, or in a query with CALL IN TRANSACTIONS."

@@ -49,22 +49,22 @@ def _projection(
     """
     rest = dict(given) if isinstance(given, Mapping) else given
     named = {each.name: rest.pop(each.name, None) for each in _COUNTS if isinstance(rest, dict)}
-    node_count, count = read_configuration("the estimate", _COUNTS, named).values()
+    node_count, relationship_count = read_configuration("the estimate", _COUNTS, named).values()
     configuration = native_configuration(nodes, relationships, rest)
-    if node_count is None and count is None:
-        node_count, count = counts_of(call.root, configuration)
+    if node_count is None and relationship_count is None:
+        node_count, relationship_count = counts_of(call.root, configuration)
     node_count = node_count or 0
-    count = count or 0
-    node_keys, keys = (
+    relationship_count = relationship_count or 0
+    node_keys, relationship_keys = (
         len({name for entry in configuration[key].values() for name in entry["properties"]})
         for key in ("nodeProjection", "relationshipProjection")
     )
     degrees = 4 * node_count * len(configuration["relationshipProjection"])
     sizes = {
         "nodes": (8 + 8 * node_keys) * node_count,
-        "relationships": degrees + (4 + 8 * keys) * count,
+        "relationships": degrees + (4 + 8 * relationship_keys) * relationship_count,
     }
-    return (node_count, count), sizes
+    return (node_count, relationship_count), sizes
 
 
 def estimate_run(
@@ -86,6 +86,7 @@ def estimate_run(
         chosen = configuration["nodeLabels"], configuration["relationshipTypes"]
         selection = ProjectionSubset(projection, *chosen)
         counts = selection.count, projection.relationship_count(selection.types)
+        # The length of each property's lists if they form a matrix, and otherwise 1.
         widths = {k: (*part.shape("values"), 1)[1] for k, part in projection.properties.items()}
     node_count, count = counts
 
@@ -113,6 +114,7 @@ def estimate_run(
 def _row(
     call: Call, name: str, counts: tuple[int, int], sizes: Mapping[str, int], least: int
 ) -> dict[str, Any]:
+    """Build the result row. ``least`` is the lower estimate, and the sum of ``sizes`` the upper."""
     most = sum(sizes.values())
     required = readable_size(most)
     if least < most:

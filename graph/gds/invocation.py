@@ -32,6 +32,7 @@ def job_options(entry: str, passed: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _checked(weight: str | None, positive: bool, graph: Graph) -> Graph:
+    """Return the graph with finite weights, or raise. With ``positive``, none is below 0."""
     if graph.weights is None:
         return graph
     weights = np.where(graph.weights > 0, graph.weights, 0.0) if positive else graph.weights

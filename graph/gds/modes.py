@@ -94,6 +94,7 @@ class _AlgorithmMode:
         return found, {each.key: found[each.name] for each in self._options if each.key}
 
     def _estimate(self, call: Call, graph: Any, given: Any) -> Rows:
+        # An estimate requires only the options that the job gets, and no names to write to.
         sized = tuple(
             each.name for each in self._options if each.key and each.name in self._required
         )
@@ -117,6 +118,7 @@ class _AlgorithmMode:
             run = Invocation(
                 call, self._runner, algorithm.entry, selection, configuration, passed, streams
             )
+            # Measure what the run charges, apart from the cached graph, to release it at the end.
             used = call.budget.used_bytes - _shared_bytes(call)
             result = algorithm.compute(run)
             held = call.budget.used_bytes - _shared_bytes(call) - used
@@ -146,11 +148,12 @@ def _selection(call: Call, name: Any, configuration: Configuration) -> Projectio
     user_catalog = catalog_access.UserCatalog(call.execution.context)
     chosen = configuration["nodeLabels"], configuration["relationshipTypes"]
     stored = user_catalog.get(name, configuration["username"])
-    kept = call.memo.get("selection")
-    if kept is None or kept[0].projection.stored is not stored or kept[1] != chosen:
-        call.budget.release(0 if kept is None else kept[2])
+    # The cache holds (the subset, its labels and types, the bytes charged for it).
+    cached = call.memo.get("selection")
+    if cached is None or cached[0].projection.stored is not stored or cached[1] != chosen:
+        call.budget.release(0 if cached is None else cached[2])
         used = call.budget.used_bytes
         selection = ProjectionSubset(user_catalog.open(name, configuration["username"]), *chosen)
-        kept = call.memo["selection"] = selection, chosen, call.budget.used_bytes - used
-    found: ProjectionSubset = kept[0]
+        cached = call.memo["selection"] = selection, chosen, call.budget.used_bytes - used
+    found: ProjectionSubset = cached[0]
     return found

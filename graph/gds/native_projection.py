@@ -3,6 +3,9 @@
 The short forms of both arguments are first expanded to maps, which the result shows. The graph is
 then read a page at a time, through the statement's view of the graph, so a projection contains only
 what its user may see.
+
+For example, the label ``'Person'`` expands to ``{Person: {label: 'Person', properties: {}}}``. Each
+value of such a map is an *entry*, and its key is the name in the projection.
 """
 
 import math
@@ -195,6 +198,7 @@ def _read_nodes(execution: Execution, labels: Entries) -> ProjectionDraft:
 
 
 def _projected(root: GraphReads, entry: Configuration) -> ProjectedType:
+    """Describe how to read one relationship entry: types, direction, readers, and if to merge."""
     ways = _aggregations(entry)
     readers = {
         name: partial(_read_values, root, entry["properties"][name], way)
@@ -211,26 +215,29 @@ def _projected(root: GraphReads, entry: Configuration) -> ProjectedType:
 def _read_type(
     root: GraphReads, budget: Budget, positions: Numbering, entry: Configuration, strict: bool
 ) -> Iterator[Relationships]:
-    ways = _aggregations(entry)
+    """Yield an entry's relationships in pages, or all at once if parallel ones are merged."""
+    aggregations = _aggregations(entry)
     types, _, readers, merges = _projected(root, entry)
     undirected = entry["orientation"] == "UNDIRECTED"
-    held = []
+    unmerged_pages = []
     for near, far, values in relationship_pages(
         root, budget, positions, types, readers, on_left_out=_refuse_left_out if strict else None
     ):
         sources, targets = (far, near) if entry["orientation"] == "REVERSE" else (near, far)
         if merges:
             budget.charge((8 + 8 * len(values)) * len(near))
-            held.append((sources, targets, *values.values()))
+            unmerged_pages.append((sources, targets, *values.values()))
         else:
             yield Relationships(sources, targets, values, undirected)
     if merges:
-        sources, targets, *columns = map(np.concatenate, zip(*held, strict=True))
-        held.clear()
-        found = Relationships(sources, targets, dict(zip(ways, columns, strict=True)), undirected)
-        found = aggregated(found, ways, budget)
+        sources, targets, *columns = map(np.concatenate, zip(*unmerged_pages, strict=True))
+        unmerged_pages.clear()
+        found = Relationships(
+            sources, targets, dict(zip(aggregations, columns, strict=True)), undirected
+        )
+        found = aggregated(found, aggregations, budget)
         # Release the unmerged relationships. The caller charges for the merged ones.
-        budget.release((8 + 8 * len(ways)) * len(sources))
+        budget.release((8 + 8 * len(aggregations)) * len(sources))
         yield found
 
 
@@ -262,6 +269,7 @@ def _aggregations(entry: Configuration) -> dict[str, str]:
 
 
 def _read_values(root: GraphReads, entry: Configuration, way: str, ids: Array) -> Array:
+    """Read a property of the relationships ``ids``. For COUNT, a value is 1 and a null 0."""
     key = entry["property"]
     default = entry["defaultValue"]
     if key == "*":

@@ -68,6 +68,7 @@ class GrowingArray:
 
 
 def _planes(array: Array, dtype: np.dtype[Any]) -> Array:
+    """Return an array's bytes as a matrix, whose row n has the n-th byte of every number."""
     plain = np.ascontiguousarray(array, dtype=dtype).reshape(-1)
     return np.ascontiguousarray(plain.view(np.uint8).reshape(-1, dtype.itemsize).T)
 

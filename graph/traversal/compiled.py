@@ -2,6 +2,10 @@
 
 A call cannot be interrupted and holds the interpreter lock. ``SubgraphNetwork.scipy_work`` says
 whether a subgraph is small enough for that. SciPy is imported by the first call.
+
+Nodes are *positions* in the subgraph, and edges are its *entries*. Throughout, ``before`` is
+SciPy's array of predecessors: for each position the previous node on its path, or a negative number
+if there is none.
 """
 
 from collections.abc import Callable, Iterator
@@ -119,12 +123,14 @@ def tree_of_costs(network: SubgraphNetwork, costs: FloatArray, before: Positions
 
 
 def _announce(network: SubgraphNetwork) -> None:
+    """Tell the statement's budget that a long call which cannot be interrupted follows."""
     network.budget.before_long_step()
     network.budget.before_rows(network.subgraph.size // 16)
     network.budget.expect(32 * len(network.subgraph.nodes))
 
 
 def _links(subgraph: Subgraph, reached: IntArray, before: Positions) -> ParentLinks:
+    """Convert the predecessors to parent links, whose indexes refer to ``reached``."""
     places = np.empty(len(before), dtype=np.int64)
     places[reached] = np.arange(len(reached))
     parents = before.take(reached)
@@ -135,6 +141,7 @@ def _links(subgraph: Subgraph, reached: IntArray, before: Positions) -> ParentLi
 def _route(
     subgraph: Subgraph, reached: IntArray, before: Positions, budget: SearchBudget, place: int
 ) -> tuple[IntArray, IntArray]:
+    """Return the node positions and the edges of the path to ``reached[place]``."""
     positions = lineage(before.data, reached.item(place), budget)
     return positions, _entries_to(subgraph, before, positions[1:])
 

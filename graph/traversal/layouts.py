@@ -97,6 +97,7 @@ def layout_of(
         layout = Layout(epochs)
         kept = [item for item in layouts.items() if item[0] != key]
         if len(kept) >= _LAYOUTS_MAX:
+            # Evict an entry without a subgraph if there is one, and otherwise the oldest.
             kept.remove(next((item for item in kept if item[1].subgraph is None), kept[0]))
         _LAYOUTS[version] = dict([*kept, (key, layout)])
     return layout
@@ -114,6 +115,7 @@ def read_subgraph(root: GraphReads, ways: tuple[Way, ...], budget: SearchBudget)
             targets = targets[order]
         parts.append((targets, ids, sources) if direction == "in" else (sources, ids, targets))
         if direction == "both":
+            # Add the opposite direction, except for self-loops.
             apart = sources != targets
             parts.append((targets[apart], ids[apart], sources[apart]))
     budget.check()

@@ -48,6 +48,7 @@ class NodeNumbers:
         numbered = zip(filterfalse(self.has, nodes), count(self.count + 1))
         if self._table is None:
             self._known.update(numbered)
+            # A dictionary keeps its insertion order, so the new nodes are its last keys.
             new = [*islice(reversed(self._known), len(self._known) - self.count)][::-1]
             self.count += len(new)
             if self.count - self._charged > _UNCHARGED_NODES_MAX:

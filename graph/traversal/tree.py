@@ -31,6 +31,8 @@ class PathArrays(NamedTuple):
 
     def references(self, start: int, stop: int) -> list[PathRef]:
         """Return the paths in ``range(start, stop)`` as objects. The range must not be empty."""
+        # Each path has one relationship less than nodes. So the relationships of path n begin n
+        # places before its nodes do.
         first = self.ends.item(start - 1) if start else 0
         ends = self.ends[start:stop].tolist()
         nodes = self.nodes[first : ends[-1]].tolist()
@@ -114,18 +116,18 @@ class SearchTree:
 
     def in_ids(self, subgraph: Subgraph) -> SearchTree:
         """Return this tree with the node and edge indexes of ``subgraph`` replaced by real ids."""
-        given = self._links
-        given_route = self._route
+        own_links = self._links
+        own_route = self._route
 
         def links() -> ParentLinks:
-            parents, entries_at = given if isinstance(given, ParentLinks) else given()
+            parents, entries_at = own_links if isinstance(own_links, ParentLinks) else own_links()
             return ParentLinks(
                 parents, lambda places: subgraph.relationships.take(entries_at(places))
             )
 
         def route(place: int) -> tuple[IntArray, IntArray]:
-            assert given_route is not None
-            positions, entries = given_route(place)
+            assert own_route is not None
+            positions, entries = own_route(place)
             return subgraph.ids(positions), subgraph.relationships.take(entries)
 
         return SearchTree(
@@ -134,7 +136,7 @@ class SearchTree:
             links,
             depths=self._depths,
             costs=self._costs,
-            route=None if given_route is None else route,
+            route=None if own_route is None else route,
         )
 
     def lineages(self, places: IntArray) -> tuple[IntArray, IntArray]:
@@ -146,6 +148,7 @@ class SearchTree:
         ends = (self.depths.take(places) + 1).cumsum()
         self._budget.expect(_PATH_STEP_BYTES * ends.item(-1))
         along = np.empty(ends[-1], dtype=np.int64)
+        # Fill all paths at once, from their last nodes back to their roots.
         cursors = ends - 1
         while len(places):
             self._budget.check()

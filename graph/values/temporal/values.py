@@ -281,6 +281,7 @@ def zoned(date: driver.Date, clock: driver.Time) -> driver.DateTime:
     if isinstance(zone, ZoneInfo):
         exists = offset_at(nanos // NANOS_PER_SECOND, zone)[0] == seconds
         return value if exists else date_time_of_instant(nanos, zone)
+    # The zone object has a fixed offset. If that is wrong on this date, use the zone's rules.
     same = date_time_of_instant(nanos, zone)
     if local_nanos(same) == local_nanos(value):
         return same

@@ -56,6 +56,7 @@ class SlotSweeper:
         """Begin a sweep if one is due. ``position`` is that of the slot on the primary."""
         now = time.monotonic()
         if self._hosts and now - self._swept_at > _SWEEP_SECONDS and not self._thread.is_alive():
+            # A standby's slot is stale if it has not even reached the previous sweep's position.
             earlier = self._position or position
             self._position = position
             self._swept_at = now

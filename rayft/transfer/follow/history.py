@@ -49,6 +49,7 @@ class Replay:
     def __init__(self, slot_position: int, position: int, last_commit: str) -> None:
         self._position = position
         self._expected = last_commit
+        # A mark at or before the slot's position is not replayed, so it holds until a later commit.
         is_before_slot = int(last_commit.partition(" ")[0]) <= slot_position
         self._last_commit = last_commit if is_before_slot else ""
         self._begin: Begin | None = None  # None between transactions

@@ -93,6 +93,7 @@ class FollowJob:
             self._sessions()
 
     def _sessions(self) -> None:
+        """Run one session after the other, until a stop or an error that is not transient."""
         try:
             while True:
                 try:
@@ -127,6 +128,7 @@ class FollowJob:
         )
 
     def _session(self) -> None:
+        """Connect, lock the slot, claim the graph's position, and follow until a failure."""
         with source_errors(self.address), closing(self._connect()) as source:
             graph = FencedGraph(self._target, self._slot, self._check_stop)
             self._lock(source, graph)
@@ -139,7 +141,11 @@ class FollowJob:
             session.run(lambda: self.progress.report_once([self.slot_warning()]))
 
     def _connect(self) -> Replication:
-        """Connect to the source. A failure is final only if the job has never connected."""
+        """Connect to the source. Raises ``Interrupted`` to try again, and else ``FileProblem``.
+
+        A failure is final only if the job has never connected. Even then, a source that is down is
+        awaited until ``connect_timeout`` has passed.
+        """
         may_wait = not self._has_connected and time.monotonic() < self._connect_deadline
         was_down = may_wait and not is_up(self.address)
         try:
@@ -174,6 +180,7 @@ class FollowJob:
             self._pause()  # the previous session of this job may still be ending
             if source.lock():
                 return
+            # If this graph has a position for the slot, wait as a spare for its subscriber.
             if stored := stored_positions(graph).get(self._slot):
                 self._memory.refresh_reason = ""
                 self._memory.has_slot = False

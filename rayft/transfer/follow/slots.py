@@ -64,6 +64,7 @@ def second_slot_name(name: str, address: SourceAddress) -> str:
 
 
 def _with_digest(name: str, text: str) -> str:
+    """Make a valid slot name from ``name``, which a hash of ``text`` keeps distinct."""
     digest = hashlib.sha256(text.encode()).hexdigest()[:8]
     return f"{re.sub('[^a-z0-9]', '_', name.lower())[:54]}_{digest}"
 
@@ -91,6 +92,7 @@ def unfollow(address: SourceAddress, given: str, graph: JobHandle | None) -> str
             if not drop_publication(source.sql, slot):
                 text += f'. The owner of its publication can now run: DROP PUBLICATION "{slot}";'
             stored = stored_positions(graph).get(slot) if graph else None
+            # With a derived slot name, the position may be that of another source, and then stays.
             if graph and stored and (given or had_slot or stored.address == str(address)):
                 forget_position(graph, slot)
                 forget_job(graph, slot)

@@ -2,6 +2,9 @@
 
 A mapped table may store its rows in several *members*: its partitions, or the tables that inherit
 from it. The stream names the member.
+
+A table's *replica identity* is the set of columns whose old values PostgreSQL sends with an update
+or a delete: by default the primary key, and with ``REPLICA IDENTITY FULL`` all columns.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,6 +14,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 _FIRST_OID: Final = 16_384  # lower ones belong to PostgreSQL itself
+# The given tables and all their descendants, each with the given table as its ``root``.
 _TREE: Final = """
 WITH RECURSIVE tree (oid, root) AS (
   SELECT oid, oid FROM unnest(%(tables)s::oid[]) AS oid
@@ -135,6 +139,7 @@ class Member:
 
     @property
     def has_rows(self) -> bool:
+        """Whether it stores rows itself, which a partitioned table (kind "p") does not."""
         return self.kind != "p"
 
     @property

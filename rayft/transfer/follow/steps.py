@@ -27,6 +27,7 @@ def run_steps(graph: FencedGraph, applied: AppliedMapping) -> AppliedMapping:
         while applied.steps:
             statement = _statement(applied.steps[0])
             count = _ENTITIES_A_STATEMENT
+            # Repeat the statement until it finds fewer entities than its limit.
             while count == _ENTITIES_A_STATEMENT:
                 ((count,),) = graph.run(statement, {}, "step")
                 graph.count_written(count)
@@ -45,7 +46,7 @@ def drop_constraints(graph: FencedGraph, names: Sequence[str]) -> None:
 def _statement(step: Step) -> str:
     """Return a statement that applies a step to a limited number of remaining entities."""
     own, name, new = map(quoted_name, (step.scope.name, step.name, step.new_name))
-    kept = "a, x, b" if step.scope.ends else "x"
+    variables = "a, x, b" if step.scope.ends else "x"
     condition = "true"
     match step.action:
         case "delete":
@@ -63,8 +64,10 @@ def _statement(step: Step) -> str:
         case "rename property":
             condition = f"x.{name} IS NOT NULL"
             change = f"SET x.{new} = x.{name} REMOVE x.{name}"
-    some = f"WITH {kept} LIMIT {_ENTITIES_A_STATEMENT}"
-    return f"MATCH {pattern_of(*step.scope)} WHERE {condition} {some} {change} RETURN count(*)"
+    limit_clause = f"WITH {variables} LIMIT {_ENTITIES_A_STATEMENT}"
+    return (
+        f"MATCH {pattern_of(*step.scope)} WHERE {condition} {limit_clause} {change} RETURN count(*)"
+    )
 
 
 def describe_step(step: Step) -> str:
