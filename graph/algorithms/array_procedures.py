@@ -117,14 +117,15 @@ def _names(options: Options, key: str) -> tuple[str, ...] | None:
 def _with_features(
     call: Call, options: Options, nodes: IntArray, edges: IntArray, sources: Array, targets: Array
 ) -> Arrays:
+    """Yield the four arrays of a subgraph, and then the requested features, page by page."""
     yield from (("nodes", nodes), ("edges", edges), ("sources", sources), ("targets", targets))
     for entity, ids in ((NODE, nodes), (RELATIONSHIP, edges)):
         for key in _names(options, f"{entity}Features") or ():
-            left = ids
+            remaining = ids
             of_nodes = entity == NODE
             presence = []
             count = _FEATURE_ROWS
-            while len(page := left[:count]):
+            while len(page := remaining[:count]):
                 if call.root.may_be_large(key, of_nodes=of_nodes):
                     page = page[: call.root.rows_that_fit(page, of_nodes=of_nodes)]
                 is_present, values = _feature(call.root, entity, key, page)
@@ -134,7 +135,7 @@ def _with_features(
                     yield f"{entity} {key}", values
                 if values.size and not values.dtype.hasobject:
                     count = min(_page_rows(values), _FEATURE_ROWS_MAX)
-                left = left[len(page) :]
+                remaining = remaining[len(page) :]
             if presence:
                 yield f"has {entity} {key}", np.concatenate(presence)
 
@@ -168,6 +169,7 @@ def _feature(root: GraphReads, entity: str, key: str, ids: IntArray) -> tuple[Ar
 def _pages(
     arrays: Callable[[Call, Options], Arrays], call: Call, arguments: tuple[Any, ...]
 ) -> Iterator[Chunk]:
+    """Run a procedure: cut its named arrays into pages, and yield a row for each page."""
     if not isinstance(options := arguments[0], dict):
         raise CypherArgumentError("The options must be a map.")
     rows = list[tuple[Any, ...]]()
@@ -195,6 +197,7 @@ def _page_rows(values: Array) -> int:
 
 def _narrowed(name: str, page: Array) -> Array:
     """Narrow ids and positions to 32 bits if they fit. Features keep their type."""
+    # Only the names of features have a space, as in "node age".
     is_narrow = " " not in name and page.max(initial=0) < 2**31
     return page.astype(np.int32, order="C", copy=False) if is_narrow else page
 

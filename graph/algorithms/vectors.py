@@ -55,6 +55,7 @@ def _all_pairs(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     for start in range(0, len(ids), step):
         call.budget.check()
         scores = units[start : start + step] @ units[start:].T
+        # The cells above the diagonal, so that each pair is reported once.
         first, second = np.nonzero(np.arange(len(scores))[:, None] < np.arange(scores.shape[1]))
         if len(first):
             yield _chunk(ids[start + first], ids[start + second], scores[first, second])

@@ -199,31 +199,46 @@ class Restrictions:
 
     @cached_property
     def _rules(self) -> dict[tuple[GraphAction, bool, str | None], AccessRule]:
+        """The rule for each (action, of_nodes, property key). The key None has the default.
+
+        A key's rule combines the privileges that name the key with those for all keys.
+        """
         places: dict[tuple[GraphAction, bool, str | None], list[_Given]] = {
             (action, of_nodes, None): []
             for action in GraphAction
             for of_nodes in (True, False)
             if of_nodes or action not in _OF_LABELS
         }
-        for each, condition in (*((one, None) for one in self.privileges), *self.conditional):
-            places.setdefault((each.action, each.of_nodes, each.key), []).append((each, condition))
-            if each.denied and each.action is GraphAction.READ and each.key is not None:
+        for privilege, condition in (*((one, None) for one in self.privileges), *self.conditional):
+            places.setdefault((privilege.action, privilege.of_nodes, privilege.key), []).append(
+                (privilege, condition)
+            )
+            if (
+                privilege.denied
+                and privilege.action is GraphAction.READ
+                and privilege.key is not None
+            ):
                 # That property has kept keys and all names. Only a grant that names it shows it.
-                grants = (each._replace(name=n, key=ROWS, denied=False) for n in (None, each.name))
+                grants = (
+                    privilege._replace(name=n, key=ROWS, denied=False)
+                    for n in (None, privilege.name)
+                )
                 if self.privileges.isdisjoint(grants):
-                    place = each.action, each.of_nodes, ROWS
-                    places.setdefault(place, []).append((each, condition))
+                    place = privilege.action, privilege.of_nodes, ROWS
+                    places.setdefault(place, []).append((privilege, condition))
         return {
             place: _rule([*own, *places[place[0], place[1], None]]) for place, own in places.items()
         }
 
 
 def _rule(given: Sequence[_Given]) -> AccessRule:
+    """Combine the privileges for one action into a rule. A name of None stands for ``*``."""
     granted = {each.name for each, condition in given if not (each.denied or condition)}
     denied = {each.name for each, condition in given if each.denied and not condition}
     if None in denied:
         return AccessRule(frozenset(), frozenset())
     refused = frozenset(name for name in denied if name is not None)
+    # The conditional privileges that no unconditional denial overrides.
     open_cases = [
         (each, condition) for each, condition in given if condition and each.name not in denied
     ]

@@ -54,6 +54,7 @@ def _drop(call: Call, names: Any, fail_if_missing: bool, database: str, owner: s
 
 
 def _description(call: Call, stored: StoredProjection) -> dict[str, Any]:
+    """Describe a projection. A caller who may not read it gets only its name and database."""
     projection = PackedProjection(stored, call.budget)
     names = {"graphName": stored.name, "database": call.budget.caller.database}
     if not UserCatalog(call.execution.context).may_read(projection):
@@ -105,6 +106,7 @@ def _schema(projection: PackedProjection) -> dict[str, Any]:
 
 
 def _degrees(projection: PackedProjection) -> dict[str, Any]:
+    """Compute the distribution of out-degrees. An undirected relationship counts at both ends."""
     budget = projection.budget
     degrees = np.zeros(projection.node_count, dtype=np.int64)
     used = budget.used_bytes

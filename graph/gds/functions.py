@@ -110,19 +110,21 @@ def exists(context: Context, name: str) -> bool:
     volatile=True,
 )
 def node_property(context: Context, name: str, node: Any, key: str, label: str) -> Any:
-    known = catalog_access.UserCatalog(context)
-    stored = known.get(name)
-    place = (id(stored), key, label)
-    if place not in context.cache:
-        projection = known.open(name)
+    catalog = catalog_access.UserCatalog(context)
+    stored = catalog.get(name)
+    cache_key = (id(stored), key, label)
+    if cache_key not in context.cache:
+        projection = catalog.open(name)
         values = projection.values(key)
-        having = projection.members(projection.properties[key].header["labels"])
-        having &= projection.members(projection.chosen("node label", projection.labels, (label,)))
+        has_property = projection.members(projection.properties[key].header["labels"])
+        has_property &= projection.members(
+            projection.chosen("node label", projection.labels, (label,))
+        )
         # The entry keeps ``stored`` alive, so that the ``id(stored)`` in its key is not reused.
-        context.cache[place] = stored, projection.ids, having, values
-    _, ids, having, values = context.cache[place]
+        context.cache[cache_key] = stored, projection.ids, has_property, values
+    _, ids, has_property, values = context.cache[cache_key]
     position = int(np.searchsorted(ids, _id(node)))
     if position == len(ids) or ids[position] != _id(node):
         raise refusal(f"The node with id {_id(node)} is not in the graph `{name}`.")
     value = as_vector(values[position : position + 1]).to_list()[0]
-    return value if having[position] and value == value else None  # NaN is a missing float
+    return value if has_property[position] and value == value else None  # NaN is a missing float

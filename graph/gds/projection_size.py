@@ -51,12 +51,15 @@ def check_fits(
 ) -> None:
     """Raise ``GraphError`` if the relationships among the nodes ``ids`` exceed a limit."""
     sizes = [_count(root, each.types) * each.row_bytes for each in projected]
-    most = sum(sizes)
-    if most < _SAMPLED_BYTES_MIN or not len(ids):
+    uncompressed_bytes = sum(sizes)
+    if uncompressed_bytes < _SAMPLED_BYTES_MIN or not len(ids):
         return
+    # ``stored`` is the estimated compressed size, and ``held`` the peak memory while it is built.
     stored = held = 0.0
     sorts = False
-    for each in compress(projected, [size >= _SAMPLED_SHARE_MIN * most for size in sizes]):
+    for each in compress(
+        projected, [size >= _SAMPLED_SHARE_MIN * uncompressed_bytes for size in sizes]
+    ):
         count, size = _sampled(root, budget, ids, positions, each)
         unpacked = count * (4 + each.row_bytes)
         if each.is_merged:

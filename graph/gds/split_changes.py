@@ -51,12 +51,14 @@ def split(change: CatalogChange, draft_id: int, budget: Budget) -> Iterator[Writ
     for slices in _portions(change, budget.write_bytes_max // _LIMIT_DIVISOR):
         yield WritePart(0, partial(_add_slices, draft, slices), is_projection=True)
         draft = replace(draft, action=CatalogAction.ALTER)
+    # The last transaction makes the change without its data, and moves the draft's data into it.
     empty = replace(change, added={})
     attached = replace(empty, action=CatalogAction.ATTACH, removed=(draft.name,))
     yield WritePart(0, partial(_apply, (empty, attached)), is_projection=True)
 
 
 def _portions(change: CatalogChange, bytes_max: int) -> Iterator[Slices]:
+    """Cut a change's parts into slices, and yield those in groups of at most ``bytes_max``."""
     step = min(_SLICE_BYTES_MAX, bytes_max)
     portion: Slices = {}
     size = 0

@@ -24,6 +24,8 @@ def depth_first_trees(
     seen = set[int]()
     visits: list[tuple[int, int, int, int]] = []  # (node, parent index, relationship, depth)
     table = np.zeros((4, 0), dtype=np.int64)  # the visits that were already yielded
+    # For each node of the current path: its index in the tree, and its remaining steps as
+    # (relationship, neighbour). The first item is a placeholder that leads to ``start``.
     stack: list[tuple[int, Iterator[tuple[int, int]]]] = [(-1, iter([(-1, start)]))]
     while stack:
         parent, steps = stack[-1]
@@ -37,10 +39,12 @@ def depth_first_trees(
                 seen.add(node)
                 break
         else:
-            stack.pop()
-        known = table.shape[1]
-        if visits and (not stack or len(seen) >= _GROWTH * known or len(visits) >= _VISITS_MAX):
+            stack.pop()  # all neighbours of this node have been visited
+        yielded_count = table.shape[1]
+        if visits and (
+            not stack or len(seen) >= _GROWTH * yielded_count or len(visits) >= _VISITS_MAX
+        ):
             table = np.concatenate((table, np.array(visits).T), axis=1)
             visits = []
             links = ParentLinks(table[1], table[2].take)
-            yield SearchTree(network.budget, table[0], links, depths=table[3]), known
+            yield SearchTree(network.budget, table[0], links, depths=table[3]), yielded_count

@@ -13,7 +13,10 @@ _PACKED_ROWS_MIN = 512  # randomized: 1..16
 
 
 def spans(starts: IntArray, counts: npt.NDArray[np.signedinteger[Any]]) -> IntArray:
-    """Concatenate the index ranges that begin at ``starts`` and have the lengths ``counts``."""
+    """Concatenate the index ranges that begin at ``starts`` and have the lengths ``counts``.
+
+    For example, the starts [10, 20] and the counts [2, 3] give [10, 11, 20, 21, 22].
+    """
     ends = counts.cumsum()
     index: IntArray = (starts - ends + counts).repeat(counts)
     index += np.arange(len(index))

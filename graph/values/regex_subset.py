@@ -46,6 +46,7 @@ def in_re2(pattern: str, *, is_whole: bool) -> Re2Pattern | None:
     if len(pattern) > _SIZE_MAX or (ignores_case and not pattern.isascii()):
         return None
     tokens = list(_TOKEN.finditer(rest))
+    # Any text between the tokens is syntax outside the subset.
     if "".join([token[0] for token in tokens]) != rest:
         return None
     counts = re.findall(r"\d+", " ".join([token["repeat"] or "" for token in tokens]))

@@ -69,6 +69,10 @@ def check_size(value: Any, *, texts: bool = False, flattened: int | None = None)
 
 
 def _elements(value: Any, known: dict[Any, int], level: int, texts: bool, left: int | None) -> int:
+    """Count for ``check_size``. ``left`` is the number of levels still to enter, or None.
+
+    ``known`` caches the counts of large parts, by (``id`` of the part, ``left``).
+    """
     if level > NESTING_LEVELS_MAX:
         raise too_large(f"A value nests more than {NESTING_LEVELS_MAX} levels deep.")
     members = value.values() if type(value) is dict else value

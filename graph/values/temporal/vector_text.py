@@ -55,12 +55,14 @@ def cell_texts(kind: TemporalType, cells: IntArray, zone_names: Sequence[str | N
     start = len("1970-01-01T") if kind <= TemporalType.ZONED_TIME else 0
     texts = _iso_texts((cells[:, DAY] * 86_400 + seconds).astype("M8[s]"), start, 19)
     if nanos.any():
+        # Adding 10**9 pads the nanoseconds with zeros. The leading 1 is then cut off.
         fractions = map(str, (nanos + NANOS_PER_SECOND).tolist())
         pairs = zip(texts, fractions, strict=True)
         texts = [f"{text}.{digits[1:]}".rstrip("0").removesuffix(".") for text, digits in pairs]
     if kind in (TemporalType.LOCAL_TIME, TemporalType.LOCAL_DATETIME):
         return texts
     names = zone_names if kind is TemporalType.ZONED_DATETIME else [None]
+    # Format each distinct pair of an offset and a zone only once.
     keys = cells[:, OFFSET] * len(names) + cells[:, ZONE] % len(names)
     keys, places = np.unique(keys, return_inverse=True)
     endings = []

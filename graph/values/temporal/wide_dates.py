@@ -42,6 +42,7 @@ def ordinal_of(year: int, month: int, day: int) -> int:
     """
     if 1 <= year <= 9999:
         return native.date(year, month, day).toordinal()
+    # Compute in the years 2000 to 2399, and add the 400-year cycles afterwards.
     cycles = year // 400 - 5
     return native.date(year - 400 * cycles, month, day).toordinal() + cycles * _DAYS_PER_CYCLE
 

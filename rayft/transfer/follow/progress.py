@@ -40,12 +40,14 @@ class FollowProgress:
         return replace(status, lag_seconds=max(status.lag_seconds, lag))
 
     def report_once(self, lines: Iterable[str]) -> None:
+        """Report those of ``lines`` that have not been reported before."""
         new = [line for line in dict.fromkeys(lines) if line not in self._reported]
         self._reported.update(dict.fromkeys(new))
         for line in new:
             self.report(line)
 
     def enter(self, state: State, reason: str = "") -> None:
+        """Change the state, and report it if it is new and has a reason."""
         if state == "following":
             self.behind_since = None
         elif self.behind_since is None:
@@ -69,6 +71,7 @@ class FollowProgress:
         self._status = replace(self._status, waits_for=blockers)
 
     def set_dead_letters(self, count: int, names: tuple[str, ...]) -> None:
+        """Update the dead letters in the status, and warn of each new one."""
         before = self._status
         self._status = replace(before, set_aside=count, set_aside_names=names)
         for name in names:

@@ -31,6 +31,7 @@ class _Reports:
         self.has_failed = False
 
     def describe(self) -> JobReport | None:
+        """Return the report for the current status, or None if there is nothing to report."""
         memory = self._memory
         status = self._memory.progress.status()
         is_importing = status.state == "refreshing" and status.lag_seconds >= PATIENCE_SECONDS
