@@ -171,6 +171,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
     _CLIENT + "Statement.AccessMode": ("42N02", "writing in read access mode"),
     _CLIENT + "Statement.ParameterMissing": ("42N51", "invalid parameter"),
     _CLIENT + "Statement.UnsupportedAdministrationCommand": ("51N31", "not supported"),
+    _CLIENT + "Statement.UnsupportedOperationError": ("51N31", "not supported"),
     STATEMENT_TYPE_ERROR: ("22G03", "invalid value type"),
     STATEMENT_ARGUMENT_ERROR: ("22N11", "invalid argument"),
     _ARITHMETIC_ERROR: ("22000", ""),
