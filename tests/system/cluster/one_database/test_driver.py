@@ -429,7 +429,16 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
     }
     times = "sync", "sync_wait", "loop_delay", "majority_round_trip", "replication_wait"
     items |= {f"{time}_seconds" for time in times}
-    parts = ("captured_changes", "graph", "names", "past", "projections", "triggers", "ttl")
+    parts = (
+        "captured_changes",
+        "graph",
+        "names",
+        "past",
+        "projections",
+        "sources",
+        "triggers",
+        "ttl",
+    )
     items |= {f"{part}_bytes" for part in parts}
     # A new metric need not be listed here. The texts of troubles must still be absent.
     numeric = {metric.item for metric in declared_metrics() if not metric.summarize}
