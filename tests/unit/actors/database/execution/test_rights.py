@@ -49,7 +49,8 @@ def refusal(guard: PrivilegeGuard, request: Request) -> str:
     """The code of a refusal; empty for none."""
     try:
         guard.check(request)
-        if OPERATIONS[type(request)] in (Right.WRITE, PrivilegeAction.BACKUP):
+        checked_per_database = (Right.WRITE, PrivilegeAction.BACKUP, PrivilegeAction.READ_CHANGES)
+        if OPERATIONS[type(request)] in checked_per_database:
             guard.check_access(request, FIRST)
     except GraphError as error:
         return error.code
