@@ -142,9 +142,16 @@ class MappedTable:
             paired_by = ()
         elif key and not {*key} <= numbers:
             paired_by = key
-        elif numbers:
-            paired_by = tuple(name for name in batch.properties if name not in numbers) or None
+        elif ignored := numbers | self._new_properties(batch):
+            paired_by = tuple(name for name in batch.properties if name not in ignored) or None
         return replace(self._matched(batch, None), paired_by=paired_by)
+
+    def _new_properties(self, batch: Batch) -> set[str]:
+        """The properties that the table has gained since its last load, if it has lost none."""
+        record = self.table.record
+        if record is None or not {*record.properties} <= {*batch.properties}:
+            return set()
+        return {*batch.properties} - {*record.properties}
 
     def _row_numbers(self) -> set[str]:
         """The properties that only count the rows. They change whenever a row above is removed."""

@@ -16,6 +16,7 @@ import numpy as np
 from rayft.client.job_handle import JobHandle
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct, without
+from rayft.graph.storage.base.names import PART, ROWS
 from rayft.graph.values.vector import IntArray
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.recorded_table import Key, RecordedLink, RecordedTable
@@ -219,6 +220,35 @@ class OtherTables:
                 rows = rows_of(self._database, ids, clauses, of_nodes=of_nodes)
                 text = f"of :{name} would be lost that have another table's column {theirs[0]}"
                 self.doubt(changes, np.array([entity for (entity,) in rows], np.int64), text)
+        self._spare_unrecorded_columns(changes, name, ids, inputs, of_nodes=of_nodes)
+
+    def _spare_unrecorded_columns(
+        self,
+        changes: RefreshChanges,
+        name: str,
+        ids: IntArray,
+        inputs: Sequence[RecordedTable],
+        *,
+        of_nodes: bool,
+    ) -> None:
+        """Doubt the entities of a graph of 0.13.0 that have other columns, and none of the input's.
+
+        That release has not recorded its tables, so these entities may be another table's.
+        """
+        adopted = [old for old in self._records if old.is_adopted]
+        if of_nodes:
+            adopted = [old for old in adopted if any(map(old.has_same_entities, inputs))]
+        keys = {column for table in inputs for column in table.key_properties}
+        ours = sorted({column for table in inputs for column in table.properties} - keys)
+        if not (adopted and ours):
+            return
+        clauses = f"AND NOT ({_has_any(ours)}) RETURN i, keys(x)"
+        rows = rows_of(self._database, ids, clauses, of_nodes=of_nodes)
+        # These properties say nothing about the table that an entity is from.
+        neutral = {PART, ROWS, *keys}
+        found = [entity for entity, names in rows if {*names} >= keys and {*names} - neutral]
+        text = f"of :{name} would be lost that have other properties, and no column of the input"
+        self.doubt(changes, np.array(found, np.int64), text)
 
     def _with_keys(self, nodes: IntArray, keys: Collection[Key]) -> Iterator[tuple[Key, IntArray]]:
         """Yield keys, each with those of the nodes that have its label and its properties."""

@@ -225,6 +225,25 @@ def test_a_graph_without_records_gets_them_at_its_next_load(db: rayft.Database) 
     ]
 
 
+def test_a_graph_without_records_keeps_another_table_with_the_same_key(db: rayft.Database) -> None:
+    db.query("CREATE CONSTRAINT `Item from rows by id` FOR (n:Item) REQUIRE n.id IS UNIQUE")
+    db.query("UNWIND range(1, 4) AS id CREATE (:Item {id: id, size: id, score: 1})")
+    db.query("CREATE (:Item {id: 8, colour: 'red'}), (:Item {id: 9})")
+    rows = [{"id": id, "size": id} for id in (1, 2, 3)]
+    with pytest.raises(rayft.FrameError, match="1 of :Item would be lost"):
+        db.refresh_nodes(rows, "Item", key="id")
+    db.refresh_nodes(rows, "Item", key="id", unclaimed="leave")
+    assert values(db, "MATCH (n:Item) RETURN n.id") == [1, 2, 3, 8]
+
+
+def test_a_new_column_replaces_no_node_without_a_key(db: rayft.Database) -> None:
+    db.import_files(file("visits.csv", "who,page\na,x\na,y\nb,x\nb,x\n"))
+    db.query("MATCH (n:Visit) SET n.score = 1")
+    summary = db.refresh_files(file("visits.csv", "page,ms,who\nx,1,a\nx,2,b\nx,3,b\nz,4,c\n"))
+    assert (summary.added, summary.changed, summary.removed) == (1, 3, 1)
+    assert values(db, "MATCH (n:Visit {score: 1}) RETURN n.ms") == [1, 2, 3]
+
+
 # ----------------------------------------------------------------- several sources
 
 
