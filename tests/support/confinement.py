@@ -22,6 +22,7 @@ from rayft.actors.base.confinement import LOOP, MARK
 # These modules import all others that have marks.
 _ROOTS = (
     "database.server.assembly",
+    "database.state_machine.embedded_replicas.feed",
     "database.state_machine.forks.reverting",
     "upgrade.zones.leader",
 )
