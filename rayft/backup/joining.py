@@ -8,6 +8,8 @@ The outlines (header, directory and manifest) of all these backups are read befo
 are taken at different times, so a database that moves between groups may be in two of them or in
 none. If it is in two, the copy with the higher move count is used. If it is in none, all groups are
 asked again.
+
+A *denial* is a DENY privilege. A database's *move count* says how often it has changed its group.
 """
 
 import time
@@ -83,6 +85,7 @@ def cluster_rows(
     """
     for attempt in range(1, ATTEMPTS_MAX + 1):
         with damage_refused(_ANSWER), ExitStack() as results:
+            # Ask the first group which groups exist. If it is alone, its answer is the backup.
             with begin(FIRST_GROUP, {"joins": True}) as answer:
                 rows, first_rows = iter(answer), list[bytes]()
                 catalog = read_outline(
@@ -91,6 +94,7 @@ def cluster_rows(
                 if not catalog.additional_groups:
                     yield from chain(first_rows, rows)
                     return
+            # Otherwise read the outline of every group's backup, that of the first group last.
             numbers = [group.number for group in reversed(catalog.groups)]
             try:
                 backups = {}
@@ -116,12 +120,14 @@ def cluster_rows(
 
 
 def _recording(rows: Iterator[bytes], seen: list[bytes]) -> Iterator[bytes]:
+    """Yield the rows, and append each to ``seen``, so that they can be read again."""
     for row in rows:
         seen.append(row)
         yield row
 
 
 def _check_first_is_newest(backups: Mapping[int, GroupBackup]) -> None:
+    """Raise if another group knows a newer catalog than the first group's backup has."""
     version = backups[FIRST_GROUP].directory.catalog.version
     if any(backup.directory.catalog.version > version for backup in backups.values()):
         raise _Unsettled(
@@ -157,7 +163,7 @@ def _check_none_left_out(backups: Mapping[int, GroupBackup]) -> None:
 def join(
     backups: Mapping[int, GroupBackup], only: str = "", missing: Container[int] = ()
 ) -> Iterator[bytes]:
-    """Merge the groups' backups (``parts``) into one backup, and return its bytes.
+    """Merge the groups' backups into one backup, and return its bytes.
 
     Raises ``BackupRefused`` before the iteration starts if no backup contains a listed database.
     There are two exceptions: if ``only`` names a database, all others may be absent; and the
@@ -202,6 +208,8 @@ def _newest_copy(
         found = filter(None, (one.numbered(listed.number) for one in directories))
         return max(found, key=lambda record: record.move_count, default=None)
 
+    # ``placed`` says which group should have the database, ``there`` is that group's own record of
+    # it, and ``saved`` is the newest record that comes with a graph.
     placed = newest(backup.directory for backup in backups.values()) or listed
     if placed.group not in backups:
         raise GroupMissing(placed)
@@ -252,6 +260,8 @@ def _in_order(
     ``graphs`` lists the (Raft group, database number) pairs to include, in output order. The
     streams are read round-robin, because a server closes a result that nobody fetches.
     """
+    # For each graph, the (offset, size) of its pieces in a temporary file. A piece without a
+    # database number is part of the data blocks, and is yielded at once.
     places: dict[tuple[int, int], list[tuple[int, int]]] = {graph: [] for graph in graphs}
     with temporary_file() as path, path.open("w+b") as file:
         for row in zip_longest(*(backup.pieces for backup in backups.values())):

@@ -2,6 +2,9 @@
 
 A restore always replays the log up to an index. Only a moment needs the log's timestamps, which may
 be out of order (``base/timeline.py``).
+
+A *chain* is a gapless sequence of log files (``point_in_time.py``). Each file is given as the pair
+(name, header), so ``file[1]`` is its ``LogHead``. A *reading* is a log index with its time.
 """
 
 import re

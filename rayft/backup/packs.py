@@ -73,8 +73,10 @@ class Packs:
         self._list()
 
     def _list(self) -> None:
+        """List the packs and read their indexes, to rebuild the locations of all blocks."""
         sizes = self._sizes = self._location.sizes(FOLDER)
         own = [match for name in sizes if (match := _FILE.fullmatch(name))]
+        # Group 1 of a match is the name without its extension, and group 3 is ".part" or None.
         self.unfinished = [match[0] for match in own if match[3]]
         packs = sorted({f"{match[1]}.pack" for match in own if not match[3]})
         with ThreadPool(READS_AT_ONCE) as pool:
@@ -93,6 +95,7 @@ class Packs:
             elif offset != sizes[pack]:
                 self.troubles[pack] = "is damaged"
         self._copies = {}
+        # Prefer the packs without a known problem, and among those the newest.
         for pack in sorted(packs, key=lambda one: (one not in self.troubles, one), reverse=True):
             for place in self.places[pack]:
                 self._copies.setdefault(place.name, []).append(place)
@@ -169,6 +172,7 @@ class Packs:
             yield from ((place, _sound(place, data, start)) for place in run)
 
     def _read_any_copy(self, name: bytes, backup: str) -> PackedBlock:
+        """Return any intact copy of a block, and list the packs again before giving up."""
         for may_list in (True, False):
             for _, block in self.read_places(self.copies(name)):
                 if block is not None:

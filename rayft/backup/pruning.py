@@ -7,6 +7,9 @@ removes.
 
 A backup in progress has no file yet that lists its blocks. So nothing is deleted while another
 lease is alive, or if a new backup has appeared since the block lists were read (``leases.py``).
+
+A *pack* is a file of data blocks that several backups share (``packs.py``). A *lease* shows other
+programs that this one is working in the folder.
 """
 
 from collections.abc import Collection, Iterable
@@ -51,6 +54,7 @@ def prune(lease: Lease) -> bool:
     doomed = _empty(packs, chosen, needed, lease)
     if not doomed and not packs.unfinished:
         return True
+    # Announce the deletion first, and only then check again that nobody else needs the packs.
     lease.doom(doomed)
     if lease.doomed_by_others() or not lease.is_alone() or not _backup_files(location) <= backups:
         return False
@@ -109,9 +113,11 @@ def _empty(packs: Packs, chosen: list[str], needed: Collection[bytes], lease: Le
     Returns the packs that can now be deleted.
     """
     own = {place for pack in chosen for place in packs.places[pack] if place.name in needed}
+    # The names of the needed blocks for which no intact copy outside ``chosen`` is known yet.
     unsafe = {place.name for place in own}
     others = {copy for name in unsafe for copy in packs.copies(name) if copy.pack not in chosen}
     writer = PackWriter(lease.location, lease.renew)
+    # Verify the copies in other packs first, and rewrite only the blocks that still lack one.
     for places in (others, own):
         for place, block in packs.read_places([one for one in places if one.name in unsafe]):
             lease.renew()

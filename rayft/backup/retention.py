@@ -82,8 +82,11 @@ def decide_retention(
     held: dict[Hashable, tuple[int, ...]] = {}
     expired = []
     last_copies = []
+    # The groups whose data the newest backup lacks (rule 5).
     unsaved = {record.lost_group for record in backups[newest].directory if record.lost_group}
     unsaved.update(backups[newest].missing_groups)
+    # Walk from the newest backup to the oldest. ``lacking`` has the items that would be lost with
+    # this backup (rules 4 and 5). Backups at ``start`` or later always stay (rule 3).
     for place, name in reversed(list(enumerate(own))):
         things = _things(backups[name])
         state = _state_of(backups[name])

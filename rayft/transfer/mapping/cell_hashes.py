@@ -57,6 +57,7 @@ def cell_hashes(
 
 
 def _vector_hashes(vector: Vector) -> IntArray:
+    """Hash each value of a typed vector that has no nulls."""
     if isinstance(vector, FloatLists):
         return np.array([hash(row.tobytes()) for row in vector.matrix])
     if isinstance(vector, ListVector):
@@ -79,12 +80,16 @@ def _vector_hashes(vector: Vector) -> IntArray:
 
 
 def _single_hashes(cells: Sequence[Any]) -> IntArray:
+    """Hash cells by converting them to text one by one, which works for any type."""
     return text_hashes(*in_utf8(list(map(id_text, cells))))
 
 
 def _list_hashes(sizes: IntArray, members: Sequence[Any]) -> IntArray:
+    """Hash lists, given their lengths and the members of all lists in one sequence."""
     stops = sizes.cumsum()
     places = np.arange(len(members)) - (stops - sizes).repeat(sizes)
+    # Multiply each member's hash by an odd number for its position, so that [1, 2] and [2, 1]
+    # differ. Then hash the 8 bytes of each product again, and sum the results of each list.
     placed = cell_hashes(members, frozenset(), are_members=True) * (2 * places + 1)
     mixed = text_hashes(8 * np.arange(len(placed) + 1), placed.view(np.uint8))
     sums = np.append(0, mixed.cumsum())

@@ -46,6 +46,7 @@ def surprise(samples: Sequence[str], target: Target) -> float:
         return _TEXT if max(map(len, texts)) < 3 else _LETTER_PREFIX + _TEXT
     found = target.has(_hashes(_neighbours(texts)))
     hits = np.count_nonzero(found)
+    # Laplace's rule of succession keeps the estimate above 0 and below 1.
     chance_of_a_fit = (hits + 1) / (len(found) + 2)
     bits = max(len(texts) * -math.log2(chance_of_a_fit) - _CROWDED * hits / max(len(found), 1), 0)
     if are_numbers:
@@ -72,6 +73,7 @@ def _neighbours(texts: Sequence[str]) -> Iterator[str]:
 
 
 def _hashes(texts: Iterable[str]) -> IntArray:
+    """Hash texts, so that they can be compared with the hashes of a table's cells."""
     return text_hashes(*in_utf8(list(texts)))
 
 
@@ -131,6 +133,8 @@ def spread(values: IntArray, row_count: int, target: Target, *, is_named: bool) 
     if not count or count < 0.95 * len(values) - 1:
         return 0
     size = max(target.row_count(), reach)
+    # Compare two explanations of why the last matched id is in row ``reach``: it is the largest of
+    # ``draws`` uniform picks among all rows, or an unrelated number, which is likelier small.
     draws = min(row_count, 3 * count)
     if_reference = (reach / size) ** draws - ((reach - 1) / size) ** draws
     if_unrelated = 1 / (reach * (math.log(size) + 1))

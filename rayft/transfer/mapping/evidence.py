@@ -12,6 +12,11 @@ one more doubles the odds. The evidence is of four kinds:
 A column is linked if its best-named target has the weight ``STRONG`` and a clear lead over the
 others. Otherwise the user is offered the targets that the values allow and that have some evidence.
 ``benchmarks/references.py`` measures the rule.
+
+Start reading at ``judge_foreign_key``. A *target* is a property of nodes to which a column may
+refer, such as ``Customer.id``. A value *fits* if the target has it, and the *share* is the fraction
+of a column's distinct values that fit. A *counter* is a key such as 1, 2, 3. A *subject* is a
+table's normalized name (``names.py``). A *role* is a name for a person, such as manager.
 """
 
 from collections.abc import Iterator, Sequence
@@ -445,9 +450,11 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetDe
     """Decide whether a column is a foreign key, and to which of ``targets`` it refers."""
     if not len(evidence.values) or (names.is_amount(evidence.name) and not evidence.is_text):
         return TargetDecision()
+    # Find the targets that the values allow, and the best rank that the name gives any of them.
     fitting = [target for target in targets if evidence.fits(target)]
     rank = max(map(evidence.rank, fitting), default=0)
     named = [target for target in targets if evidence.is_named_key(target)]
+    # The name says "id of that table", but no target with an exactly matching name fits.
     if named and rank < NameMatch.EXACT:
         # The values of a large table are known only in part, so there the name decides.
         if len(named) == 1 and not all(profile.is_whole for profile, _ in named[0].columns):
@@ -456,6 +463,7 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetDe
             return TargetDecision(None, others, _NO_KEY)
         some = tuple(target for target in named if evidence.share(target) > 0)
         return TargetDecision(None, some, "few of its values fit")
+    # Weigh the best-ranked targets, and link the winner if it is strong and clearly ahead.
     candidates = _best([target for target in fitting if evidence.rank(target) == rank], evidence)
     weights = {target: evidence.weight(target) for target in candidates}
     candidates.sort(key=lambda target: -weights[target])
@@ -465,6 +473,7 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetDe
     is_clear = len(candidates) == 1 or weights[best] >= weights[candidates[1]] + _MARGIN
     if is_clear and weights[best] + evidence.spread(best) >= STRONG:
         return TargetDecision(best)
+    # Nothing is linked. Choose the candidates to offer to the user, and the reason for asking.
     is_telling = rank >= NameMatch.SUFFIX or (evidence.has_members and evidence.is_own(best))
     possible = tuple(one for one in candidates if is_telling or evidence.is_worth_offering(one))
     if rank == 0 and len(possible) > 1:
@@ -504,6 +513,7 @@ def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetDecision:
     is_role = names.is_role(evidence.name)
     imported = [t for t in fitting if t.columns and evidence.share(t) == 1]
     people = [t for t in fitting if is_role and names.fills_role(evidence.name, t.subject)]
+    # Take the first of these lists that leaves exactly one target.
     for some in (fitting, people, imported):
         if len(some) == 1:
             return TargetDecision(some[0])

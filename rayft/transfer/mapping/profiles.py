@@ -232,6 +232,7 @@ class TableProfile:
         return self._shares[names]
 
     def _read(self) -> None:
+        """Scan the table once: count its rows, hash its cells, and guess its columns' types."""
         nulls = frozenset(self._options.null) or self.table.null_marks or None
         guesses = {
             name: TypeGuess(self.table, nulls, is_quantity=measures(name) or is_amount(name))
@@ -265,6 +266,7 @@ class TableProfile:
                 self.unstorable[name] = guess.unstorable
 
     def _set_type(self, name: str, guessed: Guessed) -> None:
+        """Store a column's type, and replace the notes and questions of an earlier guess."""
         self.columns[name] = guessed.column
         self.open.pop(name, None)
         self.rounded.pop(name, None)
@@ -353,6 +355,7 @@ class TableProfile:
         """Refuse a table whose first row of data looks like a second header."""
         if len(block.lines) < 3 or not self.table.header_lines:
             return
+        # Take the first cell of each column whose next cells all begin with a digit.
         firsts = [
             cells[0]
             for cells in block.columns
@@ -393,6 +396,7 @@ class TableProfile:
             self._hash(own, members, nulls)
 
     def _hash(self, name: str, cells: Sequence[Any], nulls: frozenset[str]) -> None:
+        """Append the hashes of a block's cells, and sample the first block that has values."""
         self._hash_members(name, cells, nulls)
         hashes = cell_hashes(cells, nulls)
         self._pieces.setdefault(name, []).append(hashes)
@@ -431,6 +435,7 @@ def _looks_like_names(header: Sequence[str], block: TableBlock, unnamed: Contain
 
 
 def _pattern(code: str) -> str:
+    """Return the shape of a code: ``XY-17`` becomes ``AA-00``."""
     return re.sub(r"\d", "0", re.sub("[A-Z]", "A", code))
 
 
@@ -459,6 +464,7 @@ def _repeats(cell: str | None, name: str) -> bool:
 
 
 def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
+    """Return the columns as the table's schema or header describes them, before any guess."""
     table = named.table
     if table.is_declared:
         types = table.column_types
@@ -475,7 +481,8 @@ def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
         kept = enumerate(zip(table.header, header, strict=True), 1)
         header = [name if name == "~from" else cell or f"column {n}" for n, (name, cell) in kept]
         return parse_gremlin_header(header, table.origin, options.reading)
-    # A query's export lists such a name among its types, to show that it is one.
+    # ``listed`` marks the names whose colon is part of the name, and introduces no type. A query's
+    # export shows that by listing the whole name, such as ``a:b``, among its types.
     listed = [name in table.exported_types and seems_typed(name) for name in table.header]
     if not (table.exported_types or _is_for_neo4j_admin(named)):
         listed = [":" in name for name in table.header]

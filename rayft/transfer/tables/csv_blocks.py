@@ -113,10 +113,14 @@ def _regular_block(
     columns = [TextCells(column.combine_chunks()) for column in table.columns]
     if not len(quotes) and np.count_nonzero(codes == _LF) == len(table) + 1:
         return TableBlock(line + np.arange(len(table)), columns), line + len(table)
-    # Arrow tells neither the line of a record, nor which cells had quotes.
+    # Arrow tells neither the line of a record, nor which cells had quotes, so find both in the
+    # bytes. ``stops`` becomes the position of the separator before each cell (before each record,
+    # if there are no quotes).
     breaks = np.flatnonzero(codes == _LF)
     stops = np.flatnonzero((codes == _LF) | (codes == ord(delimiter))) if len(quotes) else breaks
+    # A separator after an odd number of quotes is inside a cell. The last one precedes no cell.
     stops = stops[quotes.searchsorted(stops) % 2 == 0][:-1]
+    # Drop the line breaks that precede an empty line, because Arrow skips such lines.
     stops = stops[(codes[stops] != _LF) | ((codes[stops + 1] != _LF) & (codes[stops + 1] != _CR))]
     if len(quotes):
         has_quotes = (codes[stops + 1] == _QUOTE).reshape(-1, width).T
@@ -133,6 +137,7 @@ def _are_regular(codes: Bytes, quotes: IntArray, delimiter: str) -> bool:
 
 
 def _marked_column(protected: frozenset[str], cells: TextCells, has_quotes: BoolArray) -> TextCells:
+    """Flag the quoted cells that are in ``protected``, or have blanks at either end."""
     if not has_quotes.any():
         return cells
     quoted = has_quotes & (cells.among(protected) | (cells.stripped().lengths < cells.lengths))
@@ -140,6 +145,7 @@ def _marked_column(protected: frozenset[str], cells: TextCells, has_quotes: Bool
 
 
 def _marked(protected: frozenset[str], cells: list[str]) -> list[str]:
+    """Wrap in ``Quoted`` the cells that are in ``protected``, or have blanks at either end."""
     if protected.isdisjoint(cells) and list(map(str.strip, cells)) == cells:
         return cells
     return [Quoted(cell) if cell in protected or cell != cell.strip() else cell for cell in cells]

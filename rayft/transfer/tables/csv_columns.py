@@ -3,6 +3,10 @@
 ``:ID(Person)``, ``:LABEL``, ``:START_ID``, ``:END_ID``, ``:TYPE`` and ``:IGNORE`` give a column's
 role. Any other suffix is a property type. For columns without a declared type, ``type_guess.py``
 infers one.
+
+``ImportColumn.vector`` converts a block of cells. It first tries the methods named ``*_at_once``,
+which convert a whole block, and falls back on ``value`` for single cells. A *misfit* is a cell that
+lacks its column's type, such as "unknown" among numbers.
 """
 
 import re
@@ -272,6 +276,7 @@ class ImportColumn:
         return value
 
     def _text_value(self, cell: str) -> Any:
+        """Parse a text as the first type that fits it, or else return it unchanged."""
         kinds = types_of_text(cell, self.reading)
         if self.type == "double":
             self._refuse_changed_id(cell)
@@ -370,6 +375,7 @@ def _vector_of(values: Sequence[Any]) -> tuple[Vector, dict[int, str]]:
 
 
 def _cast(cells: TextCells, kind: str) -> Vector | None:
+    """Convert texts to the Arrow type ``kind``; None if Arrow refuses one of them."""
     try:
         return arrow_vector(cells.array.cast(kind))
     except arrow.ArrowInvalid:
@@ -424,6 +430,7 @@ def seems_typed(name: str) -> bool:
 
 
 def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
+    """Parse one cell of a header, such as ``age:int`` or ``id:ID(Person)``."""
     match = _HEADER.fullmatch(text)
     assert match is not None, "it matches everything"
     name = match["name"]
@@ -461,5 +468,6 @@ def is_type(text: str) -> bool:
 
 
 def _option(options: str | None, name: str) -> str:
+    """Return one value from a header's options, such as ``{timezone:UTC}``, or an empty text."""
     match = re.search(rf"{name}\s*:\s*([^,}}]+)", options or "")
     return match[1].strip() if match else ""

@@ -111,6 +111,7 @@ class _Masked(io.TextIOBase):
         return self._completed("")
 
     def _completed(self, beginning: str) -> str:
+        """Read on from ``beginning`` to an unescaped line end, and insert the placeholders."""
         lines = [beginning + self._text.readline()]
         while self._dialect.has_escapes and _ends_in_escape(lines[-1]):
             lines.append(self._text.readline())
@@ -130,6 +131,7 @@ class _Masked(io.TextIOBase):
 
 
 def _ends_in_escape(line: str) -> bool:
+    """Whether an odd number of backslashes precedes the line break, which escapes it."""
     return line.endswith("\\\n") and (len(line) - 1 - len(line[:-1].rstrip("\\"))) % 2 == 1
 
 
@@ -196,5 +198,6 @@ def _faults(dialect: CsvDialect, file: TextFile, delimiter: str, width: int) -> 
                 spanning = (c for cells in block.columns for c in cells if c and "\n" in c)
                 count += sum(cell.count(delimiter) >= width - 1 for cell in spanning)
     except FileProblem:
+        # A quote is never closed, which is worse than any number of bad records.
         return 2**62
     return count

@@ -50,11 +50,13 @@ def _footer_sums(table: Table, block: TableBlock) -> set[int] | None:
     """The columns with sums in the last row of a file. None: that is a row like the others."""
     cells = _texts(column[-1] for column in block.columns)
     words = [cell for cell in cells if any(map(str.isalpha, cell))]
+    # In a footer, the first filled cell is the only one with letters.
     if not words or words != cells[:1] or len(block.columns) == 1:
         return None
     is_total = len(cells) > 1 and TOTAL.fullmatch(cells[0])
     if is_total and (sums := _sums(table, block)):
         return sums
+    # Without sums, a footer is "Total" or a lone remark below a first column of integers.
     *above, last = map(str, block.columns[0])
     is_odd = above and last.strip() == cells[0] and all(map(str.isdigit, above))
     return set() if is_odd and (is_total or (len(cells) == 1 and " " in cells[0])) else None
@@ -62,6 +64,7 @@ def _footer_sums(table: Table, block: TableBlock) -> set[int] | None:
 
 def _sums(table: Table, last: TableBlock) -> set[int]:
     """The columns whose cell in the last row of a file is the sum of the numbers above it."""
+    # The last row's numbers, keyed by the column's position and the assumed decimal separator.
     totals = {
         (place, reading): total
         for place, column in enumerate(last.columns)

@@ -49,7 +49,8 @@ def decoded_line(line: str) -> Any:
     """Decode a line. An error is returned as a ``ValueError``, and not raised."""
     with suppress(msgspec.MsgspecError, ValueError, RecursionError):
         value = _decode(line)
-        # A repeated key takes its colon with it, unless an escaped colon makes up for that.
+        # msgspec silently drops a repeated key, and the encoded value then has fewer colons than
+        # the line. An escaped colon (\u003a) would hide that, so such lines are decoded again.
         if _encode(value).count(b":") == line.count(":") and "\\u003" not in line:
             return value
     try:  # Python writes NaN, which only its own decoder takes
@@ -113,6 +114,7 @@ class JsonLines:
 
 
 def _with_types_of(rows: Iterable[Any], known: Types) -> Types | None:
+    """Add the types in ``rows`` to ``known``; None if a key has mixed or unsupported types."""
     objects = [row for row in rows if type(row) is dict]
     kinds = map(type, chain.from_iterable(map(dict.values, objects)))
     types = dict(known)
@@ -122,6 +124,7 @@ def _with_types_of(rows: Iterable[Any], known: Types) -> Types | None:
         if kind is list:
             lists = (row[key] for row in objects if type(row.get(key)) is list)
             found = set(map(type, chain.from_iterable(lists)))
+        # Give up if a key has a list in one row, and a single value in another.
         if kind is not NoneType and depth != (kind is list) and types[key] != (0, NoneType):
             return None
         found = (found | {old}) - {NoneType}
@@ -134,6 +137,7 @@ def _with_types_of(rows: Iterable[Any], known: Types) -> Types | None:
 
 def _columns(lines: list[str], types: Types) -> Columns | None:
     """Read lines with Arrow; None unless each is one object with values of these types."""
+    # If the smallest and the largest line begin with a brace, all lines do.
     if not min(lines)[0] == max(lines)[0] == "{":
         return None
     try:

@@ -8,6 +8,9 @@ A *convention* is a decimal separator, or an order of day and month. A *form* is
 convention. A *native* cell is one whose type the file format has given.
 
 If the graph has the column's property already, its type there takes precedence (``result_as``).
+
+A form is written as the pair (type, convention), such as ``("double", ",")`` for 1,5. The guess
+starts with all forms, and drops each one that some cell does not match.
 """
 
 import datetime
@@ -378,6 +381,7 @@ class TypeGuess:
 
     @property
     def _text_type(self) -> str:
+        """The type of a column for which no other type was found."""
         return (
             "string"
             if self._table.is_text or (self._text_count and not self._native_types)
@@ -438,6 +442,7 @@ class TypeGuess:
 def _first_rounded(texts: TextCells, separator: str) -> str:
     """Return the first number that a float would round, or "" if there is none."""
     is_long = texts.lengths > _FLOAT_DIGITS
+    # ``buffers[1]`` has the bytes of all texts. Setting the bit 32 turns "E" into "e".
     if (texts.buffers[1] | 32 == ord("e")).any():  # 1e999 is short, but out of range
         is_long |= texts.matching(re.compile(r".*[eE][+-]?\d{3,}"))
     if not is_long.any():
