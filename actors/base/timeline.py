@@ -89,10 +89,12 @@ class _Stretch(Struct):
 
 
 def _stretches(readings: Iterable[Reading]) -> list[_Stretch]:
+    """Split readings into stretches, at each measured step and each unmeasured setback."""
     found: list[_Stretch] = []
     for reading in readings:
         index, time_ms, step_ms = reading
         if found and step_ms:
+            # End the previous stretch with the time that its clock showed just before the step.
             before_ms = time_ms - step_ms
             if before_ms < found[-1].end_ms - SKEW_MS:
                 before_ms = found[-1].end_ms  # the stretch has the times of another leader's clock
@@ -179,6 +181,8 @@ def _skipped(moment_ms: int, stretches: list[_Stretch], read: Read) -> Candidate
         return Candidates([])
     step_ms = stretches[after].step_ms
     last = stretches[after - 1]
+    # ``by_later`` is the state that the moment names if the later clock was right, and
+    # ``by_earlier`` is the state if the earlier clock was.
     by_later = last.pause_at(moment_ms - step_ms if step_ms else last.end_ms).log_index
     if before is None:
         return Candidates([by_later], may_precede_all=True)

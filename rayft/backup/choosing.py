@@ -271,6 +271,7 @@ def _plan_without_log(location: Location, name: str, group: int) -> RestorePlan:
         place = outline_of(location, name).log_of(group)
     if place is None:
         raise BackupRefused("that group was created after the last backup")
+    # ``place`` is (cluster id, log index). The plan ends where it begins, so it replays nothing.
     return RestorePlan(name, place[1], place[1], made_at(name), (), place[0])
 
 

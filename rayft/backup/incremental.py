@@ -99,6 +99,7 @@ class IncrementalBackup:
             )
 
     def _shown(self, rows: Iterable[bytes], progress: ShowProgress) -> Iterator[bytes]:
+        """Yield the rows, and meanwhile report the progress and renew the lease."""
         size = 0
         for row in rows:
             size += len(row)
@@ -107,6 +108,7 @@ class IncrementalBackup:
             yield row
 
     def _take(self, block: PackedBlock) -> None:
+        """Verify and store a received block, unless the folder has it already."""
         if block.name not in self._stored:
             block.unpack()
             self._writer.add(block)

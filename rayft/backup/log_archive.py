@@ -263,6 +263,7 @@ class LogArchiver:
 
     @property
     def _written(self) -> LogHead:
+        """The header of the current log file, which must have been begun."""
         assert self._head is not None
         return self._head
 

@@ -38,6 +38,7 @@ def temporal_column_type(column: WireColumn) -> Any:
     if found.type is TemporalType.LOCAL_TIME:
         return pa.time64("ns" if has_nanoseconds else "us")
     # Two values tell whether the column has one zone: the first, and the first that differs.
+    # Give each row a code for its zone. The lowest bit marks a nonzero offset without a zone name.
     zones = 2 * cells[:, ZONE][rows]
     if None in found.zone_names:
         zones += (zones == 2 * found.zone_names.index(None)) & (cells[:, OFFSET][rows] != 0)

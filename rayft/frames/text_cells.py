@@ -171,6 +171,7 @@ class TextCells(TypedCells):
         return TextCells(self.take(is_first).array), places
 
     def _dictionary(self) -> tuple[TextCells, IntArray]:
+        """Compute the result of ``distinct`` with Arrow's hash table."""
         found = self.array.dictionary_encode("encode")
         places = np.frombuffer(found.indices.buffers()[1], np.int32, len(self))
         return TextCells(found.dictionary), places.astype(np.int64)
@@ -238,8 +239,6 @@ class TextCells(TypedCells):
         """Return a mask of the cells that match as a whole.
 
         The pattern must mean the same to ``re`` and to RE2, which Arrow uses.
-
-        The pattern must also be valid for RE2.
         """
         found = compute.match_substring_regex(self.array, rf"\A(?:{pattern.pattern})\z")
         return arrow_bits(found) & ~self.nulls
@@ -262,6 +261,8 @@ def _first_rows(hashes: IntArray) -> Any:
 
     Overwrites ``hashes``.
     """
+    # Replace the lower half of each hash with its row number. Sorting then groups the rows with the
+    # same upper half, and puts the first row of each group at its start.
     hashes &= -1 << 32
     hashes |= np.arange(len(hashes), dtype=np.int32)
     hashes.sort()
@@ -285,6 +286,8 @@ def in_utf8(texts: Sequence[str]) -> tuple[IntArray, Bytes]:
     data = np.frombuffer("".join(texts).encode("utf-8", "surrogatepass"), np.uint8)
     offsets = np.zeros(len(texts) + 1, np.int64)
     np.cumsum(np.fromiter(map(len, texts), np.int64, len(texts)), out=offsets[1:])
+    # The offsets count characters so far. If some take several bytes, convert the offsets by
+    # finding each character's first byte, which never has the form 10xxxxxx.
     if len(data) > offsets[-1]:
         starts = np.flatnonzero((data & 0xC0) != 0x80)
         offsets = np.append(starts, len(data))[offsets]

@@ -18,6 +18,8 @@ from rayft.graph.values.vector import IntArray
 _WORDS_MAX: Final = 16  # Python hashes a longer text
 _BYTES_MAX: Final = 8 * _WORDS_MAX
 _ROWS: Final = 32_768  # so many texts at a time fit into the processor's cache
+# The random keys. For each of the two independent hashes, there are three rows: the first
+# multiplier of each word, its second multiplier, and the key for each length in bytes.
 _KEYS: Final = np.frombuffer(secrets.token_bytes(48 * (_BYTES_MAX + 1)), np.uint64).reshape(
     2, 3, -1
 )

@@ -211,6 +211,7 @@ def arrow_bits(array: Any) -> BoolArray:
 
 
 def _bits(buffer: Any, rows: slice) -> BoolArray:
+    """Unpack the given rows of an Arrow bitmap into a Boolean array."""
     packed = np.frombuffer(buffer, np.uint8)[rows.start // 8 : -(-rows.stop // 8)]
     bits: BoolArray = np.unpackbits(packed, bitorder="little").view(np.bool_)
     return bits[rows.start % 8 :][: rows.stop - rows.start]
@@ -239,6 +240,7 @@ def pandas_vector(series: Any) -> Vector | None:
 
 
 def _of_numbers(values: Any, valid: BoolArray | None) -> Vector | None:
+    """Build a vector of numbers or Booleans; None if an unsigned integer is too large."""
     if values.dtype == np.uint64 and values.max() >= np.uint64(2**63):
         return None
     if valid is not None:  # the bytes of null cells are garbage, and must not reach the log

@@ -6,6 +6,13 @@ is inferred from column names and values.
 The steps are: find the keys of all tables, find the columns that refer to those keys, and decide
 which tables hold relationships. The user's choices are never overruled. If the evidence is
 ambiguous, the proposal contains a question instead of a guess, and the user answers it with a flag.
+
+Start reading at ``_Proposer.run``. A *draft* is the unfinished mapping of one table, and its *kind*
+says whether its rows become nodes or relationships. A *subject* is a table's normalized name
+(``names.py``). A *target* is a property of nodes to which a column may refer. The *ends* are the
+references to a relationship's start and end nodes. A *precedent* is a guess from an earlier mapping
+of a table that is followed by replication. A *record* is what an earlier import has stored about a
+table (``recorded_table.py``). A *doubt* is a question that needs no answer.
 """
 
 from collections.abc import Mapping, Sequence
@@ -226,6 +233,7 @@ class _Proposer:
                 self._set_key(draft)
         for draft in self._doubtful_keys:
             self._ask_about_key(draft)
+        # The nodes' keys are known now, so the columns that refer to them can be found.
         self._share_id_space()
         for draft in drafts:
             if not (draft.kind or self._documents.split_flags(draft)):
@@ -341,17 +349,20 @@ class _Proposer:
         *,
         is_optional: bool = False,
     ) -> None:
+        """Add a question. ``choices`` maps the text of each answer to the flags that give it."""
         answers = tuple(Choice(meaning, tuple(flags)) for meaning, flags in choices.items())
         questions = self._proposal.doubts if is_optional else self._proposal.questions
         if all(question.choices != answers for question in questions) or not _is_derived(draft):
             questions.append(Question(f"{draft.profile.table.origin}: {text}", answers))
 
     def _others(self, draft: MappingDraft) -> list[MappingDraft]:
+        """Return the drafts of the tables with another subject than this one's."""
         return [other for other in self._drafts if other.subject != draft.subject]
 
     # ----------------------------------------------------------------- columns and keys
 
     def _set_kind(self, draft: MappingDraft) -> None:
+        """Set the kind that flags or the header state. It stays empty if it must be inferred."""
         profile = draft.profile
         options = self._options
         has_flags = draft.flagged(options.start) and draft.flagged(options.end)
@@ -528,6 +539,7 @@ class _Proposer:
             self._proposal.questions.append(Question(text, (choice,)))
 
     def _ask_about_columns(self, draft: MappingDraft) -> None:
+        """Ask about columns that cannot be stored, are ambiguous, or would be rounded."""
         profile = draft.profile
         table = draft.profile.table.name
         for name, reason in profile.unstorable.items():
@@ -556,6 +568,7 @@ class _Proposer:
             self._ask(draft, f"a Float would round {example} in the column {name!r}", choices)
 
     def _set_key(self, draft: MappingDraft) -> None:
+        """Set a table's key: a stated, recorded or declared one, or else a guessed one."""
         profile = draft.profile
         table = draft.profile.table
         draft.key = profile.with_role("ID")
@@ -580,6 +593,7 @@ class _Proposer:
             return
         ids = draft.own_ids(self._others(draft))
         unique = [name for name in ids if profile.distinct_share(name) == 1]
+        # The first id column, if its name leaves no doubt: ``id``, or ``order_id`` in orders.
         clear = [
             n
             for n in ids[:1]
@@ -615,6 +629,7 @@ class _Proposer:
         return key if is_stored or not are_unique else ()
 
     def _ask_about_key(self, draft: MappingDraft) -> None:
+        """Ask whether an id column is the key, although values repeat or are missing."""
         table = draft.profile.table.name
         keyed = (one for one in self._drafts if one.kind != RELATIONSHIPS and one.key)
         shares = ((one.profile.table, one.profile.distinct_share(*one.key)) for one in keyed)
@@ -674,6 +689,7 @@ class _Proposer:
 
     @cached_property
     def _table_targets(self) -> list[Target]:
+        """The keys and unique columns of this import's tables to which a column may refer."""
         found: dict[tuple[str, str, str | None], Target] = {}
         for draft in (draft for draft in self._drafts if draft.kind != RELATIONSHIPS):
             profile = draft.profile
@@ -690,6 +706,7 @@ class _Proposer:
                 unique += profile.row_numbers[:1]
             is_complete = self._declared.is_complete(draft)  # then today's values make no key
             natural = "" if is_complete else draft.natural_key(self._others(draft))
+            # The slice has the key if that is a single column, and is empty otherwise.
             for name in dict.fromkeys([*draft.key[: len(draft.key) == 1], *unique]):
                 is_key = draft.key == (name,) or name == natural
                 space = draft.space if is_key else None
@@ -705,6 +722,7 @@ class _Proposer:
 
     @cached_property
     def _targets(self) -> list[Target]:
+        """The targets in this import's tables, and then those of the graph's other labels."""
         labels = {target.label for target in self._table_targets}
         # Nodes from an earlier import of the same tables must not change their mapping.
         labels |= {label for draft in self._drafts if not draft.kind for label in draft.labels}
@@ -738,6 +756,7 @@ class _Proposer:
         return Reference((column,), label, (key or _IMPLIED_KEY,), create=create)
 
     def _find_references(self, draft: MappingDraft) -> None:
+        """Find a table's foreign keys: from flags, declarations, its record, and then evidence."""
         table = draft.profile.table
         flagged = draft.flagged(self._options.reference)
         for column, text in flagged.items():
@@ -835,6 +854,7 @@ class _Proposer:
             draft.references[place] = Reference(columns, owner.labels[0], stored, type=kind)
 
     def _has_id_of(self, draft: MappingDraft, target: Target) -> bool:
+        """Whether a table has an id column named after the target, and refers to its label."""
         ids = (name for name in draft.id_columns if names.is_id_like(name))
         return any(names.likeness(name, target.subject) == NameMatch.EXACT for name in ids) and any(
             one.label == target.label for one in draft.references.values()
@@ -843,6 +863,7 @@ class _Proposer:
     def _allowed_targets(
         self, draft: MappingDraft, evidence: Evidence, is_key: bool
     ) -> list[Target]:
+        """Return the targets to consider for a column. ``is_key``: it is its own table's key."""
         targets = self._table_targets if draft.precedent else self._targets
         is_declared = draft.profile.table.foreign_keys is not None
         if is_key or (is_declared and self._declared.have_foreign_keys):
@@ -918,6 +939,7 @@ class _Proposer:
     # ----------------------------------------------------------------- relationships
 
     def _find_edge_list(self, draft: MappingDraft) -> None:
+        """Make relationships of a table with columns such as source and target, or offer to."""
         pair = names.edge_columns(draft.id_columns)
         if pair is None or draft.profile.table.foreign_keys:
             return
@@ -938,6 +960,7 @@ class _Proposer:
             self._proposal.offers.append(Choice(meaning, flags))
 
     def _set_ends(self, draft: MappingDraft) -> None:
+        """Find the start and end columns of a table of relationships, and their nodes."""
         profile = draft.profile
         options = self._options
         declared = profile.table.ends
@@ -1035,9 +1058,7 @@ class _Proposer:
         return found
 
     def _end(self, draft: MappingDraft, columns: tuple[str, ...], flag: str) -> Reference | None:
-        """The reference to one end of a table's relationships; ``None`` if the
-        user must be asked.
-        """
+        """The reference to one end of a table's relationships; None if the user must be asked."""
         profile = draft.profile
         create = self._options.create_nodes
         column = profile.columns[columns[0]]
@@ -1118,6 +1139,9 @@ class _Proposer:
             and self._declared.has_both_ends(draft, ends)
         ):
             own_key = [name for name in draft.key if name not in ends]
+            # A table with two references and a key of its own is a junction table if it has no
+            # other columns (``is_bare``), or is named after both labels (``joins``), as
+            # order_products is.
             is_bare = set(draft.plain_columns) == {*ends, *own_key} and len(own_key) <= 1
             joins = all(set(names.words(r.label)) <= set(draft.subject) for r in references)
             is_pair = references[0].label != references[1].label

@@ -49,12 +49,14 @@ def reshaped(
 
 
 def _list_in(named: NamedTable, text: str) -> str:
+    """Return the column with lists of objects that the flag's value ``text`` names, if any."""
     table = named.table
     lists = table.object_lists if isinstance(table, JsonTable) else ()
     return column_among(table.name, lists, text)
 
 
 def _free_name(name: str, parent: JsonTable, tables: Sequence[NamedTable]) -> str:
+    """Prefix ``name`` with the parent's name until no table of the same files has it."""
     taken = {one.table.name.lower() for one in tables if one.table.paths == parent.paths}
     while name.lower() in taken:
         name = f"{parent.name}_{name}"
@@ -62,6 +64,7 @@ def _free_name(name: str, parent: JsonTable, tables: Sequence[NamedTable]) -> st
 
 
 def _unnested(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Iterator[NamedTable]:
+    """Yield the tables that replace ``named`` after ``--unnest text``, or else itself."""
     parent = named.table
     column = _list_in(named, text)
     if not (column and isinstance(parent, JsonTable)):
@@ -168,6 +171,7 @@ def _without(table: JsonTable, column: str) -> _Rows:
 
 
 def _without_list(row: dict[str, Any], path: str) -> dict[str, Any]:
+    """Copy an object without its list of objects at a dotted path, such as ``order.items``."""
     kept = {}
     for name, value in row.items():
         if name == path and (value in (None, []) or is_rows(value)):
@@ -181,6 +185,7 @@ def _without_list(row: dict[str, Any], path: str) -> dict[str, Any]:
 
 
 def _split(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Iterator[NamedTable]:
+    """Yield a table for each value of the column that ``--split text`` names, or else ``named``."""
     whole = named.table
     column = column_among(whole.name, whole.header, text)
     if not (column and isinstance(whole, JsonTable)) or whole.split_by:
@@ -212,6 +217,7 @@ def _split(named: NamedTable, text: str, tables: Sequence[NamedTable]) -> Iterat
 
 
 def _kind(row: Any, column: str) -> str:
+    """Return the row's value in the column to split by; empty unless it is a text or an integer."""
     if not isinstance(row, dict):
         return ""
     cell = row[column] if column in row else flat(row).get(column)

@@ -49,6 +49,7 @@ class SpoolFile:
             _MEMORY_BYTES, prefix="rayft-import-", dir=spool_directory()
         )
         self._lock = threading.Lock()
+        # For each key, each item's byte range in the file, and the length of its final JSON part.
         self._kept: dict[object, list[tuple[range, int]]] = {}
         self._close = weakref.finalize(self, self._file.close)
 
@@ -138,6 +139,7 @@ def _packed(data: bytearray, value: Any) -> list[Any]:
 
 
 def _unpacked(data: bytes, found: dict[str, Any]) -> Any:
+    """Rebuild a value that ``_packed`` has described. Other JSON objects stay as they are."""
     match found.get(_TAG):
         case ["array", shape, dtype, start]:
             return np.ndarray(shape, dtype, data, start).copy()

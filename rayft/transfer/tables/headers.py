@@ -2,6 +2,9 @@
 
 A header may have several rows: titles of groups of columns above the names, and units below them.
 A column's name then has the cells of all these rows, such as ``Cheese Hard kg``.
+
+Here a *place* is an index into the sampled rows or into a row's cells, and a *line* is a row's
+number in the file. They differ because empty rows are not sampled.
 """
 
 import datetime
@@ -64,11 +67,14 @@ def declared_header(rows: Rows, lines: Sequence[int], place: int) -> Header:
 
 def find_header(rows: Rows, lines: Sequence[int]) -> Header:
     """Guess a table's header from its first non-empty rows and their line numbers."""
+    # Ignore the columns that are empty in all rows. ``place`` is the row with the names.
     used = sorted({n for row in rows for n, cell in enumerate(row) if cell is not None})
     place = _header_place([[row[n] for n in used if n < len(row)] for row in rows])
     cells = [[row[n] if n < len(row) else None for n in used] for row in rows]
     if _is_data_below_header(cells, place):
         place -= 1
+    # The header is the rows ``first`` to ``last``. Rows above the names join it only if it has
+    # units, or if the names alone have gaps or repeat.
     last = place + _count_units(cells, place)
     first = place
     names = [name for name in cells[place] if name is not None]

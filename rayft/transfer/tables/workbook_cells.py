@@ -2,6 +2,9 @@
 
 These are numbers with leading zeros, dates before 1900, and formulas without a value. Calamine
 tells neither formats nor formulas, so the XML of a sheet is read again if it may have such a cell.
+
+Calamine is the library that reads the workbooks. A *serial number* is a date as a workbook stores
+it: a count of days since the workbook's epoch.
 """
 
 import io
@@ -102,6 +105,7 @@ class Corrector:
             self._read_styles(fromstring(archive.read("xl/styles.xml")))  # noqa: S314
 
     def _read_styles(self, styles: Element) -> None:
+        """Record which cell styles pad a number with zeros, and which show a date."""
         formats = styles.iterfind("{*}numFmts/{*}numFmt")
         codes = {one.get("numFmtId"): one.get("formatCode", "") for one in formats}
         codes = dict.fromkeys(map(str, _DATE_FORMATS), "d") | codes
@@ -113,6 +117,7 @@ class Corrector:
                 self._date_styles.add(str(number))
 
     def _of_sheet(self, sheet: str, cells: Cells) -> _Corrections:
+        """Yield the corrections for one sheet of an .xlsx file."""
         with ZipFile(self._path) as archive:
             xml = archive.read(self._parts[sheet])
         # Calamine gives the time of day for each date whose serial number is below 1.
@@ -121,6 +126,8 @@ class Corrector:
         if not (self._paddings or has_times or has_formulas):
             return
         for row, column, cell in _cells_in(xml):
+            # In the XML, ``v`` is the value, ``f`` the formula, ``t`` the type ("n" for a number),
+            # and ``s`` the number of the style.
             text = cell.findtext("{*}v") or ""
             kind = cell.get("t", "n")
             style = cell.get("s", "0")
@@ -172,6 +179,7 @@ def _column_number(letters: str) -> int:
 
 
 def _padded(number: int, padding: str) -> Padded:
+    """Format a number as its cell shows it: 1234 with ``000-000`` gives ``001-234``."""
     digits = list(str(number).zfill(padding.count("0")))
     text = [digits.pop() if one == "0" else one for one in reversed(padding)]
     return Padded(number, "".join([*digits, *reversed(text)]))
