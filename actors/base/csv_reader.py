@@ -106,6 +106,7 @@ def read_records(
 
 
 def _at_least(pieces: Iterator[str], chars: int) -> str:
+    """Join the next pieces until they have ``chars`` characters, or until there are no more."""
     found: list[str] = []
     while chars > 0 and (piece := next(pieces, "")):
         found.append(piece)
@@ -126,6 +127,7 @@ def _split(
 
     Returns the records, the number of the line after them, and the unparsed rest of the text.
     """
+    # ``parts`` repeats three items: unquoted text, a quoted cell's content, stray text after it.
     parts = _quoted_cell(text, delimiter, quote, lenient).split(text) if quote in text else [text]
     bare = quote.join(parts[::3])
     quoted = parts[1::3]
@@ -142,6 +144,7 @@ def _split(
     widths = np.diff(last_cells, prepend=-1)
     cells: list[Any] = bare.replace("\n", delimiter).split(delimiter)
     cells.pop()
+    # ``kept`` marks the records to return, which excludes empty lines.
     kept = widths > 1
     alone = [cells[place] for place in last_cells[~kept].tolist()]
     kept[~kept] = list(map(bool, map(str.strip, alone) if lenient else alone))
@@ -150,9 +153,11 @@ def _split(
             cells[place] = None
     if trims:
         cells = [cell and (cell.strip() or None) for cell in cells]
+    # The number of lines of each record. A quoted cell may contain line breaks.
     heights = np.ones(len(widths), np.int64)
     faults = {}
     if quoted:
+        # The index of each quoted cell among all cells, and the index of its record (``owners``).
         places = np.flatnonzero((sizes == 1) & (codes[stops - 1] == ord(quote)))
         owners = np.repeat(np.arange(len(widths)), widths)[places]
         inside = "".join(quoted)

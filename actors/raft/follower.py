@@ -167,6 +167,7 @@ def _reply_refusal(state: State, previous_index: int, previous_term: int) -> Non
 
 
 def _reply_snapshot(state: State, mark: SnapshotMark, offset: int) -> None:
+    """Tell the leader from which byte offset this server needs the snapshot ``mark``."""
     state.after_persist.append(
         SnapshotReply(state.term, state.id, state.leader, mark.index, mark.term, offset)
     )
@@ -189,6 +190,8 @@ def handle_snapshot_chunk(state: State, message: SnapshotChunk) -> None:
         _reply_success(state, log.commit_index)
         return
     receiving = state.receiving
+    # The chunk belongs to another transfer than the current one. Ignore a late chunk of an older
+    # snapshot, and start a new transfer only with its first chunk.
     if receiving is None or receiving.sender != message.sender or receiving.mark != mark:
         if receiving is not None and receiving.sender == message.sender and mark < receiving.mark:
             return

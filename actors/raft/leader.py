@@ -3,6 +3,10 @@
 See sections 5.3 and 5.4 of the Raft paper. The ``handle_`` functions only record what has happened.
 ``prepare`` decides what to send, once for each ``Ready``. So several proposals become one Append
 for each follower, and each Append carries the newest commit index.
+
+A ``Ready`` is one batch of the core's output (``ready.py``). A *round* is one heartbeat to every
+follower, and its *context* is the number that the replies repeat. A *stream* is a run of proposals
+that said ``more_follows``; during one, a new commit index may wait for the next Append.
 """
 
 from collections.abc import Callable
@@ -260,6 +264,8 @@ def handle_heartbeat_reply(state: State, message: HeartbeatReply) -> None:
         progress.inflight_messages
         and state.now_ms - progress.appended_ms >= state.config.heartbeat_interval_ms
     ):
+        # Appends are unanswered, but the follower is alive. An empty Append shows if they were
+        # lost.
         progress.nudge = True
     sent_ms = progress.round_trip.answered(
         message.context, state.now_ms, state.config.election_timeout_max_ms

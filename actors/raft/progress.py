@@ -98,6 +98,9 @@ class Progress:
         count = len(inflight)
         if count >= config.inflight_messages_max or self.window.is_full:
             return True
+        # If enough Appends are in flight and the last one was less than half full, wait, so that
+        # small writes gather into a larger batch. ``inflight[-1][1]`` is that Append's size in
+        # bytes.
         gathering = config.inflight_messages_gathering
         return (
             0 < gathering <= count

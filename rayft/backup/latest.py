@@ -2,6 +2,8 @@
 
 Within one cluster's log, indexes decide whether the log or the newest backup is further. Only the
 logs of different clusters, such as a lost one and its restored successor, are compared by time.
+
+A *chain* is a gapless sequence of log files (``point_in_time.py``).
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -35,6 +37,8 @@ def latest_point(
     """
     logs, newest = log_heads(location), names[-1]
     chains = [one for one in chains_of(logs.readable.items()) if one.backups.keys() & names]
+    # ``saved`` is the newest backup's position in the log. ``lacks`` says whether that backup is
+    # without something that the restore asks for.
     saved, lacks = LogPoint("", 0, made_at(newest)), False
     if (outline := backup_outlines(location).readable.get(newest)) is not None:
         made = datetime.fromisoformat(outline.head.created).replace(tzinfo=UTC)
@@ -54,6 +58,7 @@ def latest_point(
         end = point_at_index(location, chain, chain.last)
     else:
         chain = None
+    # Another cluster's log wins if it ends later, unless that cluster's clock was ahead.
     for other in lasts.values():
         theirs = point_at_index(location, other, other.last)
         if theirs.moment < end.moment or not other.bases(names, other.last):

@@ -129,7 +129,9 @@ class ZoneMigration:
         return True
 
     def _is_ready(self, database: ServerDatabase, now: float) -> bool:
+        """Whether a graph can be written now, and is not waiting to be tried again."""
         number = database.record.number
+        # The base of the branch n has the negative number ~n. Its owner is that branch.
         owner = self._databases.get(max(number, ~number))
         if owner is None or database.dropped or owner.is_frozen or database.is_suspended:
             return False
@@ -140,6 +142,7 @@ class ZoneMigration:
         self._troubles[database.record.number] = f"{text}: {reason}"
 
     def _begin(self, now: float) -> bool:
+        """Start on the next graph that may have date-times, and finish those before it at once."""
         databases = self._databases
         waiting = filter(None, map(databases.get, self._upgrade.unmigrated))
         plain = []

@@ -2,6 +2,10 @@
 
 To *restate* a value is to write it again, which stores the offset that it has in this process
 (``zone_codec.py``). The searches for old values read bytes, and may find deleted ones, too.
+
+A *root* is one version of a graph. *Rules* are the time zone files that give a zone's offsets. A
+*doubted* index may have keys from other rules, and is checked at its next use. An *owner* is a set
+of cells with a heap, in which its larger values are stored.
 """
 
 import zlib
@@ -166,6 +170,7 @@ def restate_by(root: Root, rules: ZoneRules) -> None:
 def _restating_steps(
     root: Root, rules: ZoneRules
 ) -> Iterator[SetNodeProperty | SetRelationshipProperty]:
+    """Yield the writes that correct the values whose offsets differ by ``rules``."""
     for of_nodes in (True, False):
         table = root.node_columns if of_nodes else root.relationship_columns
         concerned = {id(one.heap) for one in table.heap_owners() if _may_have(one, rules)}
@@ -295,6 +300,7 @@ def _all_owners(root: Root) -> list[TaggedCells]:
 
 
 def _pages(owners: Iterable[TaggedCells]) -> Iterator[ValuePage]:
+    """Yield the stored pages of these cells' heaps, except for those that hold embeddings."""
     for owner in owners:
         if owner.counts[OBJECT]:
             for page in owner.heap.parts()[0]:

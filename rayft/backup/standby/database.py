@@ -250,6 +250,7 @@ class Standby:
         return str(self._target.query("CALL db.cdc.current()").single()[0])
 
     def _read_changes[T](self, read: Callable[[bool], T]) -> T:
+        """Read from the source. Raises ``CopyOutdated`` if its change log cannot answer."""
         try:
             return self._read_source(read)
         except QueryError as error:
@@ -261,6 +262,7 @@ class Standby:
             ) from None
 
     def _apply(self, since: str, records: list[bytes]) -> None:
+        """Apply a batch of transactions to the standby, and adjust the size of the next batch."""
         try:
             values = {"from": since, "records": records}
             self._target.query("CALL rayft.follow.apply($from, $records)", values)

@@ -53,6 +53,7 @@ _decode_block = msgpack.Decoder(list[bytes]).decode
 class EntityCounts:
     """Counts nodes and relationships, in total and per label or type."""
 
+    # Keyed by ("node" or "relationship", label or type). The empty name holds the total.
     by_name: Counter[tuple[str, str]] = field(default_factory=Counter)
 
     def add(self, entity: str, names: Iterable[str], count: int = 1) -> None:
@@ -137,6 +138,7 @@ class SourceGraph(ExitStack):
         return self._batches("relationship")
 
     def _rows(self, entity: str, records: Iterable[Any]) -> Iterator[bytes]:
+        """Count and encode each record as (id, labels or type, properties, ids of any ends)."""
         for record in records:
             try:
                 key, names, properties, *ends = record
@@ -176,6 +178,7 @@ class SourceGraph(ExitStack):
         return kept
 
     def _leave_out(self, entity: str, key: int, names: list[str], name: str, reason: str) -> None:
+        """Record that the property ``name`` of the entity with the id ``key`` is not copied."""
         what = f"the property {cypher_name(name).translate(CONTROLS)} of {_shown(entity, names)}"
         what = f"{what} where it has {reason}"
         if what not in self._left_out and len(self._left_out) >= _PROBLEMS_MAX:

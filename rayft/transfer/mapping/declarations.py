@@ -2,6 +2,10 @@
 
 ``proposal.py`` asks here before it guesses from names and values. Only what an earlier import has
 written takes precedence over the catalog: the graph keeps its labels, types and properties.
+
+A *draft* is a table's unfinished mapping (``drafts.py``), and its *subject* is the normalized name
+from which its label is made. A *precedent* holds the guesses of a subscriber's earlier mapping.
+``flagged`` names the columns that the user has decided with a flag.
 """
 
 from collections.abc import Container, Iterator, Sequence
@@ -133,6 +137,7 @@ class Declarations:
                     yield one
 
     def _target(self, draft: MappingDraft, foreign: ForeignKey) -> _Target | None:
+        """Find the nodes that a foreign key refers to, in this import or else in the graph."""
         table = draft.profile.table
         referred = table.catalog.get(foreign.table) if isinstance(table, SqlTable) else None
         for other in self._drafts:

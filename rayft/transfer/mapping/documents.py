@@ -2,6 +2,10 @@
 
 No format has a reader of its own. What this module finds is offered with the flags that do it, and
 changes no mapping by itself.
+
+A *pool* is the nodes of all tables whose keys have the same name and no value in common. A column
+may refer to a pool instead of one label, which a flag writes as ``*.id``. A *split* makes one table
+for each value of a column such as ``type``.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -214,6 +218,7 @@ class Documents:
         return flags
 
     def _of_members(self, draft: MappingDraft, column: str) -> Evidence:
+        """Examine the members of a column's lists, or the column itself if it has no such lists."""
         return self._evidence(draft, draft.profile.members.get(column, column))
 
     def _list_targets(
@@ -248,6 +253,7 @@ class Documents:
         return not (is_described or draft.is_open)
 
     def _unstated_ends(self, draft: MappingDraft) -> Flags:
+        """Return ``relationship_flags``, unless the user has stated the table's kind or start."""
         options = self._options
         is_stated = options.kind_of(draft.profile.table) or draft.flagged(options.start)
         return [] if is_stated else self.relationship_flags(draft)

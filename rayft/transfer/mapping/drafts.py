@@ -111,6 +111,7 @@ class MappingDraft:
         ]
 
     def flagged(self, texts: Iterable[str]) -> dict[str, str]:
+        """Return the columns of this table that a flag's values name, each with its setting."""
         return flagged_columns(self.profile.table, texts)
 
     def has_lists(self, name: str) -> bool:
@@ -155,6 +156,7 @@ class MappingDraft:
     def is_own_id(self, name: str) -> bool:
         """Whether a column's name says that it identifies this table's rows, and nothing else."""
         if names.stem(name):
+            # 1 and 3 are ``NameMatch.PARTIAL`` and ``NameMatch.EXACT``.
             return names.is_id_like(name) and names.likeness(name, self.subject) in (1, 3)
         return names.is_id_like(name) and names.words(name) not in _COUNTERS
 
@@ -230,6 +232,7 @@ class MappingDraft:
         return next((key for key in keys if self.profile.distinct_share(*key) == 1), ())
 
     def mapping(self) -> TableMapping:
+        """Build the final mapping. A column whose name is set to "" is not stored."""
         profile = self.profile
         columns = dict(profile.columns)
         is_relationship = self.kind == RELATIONSHIPS

@@ -4,6 +4,9 @@ Null is an empty cell, and text is quoted wherever a bare cell would mean someth
 results need no more than that. If an import could still misread a value, such as the text ``007``,
 a list, or text with the guard against formulas, the header gets a last column with the types of the
 others (``csv_types.py``). Only the last row settles that, so the rows first go to a temporary file.
+
+A value's *form* is its JSON representation that keeps its type (``typed_form``). The *guard* is an
+apostrophe before text that a spreadsheet would run as a formula.
 """
 
 import re
@@ -187,6 +190,7 @@ class _ColumnSurvey:
         self._is_misleading = misleads(values, kind)
 
     def _misleads(self, forms: Sequence[Any], kind: str) -> bool:
+        """Whether an import without the column of types might misread one of these values."""
         if kind == "string":
             self._has_words = self._has_words or any(map(_is_words, forms))
             is_changed = "" in forms or list(map(guarded, forms)) != forms
@@ -237,6 +241,7 @@ def _has_entities(value: Any) -> bool:
 
 
 def form_type(form: Any) -> str:
+    """Return the name of the column type for a result of ``typed_form``."""
     if type(form) is dict and form.keys() == {TYPE_KEY, VALUE_KEY} and type(form[VALUE_KEY]) is str:
         return str(form[TYPE_KEY])
     return _PLAIN_TYPES.get(type(form), JSON)
