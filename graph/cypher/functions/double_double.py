@@ -27,6 +27,7 @@ def add_to_groups(sums: FloatArray, errors: FloatArray, groups: IntArray, data: 
     if count > 2 * len(data):  # renumber densely, so that groups without data cost nothing
         numbers = np.empty(count, np.int64)
         rows = np.arange(len(data))
+        # One row of each group wins this assignment, so ``touched`` gets each group once.
         numbers[groups] = rows
         touched = groups[numbers[groups] == rows]
         count = len(touched)
@@ -39,6 +40,7 @@ def add_to_groups(sums: FloatArray, errors: FloatArray, groups: IntArray, data: 
     rounded = np.abs(data)
     bounds = 4.0 * by_group(rounded)
     shift = bounds if count == 1 else bounds[groups]
+    # Adding and subtracting a larger number drops the low bits, which rounds to the grid.
     np.add(data, shift, out=rounded)
     rounded -= shift
     sums[touched], lost = two_sum(sums[touched], by_group(rounded))

@@ -1,7 +1,8 @@
 """Computes list functions, such as sums, extremes and sorting, for a whole column of lists.
 
 These vectorized forms (*kernels*, see ``kernels.py``) work on one flat array with the elements of
-all lists.
+all lists. For example, the column ``[1, 2], [], [3]`` has the sizes ``2, 0, 1`` and the elements
+``1, 2, 3``. A kernel returns None for a column that it does not handle.
 """
 
 from typing import Any
@@ -45,13 +46,14 @@ def _reduced(operation: np.ufunc, sizes: IntArray, elements: Vector) -> Vector:
 
 
 def _exact_sums(sizes: IntArray, elements: Vector) -> Vector | None:
+    """Sum each list of integers as a float. Return None unless no sum can need rounding."""
     if elements.kind is not Kind.INT:
         return None
     largest = max(int(elements.data.max()), -int(elements.data.min()))
     if largest * int(sizes.max()) > _EXACT_MAX:
         return None
-    found = _reduced(np.add, sizes, elements)
-    return Vector(Kind.FLOAT, found.data.astype(np.float64), found.valid)
+    totals = _reduced(np.add, sizes, elements)
+    return Vector(Kind.FLOAT, totals.data.astype(np.float64), totals.valid)
 
 
 def sums(context: Context, column: Vector) -> Vector | None:
@@ -74,20 +76,23 @@ def sums(context: Context, column: Vector) -> Vector | None:
 
 
 def averages(context: Context, column: Vector) -> Vector | None:
+    """Average each list of integers. An empty list gives null."""
     if (flat := _flat(column, Kind.INT)) is None or (totals := _exact_sums(*flat)) is None:
         return None
     return Vector(Kind.FLOAT, totals.data / np.maximum(flat[0], 1), totals.valid)
 
 
 def extremes(operation: np.ufunc, context: Context, column: Vector) -> Vector | None:
+    """Find each list's smallest or largest number, as ``operation`` selects."""
     if (flat := _flat(column, Kind.INT, Kind.FLOAT)) is None:
         return None
     numbers = flat[1].data
-    # The two zeros are equal, and NumPy may choose either.
+    # 0.0 and -0.0 are equal, and NumPy may choose either. So give up if -0.0 occurs.
     return None if np.signbit(numbers[numbers == 0]).any() else _reduced(operation, *flat)
 
 
 def ordered(context: Context, column: Vector) -> Vector | None:
+    """Sort each list of integers in ascending order."""
     if (flat := _flat(column, Kind.INT)) is None:
         return None
     sizes, elements = flat
@@ -108,19 +113,21 @@ def without_repeats(context: Context, column: Vector) -> Vector | None:
         return None
     owners = np.arange(len(sizes)).repeat(sizes)
     order = stable_order([owners, codes])
+    # After sorting by list and value, a repeat directly follows an equal element of its list.
     is_repeat = (np.diff(codes.take(order)) == 0) & (owners[1:] == owners[:-1])
-    kept = np.delete(np.arange(len(owners)), order[1:][is_repeat])
-    counts = np.bincount(owners.take(kept), minlength=len(sizes))
-    return counted_lists(ListVector.of_elements(counts, elements.take(kept)), context)
+    first_occurrences = np.delete(np.arange(len(owners)), order[1:][is_repeat])
+    counts = np.bincount(owners.take(first_occurrences), minlength=len(sizes))
+    return counted_lists(ListVector.of_elements(counts, elements.take(first_occurrences)), context)
 
 
 def joined(context: Context, column: Vector, delimiter: Any) -> Vector | None:
+    """Join the strings of each list with a delimiter that is the same for all rows."""
     if type(delimiter) is not str or (flat := _flat(column, Kind.STRING)) is None:
         return None
     sizes, elements = flat
     texts = text_array(elements)
     if texts is None or len(delimiter) * len(texts) > arrow_texts.KERNEL_BYTES_MAX:
         return None
-    found = compute.binary_join(from_sizes(sizes, texts), scalar(delimiter))
-    context.budget.expect(found.nbytes)
-    return to_vector(found)
+    joined_texts = compute.binary_join(from_sizes(sizes, texts), scalar(delimiter))
+    context.budget.expect(joined_texts.nbytes)
+    return to_vector(joined_texts)

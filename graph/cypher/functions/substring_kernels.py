@@ -1,7 +1,11 @@
 """Searches and cuts a whole column of strings, where each row has its own substring or position.
 
 These are vectorized forms of string functions (*kernels*). ``kernels.py`` has those whose other
-arguments are constants.
+arguments are constants. A kernel returns None for columns that it does not handle.
+
+The *signature* of a string is a 64-bit Bloom filter of its pairs of adjacent bytes: "abc" sets one
+bit for "ab" and one for "bc". If the substring has a bit that the string lacks, it cannot occur in
+the string, and the row need not be searched.
 """
 
 from collections.abc import Callable
@@ -29,49 +33,59 @@ from rayft.graph.values.vector import Kind, Vector
 
 # The kernels here need eight bytes for each letter, and take at most so many letters at once.
 _LETTERS_MAX = 1 << 20  # randomized: 4_000..16
-# Longer strings have nearly all bits of a signature, and longer parts are copied faster whole.
+# Above this mean length in bytes, signatures have too many bits set to exclude many rows.
 _SIGNED_MEAN_MAX = 64
+# Above this mean length, substrings are copied faster one by one than letter by letter.
 _CUT_MEAN_MAX = 32  # randomized: 1_000..2
 
 
 def _signatures(column: Vector) -> Vector | None:
-    """Set one of 64 bits for each two adjacent bytes. A string has all bits of its parts."""
+    """Compute the signature of each string, or return None if the strings are unsuitable."""
     if (array := text_array(column)) is None or byte_lengths(array).mean() > _SIGNED_MEAN_MAX:
         return None
-    found = np.empty(len(array), np.int64)
+    signatures = np.empty(len(array), np.int64)
     for rows in pieces(byte_lengths(array), _LETTERS_MAX):
         texts = ByteStrings(*text_buffers(array[rows])).terminated()
         following = np.roll(texts.data, -1)
         is_pair = np.minimum(texts.data, following) > 0
         bits = np.left_shift(is_pair, (texts.data * 37 + following) % 64, dtype=np.int64)
-        found[rows] = np.bitwise_or.reduceat(bits, texts.offsets[:-1])
-    return Vector(Kind.INT, found)
+        signatures[rows] = np.bitwise_or.reduceat(bits, texts.offsets[:-1])
+    return Vector(Kind.INT, signatures)
 
 
 def _searched(method: Any, missed: Any, context: Context, node: object, *columns: Vector) -> Any:
-    """Apply a method of ``str`` that looks for its second argument in the first, in a loop of C.
+    """Call a string search such as ``str.find`` for each row, without a loop in Python.
 
-    If that does not occur, its result is ``missed``, or the first argument itself for None.
+    ``columns`` are the arguments of ``method``: the string, the substring, and for ``replace`` the
+    replacement. A column of length 1 applies to all rows. ``missed`` is the result for a row whose
+    string does not contain the substring. None, as for ``replace``, means the unchanged string.
     """
     rows: Any = slice(None)
     length = max(map(len, columns))
     if signatures := for_dictionaries((node, _signatures), columns[:2], _signatures, context):
+        # Search only the rows whose string has all signature bits of the substring.
         rows = np.flatnonzero((signatures[1].data & ~signatures[0].data) == 0)
-    found = np.full(length, columns[0].data if missed is None else missed)
+    output = np.full(length, columns[0].data if missed is None else missed)
     texts = [(each.take(rows) if len(each) > 1 else each).data.tolist() for each in columns]
     if missed is None:
-        first, last = (max(map(len, some), default=0) + 1 for some in (texts[0], texts[-1]))
-        if first * last > TEXT_BYTES_MAX:  # a string may grow so much
+        text_length, replacement_length = (
+            max(map(len, strings), default=0) + 1 for strings in (texts[0], texts[-1])
+        )
+        if text_length * replacement_length > TEXT_BYTES_MAX:  # bounds the result of ``replace``
             return None
-        context.budget.expect(first * last * length)
-    sides = [cycle(some) if len(some) == 1 else some for some in texts]
-    results = paced(map(method, *sides), context)
-    found[rows] = np.fromiter(results, found.dtype, len(found[rows]))
-    return Vector({"b": Kind.BOOL, "i": Kind.INT, "O": Kind.STRING}[found.dtype.kind], found)
+        context.budget.expect(text_length * replacement_length * length)
+    arguments = [cycle(strings) if len(strings) == 1 else strings for strings in texts]
+    results = paced(map(method, *arguments), context)
+    output[rows] = np.fromiter(results, output.dtype, len(output[rows]))
+    return Vector({"b": Kind.BOOL, "i": Kind.INT, "O": Kind.STRING}[output.dtype.kind], output)
 
 
 def _cut(bounds: Any, context: Context, node: object, column: Vector, *counts: Vector) -> Any:
-    """Cut out parts. ``bounds`` turns the lengths and the ``counts`` into their starts and ends."""
+    """Cut a substring out of each string, for ``left``, ``right`` and ``substring``.
+
+    ``counts`` are the integer arguments of the function. ``bounds`` takes the lengths of the
+    strings and those arguments, and returns the start and end positions of the substrings.
+    """
     if any(each.data.min() < 0 for each in counts):
         return None
     if (texts := letters_of(context, node, column, max(map(len, counts)))) is None:

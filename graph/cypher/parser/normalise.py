@@ -79,9 +79,11 @@ _OPERAND_FOLLOWS: Final = frozenset(
 # An operand usually follows these keywords. If in doubt, a literal stays in the text, which is
 # always safe.
 _OPERAND_MAY_FOLLOW: Final = frozenset({"CASE", "DISTINCT", "ELSE", "NOT", "THEN", "WHEN"})
+# After these keywords, ``*`` means all variables, as in ``RETURN *``.
 _STAR_FOLLOWS: Final = frozenset({"DISTINCT", "RETURN", "WITH", "YIELD"})
 _OF_PROJECTION: Final = frozenset({"LIMIT", "OFFSET", "ORDER", "SKIP"})
 _COUNTS: Final = frozenset({"OFFSET", "SKIP", "LIMIT"})
+# A number after these tokens may bound a path, as in ``*1..3``, ``{1,3}`` or ``SHORTEST 2``.
 _HOPS_FOLLOW: Final = frozenset(
     {"*", "..", "{", "{,", "ALLSHORTEST", "ANY", "BFS", "SHORTEST", "WSHORTEST"}
 )
@@ -89,6 +91,8 @@ _HOPS_FOLLOW: Final = frozenset(
 # TRIGGER stores its query as written. In ALTER CURRENT GRAPH TYPE, numbers are parts of types.
 # In DROP SOURCE, strings are names.
 _VERBATIM: Final = {"TRIGGER": "CREATE", "CURRENT": "ALTER", "SOURCE": "DROP"}
+# A comma after these tokens belongs to a quantifier: ``{,3}`` or ``{1,3}``. The category "bound"
+# stands for a literal that follows an opening brace and was not lifted.
 _BOUNDS: Final = frozenset({"{", "bound"})
 _OPEN: Final = frozenset("([{")
 _CLOSE: Final = frozenset(")]}")
@@ -100,6 +104,14 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
     The new text is the key of the plan cache. With the literals as parameters, it means the same to
     ``parse`` and ``analyse`` as the original. A text that cannot be tokenized is returned
     unchanged.
+
+    The loop reads each token once, and keeps this state:
+
+    * ``lifts``: the current clause is one whose literals become parameters.
+    * ``narrow``: the current projection has DISTINCT or an aggregate (see ``_NARROWS``).
+    * ``called``: the current clause is CALL, so that a brace opens a subquery.
+    * ``outer``: the values of ``floor`` to restore when the open subqueries end.
+    * ``pieces``: the new text so far. Each literal adds the text before it and its parameter.
     """
     if len(text) > TEXT_CHARS_MAX:
         return text, {}

@@ -2,6 +2,15 @@
 
 Each function returns the elements of a list as one vector. UNWIND passes slices of that vector on,
 so no Python object is made for an event unless the trigger's query needs one.
+
+These parameters recur:
+
+* ``entity`` says whether nodes or relationships are meant.
+* ``how`` is ``SET`` or ``REMOVED``.
+* ``word`` is the map key that holds the entity, such as "node" in ``{node, key, old, new}``.
+
+An ``UpdateColumn`` holds the changes of one property or label. Its ``old`` is None for a label, and
+its ``ranks`` give the order of the events.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -45,6 +54,7 @@ def as_label_groups(groups: dict[str, Vector]) -> Any:
 
 
 def created(events: Events, root: Root, entity: str) -> Vector:
+    """Return the created nodes or relationships that still exist."""
     ids = np.array(events.get((entity, CREATE), ()), np.int64)
     return _entities(entity, ids[alive(root, entity, ids)])
 
@@ -56,11 +66,13 @@ def properties(events: Events, root: Root, entity: str, how: str, word: str) -> 
 
 
 def properties_by_key(events: Events, root: Root, entity: str, how: str) -> dict[str, Vector]:
+    """Return the maps of the properties that were set or removed, grouped by property key."""
     columns = _selected(events, root, entity, how, of_labels=False)
     return _by_name(columns, lambda column: _details(column, entity, how, entity))
 
 
 def labels_by_name(events: Events, root: Root, how: str) -> dict[str, Vector]:
+    """Return the nodes on which a label was set or removed, grouped by label."""
     columns = _selected(events, root, NODE, how, of_labels=True)
     return _by_name(columns, lambda column: _entities(NODE, column.ids))
 
@@ -95,11 +107,13 @@ def _updates(events: Events, root: Root, entity: str) -> Iterator[tuple[str, Upd
 def _selected(
     events: Events, root: Root, entity: str, how: str, *, of_labels: bool
 ) -> list[UpdateColumn]:
+    """Return the settings or the removals, either of labels or of properties."""
     updates = _updates(events, root, entity)
     return [each for done, each in updates if done == how and (each.old is None) is of_labels]
 
 
 def _details(column: UpdateColumn, entity: str, how: str, word: str) -> MapVector:
+    """Make a map for each update, with the entity and either the label or the key and values."""
     owners = {word: _entities(entity, column.ids)}
     name = Vector.constant(column.name, len(column.ids))
     if column.old is None:
@@ -120,6 +134,7 @@ def _by_name(
 
 
 def _joined(columns: list[UpdateColumn], elements: Callable[[UpdateColumn], Vector]) -> Vector:
+    """Convert each column with ``elements``, and merge the results in the order of the events."""
     return in_rank_order([elements(column) for column in columns], columns)
 
 

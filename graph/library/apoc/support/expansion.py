@@ -88,8 +88,8 @@ _ANY_LABELS = _LabelFilter()
 
 def _ids(root: GraphReads, *given: Any) -> frozenset[int]:
     """The node ids in the first of the given settings that is not empty."""
-    found = (frozenset(node.id for node in nodes_of(root, nodes)) for nodes in given)
-    return next(filter(None, found), frozenset())
+    id_sets = (frozenset(node.id for node in nodes_of(root, nodes)) for nodes in given)
+    return next(filter(None, id_sets), frozenset())
 
 
 def _filters(config: Mapping[str, Any], from_start: bool) -> tuple[list[str], list[str]]:
@@ -98,6 +98,7 @@ def _filters(config: Mapping[str, Any], from_start: bool) -> tuple[list[str], li
     if not sequence:
         labels, types = (config.get(name) or "" for name in ("labelFilter", "relationshipFilter"))
         return str(labels).split(","), str(types).split(",")
+    # A sequence alternates between the two kinds of filter, as in "Person,KNOWS>,Person,LIKES>".
     parts = sequence.split(",")
     even = parts[::2]
     odd = parts[1::2] or [""]
@@ -163,6 +164,7 @@ class Expansion:
         """The relationship filters for the step that follows ``depth`` earlier ones."""
         if self.from_start or len(self.steps) == 1:
             return self.steps[depth % len(self.steps)]
+        # The first filter is used once, and the others repeat: 0, 1, 2, 1, 2 ... for three filters.
         return self.steps[1 + (depth - 1) % (len(self.steps) - 1) if depth else 0]
 
     @property
@@ -171,6 +173,7 @@ class Expansion:
 
     @property
     def listed_nodes(self) -> frozenset[int]:
+        """The ids in all node lists of the configuration."""
         return self.end_nodes | self.terminators | self.allowed | self.denied
 
     def is_search(self, start_count: int) -> bool:
@@ -196,6 +199,7 @@ class Expansion:
         )
 
     def by_labels(self, labels: tuple[str, ...], depth: int) -> _FilterVerdict:
+        """Apply the label filter to a path's last node, which has these labels, with a cache."""
         if (verdict := self._verdicts.get((labels, depth))) is None:
             if len(self._verdicts) == _VERDICTS_MAX:
                 self._verdicts.clear()
@@ -210,6 +214,7 @@ class Expansion:
         return step.judge(frozenset(labels), ends_only, depth < self.min_level)
 
     def by_nodes(self, node: int, depth: int) -> _FilterVerdict:
+        """Apply the node lists, such as ``endNodes``, to a path's last node."""
         ends_only = bool(self.end_nodes or self.terminators)
         if not depth and not self.filter_start:
             return _FilterVerdict(not ends_only, True)
@@ -224,6 +229,7 @@ class _Visited:
     """The nodes or relationships that paths may not repeat. ``RECENT`` acts as ``GLOBAL``."""
 
     def __init__(self, uniqueness: str) -> None:
+        # For example, NODE_PATH means that no node (what) repeats within a path (where).
         self.what, _, self.where = uniqueness.partition("_")
         self._found: set[Any] = set()
 
@@ -249,8 +255,8 @@ def expand(
     """Enumerate the paths from the ``start`` nodes, breadth first or depth first."""
     root = call.root
     has_label_filter = wanted.has_label_filter
-    seen = _Visited(wanted.uniqueness)
-    waiting: deque[PathRef] = deque()
+    visited = _Visited(wanted.uniqueness)
+    pending_paths: deque[PathRef] = deque()
 
     @cache
     def expander(direction: str, types: tuple[str, ...] | None) -> Expander:
@@ -260,22 +266,22 @@ def expand(
     def add(paths: Iterable[PathRef]) -> None:
         # A depth-first search marks a path's end as visited only when it pops the path, because a
         # longer path may reach the same end first.
-        added = list(filter(seen.fresh, paths)) if wanted.breadth_first else list(paths)[::-1]
+        added = list(filter(visited.fresh, paths)) if wanted.breadth_first else list(paths)[::-1]
         call.budget.charge(sum([_PATH_BYTES + 16 * len(path.nodes) for path in added]))
-        waiting.extend(added)
+        pending_paths.extend(added)
 
     add(PathRef((node.id,), ()) for node in start)
-    found = 0
-    while waiting and (wanted.limit is None or found < wanted.limit):
+    returned_count = 0
+    while pending_paths and (wanted.limit is None or returned_count < wanted.limit):
         call.budget.check()
-        path = waiting.popleft() if wanted.breadth_first else waiting.pop()
-        if not wanted.breadth_first and not seen.fresh(path):
+        path = pending_paths.popleft() if wanted.breadth_first else pending_paths.pop()
+        if not wanted.breadth_first and not visited.fresh(path):
             continue
         node = path.nodes[-1]
         labels = root.labels_of(node) if has_label_filter else ()
         verdict = wanted.judge(node, labels, len(path.relationships))
         if verdict.included:
-            found += 1
+            returned_count += 1
             yield path
         if verdict.continued:
             add(_longer(expander, path, wanted))

@@ -1,7 +1,11 @@
 """Runs ``apoc.path`` expansions with NODE_GLOBAL uniqueness as searches of ``graph/traversal``.
 
-Other expansions, such as sequences and small ones with filters, have their paths listed by
-``expansion.py``.
+An *expansion* follows relationships from start nodes, as ``apoc.path.spanningTree`` does. With
+NODE_GLOBAL uniqueness it visits each node once, so its paths form a search tree. A *place* is the
+index of a node in the arrays of that tree. The parameter ``wanted`` is the parsed configuration.
+
+For other expansions, such as those whose filters change with the depth, and for small ones with
+filters, ``expansion.py`` enumerates the paths one by one.
 """
 
 from collections.abc import Iterator, Sequence
@@ -37,8 +41,8 @@ def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> I
     if not wanted.is_search(len(start)):
         yield from expand(call, start, wanted)
         return
-    if (few := _few_paths(call, start, wanted)) is not None:
-        yield from few
+    if (small_result := _few_paths(call, start, wanted)) is not None:
+        yield from small_result
         return
     # The paths stay charged, because the caller buffers a whole chunk of them.
     held = HeldMemory(call.budget)
@@ -55,18 +59,18 @@ def expanded_nodes(
     """Yield non-empty batches of the paths' end nodes, with their lengths if requested."""
     if not wanted.is_search(len(start)):
         paths = expand(call, start, wanted)
-        size = 1
-    elif (few := _few_paths(call, start, wanted)) is not None:
-        paths = iter(few)
-        size = len(few)
+        batch_size = 1
+    elif (small_result := _few_paths(call, start, wanted)) is not None:
+        paths = iter(small_result)
+        batch_size = len(small_result)
     else:
         for tree, places in _search(call, start, wanted, with_paths=False):
             yield tree.nodes.take(places), tree.depths.take(places) if with_lengths else NO_IDS
         return
-    while ends := [(path.nodes[-1], len(path.relationships)) for path in islice(paths, size)]:
+    while ends := [(path.nodes[-1], len(path.relationships)) for path in islice(paths, batch_size)]:
         nodes, lengths = np.array(ends, dtype=np.int64).T.copy()
         yield nodes, lengths
-        size = min(4 * size, _PIECE_STEPS_MAX)
+        batch_size = min(4 * batch_size, _PIECE_STEPS_MAX)
 
 
 def _few_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> list[PathRef] | None:
@@ -88,26 +92,27 @@ def _search(
     """Run the search. Yield its tree as it grows, with the indexes of the new result nodes."""
     starts = ids_of(start)
     ways = wanted.steps[0]
-    left = wanted.limit
+    remaining = wanted.limit
     filters = None
     if wanted.has_label_filter or wanted.listed_nodes:
         filters = _NodeFilters(call.root, wanted, starts)
     rules = None if filters is None else StepRules(filters.allows)
     network = StoredNetwork(call.root, call.budget, ways, rules)
-    lazy = left is not None or call.execution is None or call.execution.soon > 0
+    lazy = remaining is not None or call.execution is None or call.execution.soon > 0
     if wanted.breadth_first:
         trees = growing_trees(network, starts, wanted.max_level, with_paths=with_paths, lazy=lazy)
     else:
         trees = depth_first_trees(network, starts.item(), wanted.max_level)
-    for tree, first in trees:
-        places = np.arange(first, len(tree.nodes))
+    for tree, first_new in trees:
+        places = np.arange(first_new, len(tree.nodes))
         if wanted.min_level > 0:
-            places = places[tree.depths[first:] >= wanted.min_level]
+            places = places[tree.depths[first_new:] >= wanted.min_level]
         if filters is not None and len(places):
+            # Column 0 says whether a result path may end at the node.
             places = places[filters.verdicts(tree.nodes[places])[:, 0]]
-        if len(places := places[:left]):
+        if len(places := places[:remaining]):
             yield tree, places
-        if left is not None and (left := left - len(places)) == 0:
+        if remaining is not None and (remaining := remaining - len(places)) == 0:
             return
 
 
@@ -123,9 +128,10 @@ class _NodeFilters:
     def allows(self, here: IntArray, ids: IntArray, there: IntArray) -> BoolArray:
         """Allow a step if paths may continue from ``here``, and ``there`` is not pruned."""
         verdicts = self.verdicts(np.concatenate((here, there)))
-        left = verdicts[: len(ids)]
-        reached = verdicts[len(ids) :]
-        return left[:, 1] & (reached[:, 0] | reached[:, 1])
+        origins = verdicts[: len(ids)]
+        targets = verdicts[len(ids) :]
+        # Column 0 says whether a path may end at the node, and column 1 whether it may continue.
+        return origins[:, 1] & (targets[:, 0] | targets[:, 1])
 
     def verdicts(self, nodes: IntArray) -> BoolArray:
         """Return two booleans per node: may a result path end here, and may paths continue?"""
@@ -135,7 +141,9 @@ class _NodeFilters:
         return verdicts
 
     def _at_depth(self, nodes: IntArray, depth: int) -> BoolArray:
+        """Compute ``verdicts`` for nodes at one depth, from the node lists and the label filter."""
         wanted = self._wanted
+        # No node has the id -1, so it gets the verdict of all nodes that no node list names.
         verdicts: BoolArray = np.tile(wanted.by_nodes(-1, depth), (len(nodes), 1))
         if (is_listed := among(nodes, self._listed)).any():
             listed, numbers = numbered(nodes[is_listed])
