@@ -169,6 +169,7 @@ class SavedAccess:
         with_users: bool = False,
         is_dry_run: bool = False,
     ) -> AccessReport:
+        """Send saved users and roles. ``targets`` maps saved databases to their names here."""
         saved = encode_access(users) if self._manifest else ""
         uuids = {name: one.uuid for one in targets for name in self._elsewhere.get(one.uuid, ())}
         request = AccessRequest(

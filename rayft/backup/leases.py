@@ -135,6 +135,7 @@ class Lease:
         for name in filter(_NAME.fullmatch, sizes.keys() - {self._name}):
             try:
                 data = location.read(name) if sizes[name] else b""
+                # An empty file is a released lease, so it gets a time that has always expired.
                 others[name] = msgspec.json.decode(data, type=_Intent) if data else _Intent(-inf)
             except msgspec.DecodeError:
                 raise BackupRefused(f"{location.describe(name)} is damaged. Delete it") from None

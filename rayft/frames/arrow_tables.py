@@ -253,6 +253,7 @@ def _map_pieces(column: WireColumn) -> dict[str, Any]:
 
 
 def _type_of_piece(piece: Any) -> Any:
+    """Infer the type of a piece: a list, a received column, an array, or a dict of pieces."""
     if isinstance(piece, list):
         return infer_type(piece)
     if isinstance(piece, dict):
@@ -336,6 +337,7 @@ def _array(values: Values, kind: Any) -> Any:
 
 
 def _lists(values: Values, kind: Any, convert: Callable[[Values, Any], Any]) -> Any:
+    """Build an array of lists. ``convert`` converts the members of all lists at once."""
     lists = [_members(value) for value in values]
     ends = accumulate((len(one) for one in lists), initial=0)
     # A null in the place of an offset makes that list null.
@@ -353,6 +355,7 @@ def _members(value: Any) -> Values:
 
 
 def _structs(values: Values, kind: Any, convert: Callable[[Values, Any], Any]) -> Any:
+    """Build an array of structs. ``convert`` converts the values of each field."""
     children = []
     for field in kind:
         cells = [None if v is None else _cell(v, field.name) for v in values]

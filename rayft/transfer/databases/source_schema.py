@@ -105,6 +105,7 @@ def missing_schema(
                 if is_partial or not _EXISTS.search(error.code):
                     problems.append(f"{_first_line(statement)}: {_first_line(error.message)}")
 
+    # First give the empty graph the target's schema, and ignore any problems with that.
     list(tried([*existing.constraints, *existing.indexes], []))
     problems = list(wanted.problems)
     constraints = list(tried(wanted.constraints, problems))

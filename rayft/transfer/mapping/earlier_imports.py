@@ -58,6 +58,7 @@ def recognize_tables(
         relation.label = wanted if wanted in labels else labels[0]
         relation.is_recorded = True
     matches = [match for one in relations for match in _matches(graph, one, usual.get(one))]
+    # Count the matches that have dropped each prefix or suffix. A recorded label suffices alone.
     support: Counter[tuple[str, names.Words]] = Counter()
     for match in matches:
         is_certain = match.of_nodes and match.name == match.relation.label
@@ -108,6 +109,7 @@ def _recorded_labels(
 
 
 def _spellings(relation: Relation) -> Iterator[_Spelling]:
+    """Yield a table's full names, and then each run of consecutive words in its subject."""
     (plain,) = names.subjects([relation.name])
     for name in dict.fromkeys([relation.name, relation.qualified_name]):
         if names.words(name) not in (plain, ()):
@@ -121,6 +123,7 @@ def _spellings(relation: Relation) -> Iterator[_Spelling]:
 
 
 def _matches(graph: GraphTypes, relation: Relation, usual: names.Words | None) -> Iterator[_Match]:
+    """Yield the graph's labels and types that one of a table's possible names would give."""
     for spelling in _spellings(relation):
         label = names.label_for(_full_name(relation), spelling.subject, graph.labels)
         if label in graph.labels:

@@ -3,6 +3,9 @@
 An answer is a flag. It is recorded without the name of its table, which may have another date in it
 tomorrow. A flag that the user gives now wins over a recorded one, and a recorded flag for a column
 that the table no longer has is ignored.
+
+For example, ``--reference orders.buyer=Person`` is recorded for the table ``orders`` as
+``("reference", "buyer=Person")``. An *omission* is a part of the input that is left out.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

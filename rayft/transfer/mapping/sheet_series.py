@@ -59,6 +59,7 @@ def with_joined_sheets(
             groups.setdefault((shape, named.kind, named.names), []).append(sheet)
         elif _own_names([sheet], subject_of, stored_shapes[shape]).isdisjoint(in_graph):
             series.setdefault((sheet.paths[0], stored_shapes[shape]), []).append(sheet)
+    # The first sheet of each series maps to the joined table, and its other sheets to None.
     replaced: dict[Table, Table | None] = {}
     taken = {table.name.lower() for table in opened}
     has_label = {named.table for named in tables if named.names}
@@ -115,6 +116,7 @@ def _shape(table: Table) -> Hashable:
 
 
 def _is_flagged(sheet: Sheet, options: MappingOptions) -> bool:
+    """Whether a flag names the sheet, or one of its columns together with the sheet."""
     name = sheet.name.lower()
     tables = [*options.table, *(text.rpartition("=")[0] for text in options.kind)]
     flags = (*options.id, *options.start, *options.end, *options.column, *options.reference)

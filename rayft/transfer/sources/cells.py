@@ -134,6 +134,8 @@ class CellReader:
         return [None if cell is None else convert(cell) for cell in array_cells(array)]
 
     def _array(self, text: str, name: str) -> Any:
+        """Convert a JSON array whose members have the type ``name``, or keep it as text."""
+
         def members(value: Any) -> Any:
             if type(value) is list:
                 return list(map(members, value))
@@ -149,6 +151,7 @@ class CellReader:
             return text
 
     def _value(self, cell: str, name: str) -> Any:
+        """Convert the text of one value of the type ``name``, or keep it if no type holds it."""
         if name in ("long", DECIMAL):
             return self._decimal(cell)
         if name == _FLOAT_DECIMAL:
@@ -216,6 +219,7 @@ class CellReader:
         return parse_scalar(text.removesuffix("+00"), name, DEFAULT_READING)
 
     def _decimal(self, text: str) -> int | float | str:
+        """Convert a decimal's text to an integer or a float, or keep it if it is too large."""
         exact = Decimal(text)
         is_integer = exact.as_tuple().exponent == 0
         number = float(exact)
@@ -228,6 +232,7 @@ class CellReader:
         return self._float(text)
 
     def _float(self, text: str) -> float:
+        """Convert a decimal's text to a float, and record it if that loses digits."""
         exact = Decimal(text)
         number = float(exact)
         if exact.is_finite() and Decimal(repr(number)) != exact:

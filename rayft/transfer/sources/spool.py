@@ -137,6 +137,7 @@ class SpooledTable(Table):
 
     def rounded_decimal(self, column: str) -> str:
         """Describe a decimal of the column that a float would round; empty if it has none."""
+        # This call converts all rows if that has not happened yet, which sets ``rounded``.
         self.value_types(column)
         example = self._readers[self.header.index(column)].rounded
         return example if self._spool.shows_values or not example else "a decimal"

@@ -127,6 +127,7 @@ class CsvTable(Table):
         found = _folded(own.header)
         if sorted(found) == sorted(names) and (found == names or len({*names}) == len(names)):
             return own
+        # The names differ. Decide whether the file's first row is data, or another header.
         shared = len({*found} & {name.partition(":")[0] for name in names} - {""})
         is_header = own.has_numbers and not any(map(str.isdigit, found))
         is_data = 2 * shared <= len(names) and not is_header
@@ -174,6 +175,7 @@ class CsvTable(Table):
         own = self._layouts[file]
         names = _folded(self._layout.header)
         found = _folded(own.header)
+        # For each column of the first file, its position in this file.
         order = range(len(names)) if found == names else list(map(found.index, names))
         trims = is_gremlin_header(own.header)  # Neptune's format ignores spaces outside quotes
         partition = partition_of(file.path)

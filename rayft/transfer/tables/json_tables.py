@@ -139,6 +139,7 @@ class JsonTable(Table):
             raise FileProblem(f"{self.origin} is not a table: it has over {COLUMNS_MAX:,} columns")
 
     def _part(self, some: NumberedRows) -> _Part:
+        """Convert decoded rows to columns. A row that cannot be used is listed as broken."""
         found = [(line, self._cells(row)) for line, row in some]
         broken = [(line, row) for line, row in found if isinstance(row, str)]
         lines = np.array([line for line, row in found if not isinstance(row, str)], np.int64)
@@ -148,6 +149,7 @@ class JsonTable(Table):
         return TableBlock(lines, (), broken), columns
 
     def _cells(self, row: Any) -> dict[str, Any] | str:
+        """Return a row's cells by column, or the reason why it cannot be used, as a string."""
         if isinstance(row, ValueError):
             return f"this line is not JSON: {row}"
         if not isinstance(row, dict):
@@ -173,6 +175,7 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
     def table_of(name: str, origin: str, rows: list[Any]) -> JsonTable:
         return JsonTable(name, origin, path, partial(enumerate, rows, 1), nested, spool)
 
+    # The file is JSON Lines if its first line is a whole object, and another line follows.
     filled = (row for _, row in JsonLines(file)())
     if isinstance(next(filled, None), dict) and next(filled, None) is not None:
         return [JsonTable(name, str(path), path, JsonLines(file), nested, spool)]
@@ -188,6 +191,7 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
         if is_keyed and not _is_wrapper(document):
             raise FileProblem(f"{path} is not a table: write its rows as a list of objects")
         return [table_of(name, str(path), document if isinstance(document, list) else [document])]
+    # The document is an object with lists of rows. Each list becomes a table.
     tables: list[Table] = []
     by_position = [key for key in _LINKS if _names_by_position(lists.get(key), lists.get("nodes"))]
     if by_position:
@@ -210,6 +214,7 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
             table.primary_key = (_POSITION,)
             table.is_numbered = True
         tables.append(table)
+    # The document's other members become a further table with one row.
     syntax = _NETWORKX if "nodes" in lists else ()
     rest = {k: v for k, v in document.items() if not (k in lists or k in syntax or v in _EMPTY)}
     if rest:
@@ -219,6 +224,7 @@ def json_tables(file: TextFile, nested: bool, spool: SpoolFile) -> list[Table]:
 
 
 def _free_key(rows: list[Any], name: str) -> str:
+    """Return ``name``, with suffixes if necessary, as a key that none of the rows has."""
     is_taken = any(name in row for row in rows if isinstance(row, dict))
     return _free_key(rows, f"{name}_name") if is_taken else name
 
@@ -284,11 +290,13 @@ def flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
 
 
 def _leaf_count(value: Any) -> int:
+    """Count the cells that ``flat`` would give if no two of them had the same name."""
     is_object = isinstance(value, dict) and isinstance(_unwrapped(value), dict)
     return sum(map(_leaf_count, value.values())) if is_object else 1
 
 
 def _whole(row: dict[str, Any]) -> dict[str, Any]:
+    """Keep a row's nested objects, and only unwrap the values of Extended JSON in it."""
     if PLAIN_TYPES.issuperset(map(type, row.values())):
         return row
     return {name: _unwrapped_within(value) for name, value in row.items()}

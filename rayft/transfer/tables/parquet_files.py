@@ -49,6 +49,7 @@ class _ExportedParquetFile:
         self.buffer.truncate()
 
     def takes(self, types: Mapping[str, str]) -> bool:
+        """Whether properties of these types fit this file's columns, or can still be added."""
         if self.writer is not None and not types.keys() <= self.types.keys():
             return False
         return all(self.types.get(name, kind) == kind for name, kind in types.items())
@@ -107,6 +108,7 @@ class ParquetWriter:
         return file
 
     def _added(self, file: _ExportedParquetFile, count: int) -> None:
+        """Count newly buffered rows, and write one file or all if too many are waiting."""
         file.waiting += count
         self._waiting += count
         if file.waiting >= ROWS:

@@ -80,6 +80,7 @@ def write_workbook_rows(
 
 
 def _write(sheet: Any, row: int, column: int, value: Any, formats: dict[Any, Any]) -> Any:
+    """Write one cell. Returns the library's code: 0, or a key of ``_REFUSALS``."""
     kind = type(value)
     if value is None:  # a format makes the cell exist, and so a row of nulls
         return sheet.write_blank(row, column, None, formats[kind])

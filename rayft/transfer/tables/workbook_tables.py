@@ -1,6 +1,9 @@
 """The sheets of Excel and OpenDocument workbooks as tables. A sheet is read whole.
 
 A cell of text is like a quoted cell of a CSV file: a column of text keeps it as it is.
+
+A *series* is a set of sheets that form one table, such as one sheet for each month. A *padded*
+column has numbers whose format shows leading zeros, such as postal codes.
 """
 
 import re
@@ -208,6 +211,7 @@ def _is_quantity(cell: Any) -> bool:
 
 
 def _unpadded(cells: Sequence[Any], column_type: str) -> list[Any]:
+    """Replace ``Padded`` cells by their shown texts or their numbers, as the column's type asks."""
     if column_type in ("string", NATIVE):
         return [str(cell) if type(cell) in (Padded, int) else cell for cell in cells]
     return [cell.number if type(cell) is Padded else cell for cell in cells]
