@@ -40,8 +40,9 @@ class ListsState(AggregateState):
     def __init__(self, budget: EvaluationBudget | None) -> None:
         super().__init__(budget)
         self.pieces: list[tuple[IntArray, Vector]] = []  # the group of each value, and the values
+        # ``count`` is the number of values. The first ``_joined`` pieces need no further merging.
         self.count = self._joined = 0
-        self.fractions: dict[int, float] = {}
+        self.fractions: dict[int, float] = {}  # the requested percentile of each group
 
     def extend(self, groups: IntArray, vector: Vector) -> None:
         """Append each value to its group's list; counted against the budget."""
@@ -131,9 +132,10 @@ class PercentileAggregate(Aggregate[ListsState]):
         groups, vector = present(groups, arguments[0])
         if not len(groups):
             return
-        met, places = distinct_codes(groups)
-        fractions = boxed(arguments[1].take(rows[first_rows(places, 0, len(met))]))
-        for group, fraction in zip(met.tolist(), fractions, strict=True):
+        # A group's percentile is the one given in its first row whose value is not null.
+        group_numbers, places = distinct_codes(groups)
+        fractions = boxed(arguments[1].take(rows[first_rows(places, 0, len(group_numbers))]))
+        for group, fraction in zip(group_numbers.tolist(), fractions, strict=True):
             if group not in state.fractions:
                 state.fractions[group] = self._checked(fraction)
         if vector.kind not in (Kind.INT, Kind.FLOAT):
@@ -161,6 +163,7 @@ class PercentileAggregate(Aggregate[ListsState]):
         )
 
     def _interpolated(self, values: Sequence[float], fraction: float) -> float:
+        """Interpolate linearly between the two sorted values around the percentile."""
         position = fraction * (len(values) - 1)
         lower = int(position)
         part = position - lower
@@ -169,6 +172,7 @@ class PercentileAggregate(Aggregate[ListsState]):
         return values[lower] * (1 - part) + values[lower + 1] * part
 
     def _occurring(self, values: Sequence[float], fraction: float) -> float:
+        """Pick the percentile from the sorted values by the nearest-rank method."""
         position = fraction * len(values)
         whole = int(position)
         return values[whole if position != whole or whole == 0 else whole - 1]

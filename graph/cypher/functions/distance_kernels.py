@@ -1,7 +1,14 @@
 """Computes edit distances and similarities for two whole columns of strings at once.
 
 These are the vectorized forms (*kernels*, see ``kernels.py``) of functions such as the Levenshtein
-and Hamming distances. ``letters.py`` turns the strings into arrays.
+and Hamming distances. ``letters.py`` turns the strings into arrays. A kernel returns None
+for columns that it does not handle.
+
+Levenshtein distances come from RapidFuzz. For the other measures, the pairs of strings are grouped
+by their *width*: the length of the longer string, rounded up to an odd number. The strings of a
+group become a matrix with one row per character position and one column per string, so that one
+NumPy operation compares a position in all pairs. ``ours`` and ``theirs`` are the matrices of the
+first and second argument. ``is_ours`` and ``is_theirs`` mark their cells that are not padding.
 """
 
 from collections.abc import Callable
@@ -31,23 +38,24 @@ _LETTERS_PER_STEP_MIN = 40  # randomized: 0..2
 
 
 def _of_pairs(measure: Any, kind: Kind, context: Context, node: object, *columns: Vector) -> Any:
+    """Convert two columns to ``Letters``, and return their ``measure`` as a vector of ``kind``."""
     length = max(map(len, columns))
     sides = [
-        letters_of(context, (node, at), column, length, as_words=measure is dice)
-        for at, column in enumerate(columns)
+        letters_of(context, (node, position), column, length, as_words=measure is dice)
+        for position, column in enumerate(columns)
     ]
-    found = measure(context, *sides) if all(sides) else None
-    return None if found is None else Vector(kind, found)
+    results = measure(context, *sides) if all(sides) else None
+    return None if results is None else Vector(kind, results)
 
 
 def levenshtein(context: Context, first: Letters, second: Letters) -> Array:
-    found = np.empty(len(first.lengths), np.int64)
+    distances = np.empty(len(first.lengths), np.int64)
     scorer = rapidfuzz.distance.Levenshtein.distance
     for rows in pieces(first.lengths * second.lengths // 16, _COMPARED_MAX):  # many in one step
         context.deadline_check()
-        some = [side.strings.data.take(side.places[rows]).tolist() for side in (first, second)]
-        found[rows] = rapidfuzz.process.cpdist(*some, scorer=scorer, dtype=np.int64)
-    return found
+        strings = [side.strings.data.take(side.places[rows]).tolist() for side in (first, second)]
+        distances[rows] = rapidfuzz.process.cpdist(*strings, scorer=scorer, dtype=np.int64)
+    return distances
 
 
 def similarity(context: Context, first: Letters, second: Letters) -> Array:
@@ -56,12 +64,17 @@ def similarity(context: Context, first: Letters, second: Letters) -> Array:
 
 
 def fuzzy(context: Context, first: Letters, second: Letters) -> Array:
+    """Test whether the edit distance is at most 0, 1 or 2.
+
+    The limit is 0 if the first string has under 3 characters, 1 if it has under 5, and else 2.
+    """
     return np.less_equal(levenshtein(context, first, second), np.digitize(first.lengths, [3, 5]))
 
 
 def hamming(context: Context, first: Letters, second: Letters) -> Array | None:
-    is_even = (first.lengths == second.lengths).all()
-    counts = _by_width(context, _differences, first, second) if is_even else None
+    """Count the differing positions. Return None if any pair differs in length."""
+    lengths_match = (first.lengths == second.lengths).all()
+    counts = _by_width(context, _differences, first, second) if lengths_match else None
     return None if counts is None else counts[0].astype(np.int64)
 
 
@@ -72,16 +85,21 @@ def _differences(ours: Array, exists: Array, theirs: Array, _: Array) -> list[Ar
 def _by_width(
     context: Context, count: Callable[..., list[Array]], first: Letters, second: Letters
 ) -> Array | None:
-    """Apply ``count`` to the matrices of the pairs of each width. It marks up to three sets."""
+    """Count, for each pair of strings, the cells that the function ``count`` marks.
+
+    ``count`` gets the matrices of one width, and returns up to three boolean matrices. The result
+    has one row of totals for each of those. It is None if there are too few strings of each width
+    for the matrices to pay off.
+    """
     widths = np.maximum(first.lengths, second.lengths) | 1
-    used = np.flatnonzero(np.bincount(widths))
-    if used.sum() * _LETTERS_PER_STEP_MIN > widths.sum():
+    distinct_widths = np.flatnonzero(np.bincount(widths))
+    if distinct_widths.sum() * _LETTERS_PER_STEP_MIN > widths.sum():
         return None
     counts = np.zeros((3, len(widths)))
-    for width in used.tolist():
-        alike = np.flatnonzero(widths == width)
+    for width in distinct_widths.tolist():
+        rows_of_width = np.flatnonzero(widths == width)
         step = max(_COMPARED_MAX // width**2, 1)
-        for rows in np.split(alike, range(step, len(alike), step)):
+        for rows in np.split(rows_of_width, range(step, len(rows_of_width), step)):
             context.deadline_check()
             marked = count(*_matrices(first, rows, width), *_matrices(second, rows, width))
             for total, cells in zip(counts, marked, strict=False):
@@ -90,6 +108,10 @@ def _by_width(
 
 
 def dice(context: Context, first: Letters, second: Letters) -> Array | None:
+    """Compute the Dice coefficient: twice the shared bigrams, divided by all bigrams of both.
+
+    A bigram is a pair of adjacent characters within a word.
+    """
     if (counts := _by_width(context, _shared_bigrams, first, second)) is None:
         return None
     return np.asarray(2 * counts[0] / np.maximum(counts[1] + counts[2], 1))
@@ -118,6 +140,7 @@ def _bigrams(letters: Array, exists: Array, bits: int) -> tuple[Array, Array]:
 
 
 def jaro_winkler(context: Context, first: Letters, second: Letters) -> Array | None:
+    """Compute the Jaro-Winkler distance, which is 1 minus the similarity."""
     if (counts := _by_width(context, _matches, first, second)) is None:
         return None
     count, swapped, prefix = counts
@@ -131,6 +154,7 @@ def _matrices(texts: Letters, rows: IntArray, width: int) -> tuple[Array, Array]
     """The letters of some strings, one row for each position, and which of those cells exist."""
     kind = texts.units.dtype
     count = len(texts.units) - width + 1
+    # A sliding window without a copy: element i holds the ``width`` characters from position i.
     spans = np.ndarray(count, f"V{width * kind.itemsize}", texts.units, 0, kind.itemsize)
     starts = texts.starts.take(texts.places.take(rows))
     letters = spans[starts].view(kind).reshape(-1, width).T.copy()
@@ -145,29 +169,32 @@ def _matches(ours: Array, is_ours: Array, theirs: Array, is_theirs: Array) -> li
     """
     width = len(ours)
     reach = max(width // 2 - 1, 0)
-    windows = [slice(max(at - reach, 0), at + reach + 1) for at in range(width)]
+    windows = [slice(max(position - reach, 0), position + reach + 1) for position in range(width)]
     weights = (
         np.arange(2 * width, 0, -2, dtype=np.min_scalar_type(2 * width + 1))[:, None] * is_theirs
     )
+    # First pass: match each of our letters with the first equal, unmatched letter in its window.
     free = weights.copy()
     is_matched = np.empty_like(is_ours)
     candidates = []  # for each of our positions, which letters of its window are equal
-    for at, window in enumerate(windows):
-        candidates.append((theirs[window] == ours[at]).view(np.uint8))  # a view saves a cast
-        first = (candidates[at] * free[window]).max(axis=0) * is_ours[at]
+    for position, window in enumerate(windows):
+        candidates.append((theirs[window] == ours[position]).view(np.uint8))  # a view saves a cast
+        first = (candidates[position] * free[window]).max(axis=0) * is_ours[position]
         free[window] *= (free[window] != first).view(np.uint8)
-        is_matched[at] = first
+        is_matched[position] = first
+    # Second pass: compare the nth matched letters of both strings, to find transpositions.
     taken = weights - free
     in_order = np.empty_like(is_ours)
     last = np.zeros_like(taken[0])  # the weight of their last match that has been compared
-    for at, window in enumerate(windows):  # the nth matches of both are within reach, too
+    for position, window in enumerate(windows):  # the nth matches of both are within reach, too
         # The subtraction wraps around, so that their next match becomes the greatest.
-        step = ((taken[window] - last) | candidates[at]).max(axis=0) * is_matched[at]
-        in_order[at] = is_equal = step & 1
+        step = ((taken[window] - last) | candidates[position]).max(axis=0) * is_matched[position]
+        in_order[position] = is_equal = step & 1
         last += step - is_equal
+    # The Winkler bonus counts a common prefix of at most four letters.
     same = (ours[:4] == theirs[:4]) & is_ours[:4] & is_theirs[:4]
-    for at in range(1, len(same)):
-        same[at] &= same[at - 1]
+    for position in range(1, len(same)):
+        same[position] &= same[position - 1]
     return [is_matched, is_matched & ~in_order, same]
 
 

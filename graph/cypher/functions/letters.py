@@ -31,7 +31,7 @@ class Letters(NamedTuple):
     """A column of strings as arrays, if each character is one UTF-16 unit, as APOC counts them."""
 
     strings: Vector
-    units: npt.NDArray[Any]  # those of all strings, and zeros to read any string as the longest
+    units: npt.NDArray[Any]  # the characters of all strings, followed by zeros as padding
     starts: IntArray  # for each string, its position in ``units``
     places: IntArray  # for each row, the position of its string
     lengths: IntArray  # for each row
@@ -44,7 +44,7 @@ class Letters(NamedTuple):
         """
         array = text_array(column)
         array = array and in_case(array, str.lower) if as_words else array
-        # From the byte 0xF0 on, a character is two units.
+        # A UTF-8 byte of 0xF0 or more begins a character that needs two UTF-16 units.
         if array is None or (data := text_bytes(array)).max(initial=0) > 0xEF:
             return None
         if (lengths := byte_lengths(array)).max() > TEXT_BYTES_MAX:
@@ -64,8 +64,14 @@ class Letters(NamedTuple):
 def letters_of(
     context: Context, key: object, column: Vector, length: int, *, as_words: bool = False
 ) -> Letters | None:
-    """Read ``length`` rows. A constant, and a string that a join's pairs repeat, is read once."""
+    """Convert a column to ``Letters`` with ``length`` rows, or return None if it does not fit.
+
+    A column with one constant string is repeated for all rows. That string is converted only once,
+    and so is a string that a join repeats in many rows.
+    """
     read = partial(Letters.of, as_words=as_words)
-    kept = for_dictionaries((key, Letters), [column], read, context)
-    found = kept[0] if kept else read(column)
-    return found if found is None or len(column) == length else found.take(np.zeros(length, int))
+    shared = for_dictionaries((key, Letters), [column], read, context)
+    letters = shared[0] if shared else read(column)
+    return (
+        letters if letters is None or len(column) == length else letters.take(np.zeros(length, int))
+    )

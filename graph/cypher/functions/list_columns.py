@@ -54,16 +54,18 @@ def reversed_lists(context: Context, column: Vector) -> Vector | None:
     lists = typed_lists(column)
     if lists is None or lists.sizes.sum() > COPIED_ELEMENTS_MAX:
         return None
+    # Count down from the last index of each list: the sizes 2 and 3 give 1, 0, 4, 3, 2.
     elements = lists.elements().take(-spans(1 - lists.sizes.cumsum(), lists.sizes))
     return counted_lists(ListVector.of_elements(lists.sizes, elements, lists.present), context)
 
 
 def ranges(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    """The vectorized ``range(start, end, step)``. The step is 1 if it is left out."""
     if length < 2 or any(each.kind is not Kind.INT for each in arguments):
         return None
-    given = [repeat(each, length) for each in (*arguments, Vector.constant(1, 1))[:3]]
-    present = ~np.logical_or.reduce([each.null_mask() for each in given])
-    starts, ends, steps = bounds = np.where(present, [each.data for each in given], 1)
+    columns = [repeat(each, length) for each in (*arguments, Vector.constant(1, 1))[:3]]
+    present = ~np.logical_or.reduce([each.null_mask() for each in columns])
+    starts, ends, steps = bounds = np.where(present, [each.data for each in columns], 1)
     if not steps.all() or bounds.min() < -_BOUND_MAX or bounds.max() > _BOUND_MAX:
         return None
     sizes = ((ends - starts) // steps + 1).clip(0, COPIED_ELEMENTS_MAX + 1)
@@ -79,19 +81,21 @@ def splits(context: Context, arguments: Sequence[Vector], length: int) -> Vector
     if column.kind is not Kind.STRING or len(column) < NESTED_ROWS_MIN or len(delimiters) > 1:
         return None
     nulls = column.null_mask()
-    mark = boxed(delimiters)[0]
+    delimiter = boxed(delimiters)[0]
     texts = np.where(nulls, "", column.data).tolist()
-    if type(mark) is not str or not mark or sum(map(len, texts)) > _SPLIT_CHARS_MAX:
+    if type(delimiter) is not str or not delimiter or sum(map(len, texts)) > _SPLIT_CHARS_MAX:
         return None
-    sizes = 1 + np.fromiter(map(str.count, texts, itertools.repeat(mark)), np.int64, length)
+    sizes = 1 + np.fromiter(map(str.count, texts, itertools.repeat(delimiter)), np.int64, length)
     if (total := int(sizes.sum())) > COPIED_ELEMENTS_MAX:
         return None
     context.budget.expect(_PART_BYTES * total)
     # A one-character delimiter allows joining all strings and splitting once. A longer one could
     # then match across the boundary between two strings.
-    if len(mark) == 1:
-        parts = coded_texts(mark.join(texts).split(mark))
+    if len(delimiter) == 1:
+        parts = coded_texts(delimiter.join(texts).split(delimiter))
     else:
-        parts = coded_texts([*chain.from_iterable(map(str.split, texts, itertools.repeat(mark)))])
+        parts = coded_texts(
+            [*chain.from_iterable(map(str.split, texts, itertools.repeat(delimiter)))]
+        )
     lists = ListVector.of_elements(sizes, parts, ~nulls if nulls.any() else None)
     return counted_lists(lists, context)

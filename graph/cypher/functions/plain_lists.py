@@ -42,27 +42,28 @@ class PlainLists(Struct, frozen=True):
     seeks: bool = False
 
     def __call__(self, context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+        """Apply the operation to each row, in batches. Return None if the lists are unsuitable."""
         if length < NESTED_ROWS_MIN:
             return None
-        given = [repeat(argument, length) for argument in arguments]
+        inputs = [repeat(argument, length) for argument in arguments]
         if self.seeks:
-            given[-1] = singletons(given[-1])
-        columns = [lists for each in given if (lists := _without_nulls(each)) is not None]
+            inputs[-1] = singletons(inputs[-1])
+        columns = [lists for each in inputs if (lists := _without_nulls(each)) is not None]
         sizes = np.sum([lists.sizes for lists in columns], axis=0)
-        if len(columns) < len(given) or sizes.max() > _PIECE_ELEMENTS:
+        if len(columns) < len(inputs) or sizes.max() > _PIECE_ELEMENTS:
             return None
         parts = []
         counts = list[int]()
         total = 0
         for rows in pieces(sizes, _PIECE_ELEMENTS):
             context.deadline_check()
-            some = [lists.take(rows) for lists in columns]
-            elements = [lists.elements() for lists in some]
+            batch = [lists.take(rows) for lists in columns]
+            elements = [lists.elements() for lists in batch]
             longest = max(elements, key=len)
             kind = longest.kind
             if kind not in self.kinds or not all(_is_plain(each, kind) for each in elements):
                 return None
-            results = [*map(self.operation, *map(_listed, some, elements))]
+            results = [*map(self.operation, *map(_listed, batch, elements))]
             if self.selects:
                 counts += map(len, results)
                 selected = np.fromiter(chain.from_iterable(results), longest.data.dtype)
@@ -71,14 +72,15 @@ class PlainLists(Struct, frozen=True):
                 parts.append(tighten(results))
             total += len(parts[-1])
             context.budget.expect(_ELEMENT_BYTES * total)
-        found = concat_values(parts)
+        output = concat_values(parts)
         if not self.selects:
-            return found
-        lists = ListVector.of_elements(np.array(counts), found, None, context.deadline_check)
+            return output
+        lists = ListVector.of_elements(np.array(counts), output, None, context.deadline_check)
         return counted_lists(lists, context)
 
 
 def _without_nulls(vector: Vector) -> ListVector | None:
+    """Return the column as a ``ListVector``, or None unless every row holds a list."""
     has_objects = type(vector) is Vector and vector.kind is Kind.OBJECT
     lists = object_lists(vector.data) if has_objects else typed_lists(vector)
     if lists is None or lists.null_mask().any():
@@ -88,12 +90,14 @@ def _without_nulls(vector: Vector) -> ListVector | None:
 
 
 def _is_plain(elements: Vector, kind: Kind) -> bool:
+    """Whether all elements are of ``kind``, and none is null or NaN."""
     if elements.kind is not kind or elements.null_mask().any():
         return not len(elements)
     return kind is not Kind.FLOAT or not np.isnan(elements.data).any()
 
 
 def _listed(lists: ListVector, elements: Vector) -> list[list[Any]]:
+    """Cut the flat ``elements`` into one Python list per row."""
     values = elements.data.tolist()
     return [values[start:stop] for start, stop in pairwise([0, *lists.sizes.cumsum().tolist()])]
 

@@ -1,4 +1,9 @@
-"""The plan node that counts the matches of a pattern without listing them."""
+"""The plan node that counts the matches of a pattern without listing them.
+
+To *list* matches is to produce one row for each. A query such as
+``MATCH (a)-->(b)-->(c) RETURN a, count(*)`` needs only their number. ``CountMatches`` is the plan
+node, and the other classes describe its pattern, filters and aggregates.
+"""
 
 from __future__ import annotations
 

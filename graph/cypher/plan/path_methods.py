@@ -1,4 +1,10 @@
-"""The plan nodes that compute results over variable-length paths without listing every path."""
+"""The plan nodes that compute results over variable-length paths without listing every path.
+
+To *list* paths is to enumerate them one by one. A *method* is an algorithm that avoids this. A
+*fold* is a value that is accumulated along a path, such as
+``reduce(cost = 0, r IN relationships(p) | cost + r.price)``. A *measure* is an output column that
+holds a fold or an aggregate of it, such as the least cost.
+"""
 
 from __future__ import annotations
 

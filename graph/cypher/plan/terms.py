@@ -10,6 +10,10 @@ the same (inclusion-exclusion)::
 Each pattern in the sum is a *term*. Two links can be the same relationship if their ends coincide,
 either in the same order or crosswise. A self-loop fits both cases, so a third term corrects the
 double count.
+
+A *link* is a relationship of the pattern. A *breach* is the violation of one condition: two nodes
+are the same, two links are the same relationship, or a forbidden link exists. Each is a function
+that takes a term, and yields the signed terms that count its matches with that violation.
 """
 
 from collections import defaultdict
@@ -60,14 +64,15 @@ def terms_of(pattern: CountedPattern, *, loops: bool = True) -> dict[Term, int] 
     breaches += [partial(_present, links, ends, number) for number in absent]
     required = [ends[number] for number in range(len(links)) if number not in absent]
     terms = {Term(tuple(range(len(places))), tuple(range(len(links)))): 1}
+    # Enforce one condition at a time, by subtracting from each term the matches that violate it.
     for breach in breaches:
-        found = defaultdict(int, terms)
+        next_terms = defaultdict(int, terms)
         for term, coefficient in terms.items():
             for breached, sign in breach(term):
                 nodes = breached.nodes
                 if loops or breached == term or all(nodes[a] != nodes[b] for a, b in required):
-                    found[breached] -= sign * coefficient
-        terms = {term: coefficient for term, coefficient in found.items() if coefficient}
+                    next_terms[breached] -= sign * coefficient
+        terms = {term: coefficient for term, coefficient in next_terms.items() if coefficient}
         if len(terms) > _TERMS_MAX:
             return None
     return terms
@@ -80,6 +85,11 @@ def common_types(links: Sequence[Link]) -> tuple[str, ...] | None:
 
 
 def _united(firsts: tuple[int, ...], *pairs: tuple[int, int]) -> tuple[int, ...]:
+    """Merge the classes of each pair of positions, as in union-find.
+
+    ``firsts`` maps each position to the first one of its class. For example, merging the pair ``(1,
+    2)`` turns ``(0, 1, 2)`` into ``(0, 1, 1)``.
+    """
     for one, other in pairs:
         low, high = sorted((firsts[one], firsts[other]))
         firsts = tuple([low if first == high else first for first in firsts])
@@ -115,18 +125,20 @@ def _present(
 def _same_link(
     links: Sequence[Link], ends: Sequence[tuple[int, int]], one: int, other: int, term: Term
 ) -> _Signed:
+    """Yield the signed terms in which the links ``one`` and ``other`` are one relationship."""
     if term.links[one] == term.links[other]:
         yield term, 1
         return
     united = _united(term.links, (one, other))
     members = [number for number, first in enumerate(united) if first == united[one]]
     if common_types([links[number] for number in members]) == ():
-        return
+        return  # no relationship has a type that all of these links allow
     (a, b), (c, d) = ends[one], ends[other]
     straight = ((a, c), (b, d))
     crossed = ((a, d), (b, c))
     for pairs, sign in ((straight, 1), (crossed, 1), (straight + crossed, -1)):
         nodes = _united(term.nodes, *pairs)
+        # The nodes at which the directed links start. For IN, that is the end with index 1.
         starts = {
             nodes[ends[number][links[number].direction is Direction.IN]]
             for number in members

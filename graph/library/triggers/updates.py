@@ -3,6 +3,10 @@
 An update is a label or property whose value differs between the graphs before and after the
 transaction. The values are read and compared a page at a time, and become Python objects only if
 somebody iterates over the events.
+
+As a tuple, an event is ``(id, key, old, new)`` for a property and ``(id, label, was_added)`` for a
+label. Its *rank* is a number that gives its place in the order of the transaction's events. A
+*cell* is one property or label of one entity, and a *page* is a batch of ids.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -68,6 +72,7 @@ class Updates:
         """Convert pairs of a rank and an event, in ascending order, to columns."""
         groups: dict[tuple[str, int], list[tuple[Any, ...]]] = {}
         for rank, event in events:
+            # Group by name and tuple length, since a label and a property may share a name.
             groups.setdefault((event[1], len(event)), []).append((rank, *event))
         columns = []
         for (name, _), rows in groups.items():
@@ -102,18 +107,18 @@ def changed_cells(
     """Yield the cells whose values differ, of entities that exist in both graphs."""
     for rows in _pages(cells.ids, cells.name, entity, (before, after), budget):
         ids = cells.ids[rows]
-        is_kept = alive(before, entity, ids) & alive(after, entity, ids)
+        is_update = alive(before, entity, ids) & alive(after, entity, ids)
         if cells.is_label:
             has_label = after.has_label(ids, cells.name)
-            is_kept &= has_label != before.has_label(ids, cells.name)
+            is_update &= has_label != before.has_label(ids, cells.name)
             old = None
             new = Vector(Kind.BOOL, has_label)
         else:
             old, new = (_property(root, entity, ids, cells.name) for root in (before, after))
-            is_kept &= _differing(old, new)
-        if is_kept.any():
+            is_update &= _differing(old, new)
+        if is_update.any():
             column = UpdateColumn(cells.name, ids, cells.ranks[rows], old, new)
-            yield _charged(column.where(is_kept), budget)
+            yield _charged(column.where(is_update), budget)
 
 
 def initial_cells(
@@ -131,11 +136,11 @@ def initial_cells(
         ranks = first_rank + name_count * np.arange(start, start + len(page))
         for key, holders in root.keys_held(page, of_nodes=entity == NODE):
             for rows in _pages(page[holders], key, entity, (root,), budget):
-                some = holders[rows]
-                old = Vector.nulls(Kind.OBJECT, len(some))
-                new = _property(root, entity, page[some], key)
-                own_ranks = ranks[some] + root.key_names.ids[key]
-                yield _charged(UpdateColumn(key, page[some], own_ranks, old, new), budget)
+                holder_rows = holders[rows]
+                old = Vector.nulls(Kind.OBJECT, len(holder_rows))
+                new = _property(root, entity, page[holder_rows], key)
+                own_ranks = ranks[holder_rows] + root.key_names.ids[key]
+                yield _charged(UpdateColumn(key, page[holder_rows], own_ranks, old, new), budget)
         label_sets = root.label_sets(page)[1] if entity == NODE else []
         for label in dict.fromkeys(label for labels in label_sets for label in labels):
             budget.check()
@@ -162,6 +167,7 @@ def _property(root: Root, entity: str, ids: IntArray, key: str) -> Vector:
 
 
 def _charged(column: UpdateColumn, budget: Budget) -> UpdateColumn:
+    """Charge the estimated memory of the column's values to the budget, and return the column."""
     for values in (column.old, column.new):
         if isinstance(values, FloatLists):
             budget.charge(32 * values.matrix.size)
@@ -190,16 +196,16 @@ def _differing(old: Vector, new: Vector) -> BoolArray:
     was_null = old.null_mask()
     is_null = new.null_mask()
     differs: BoolArray = was_null != is_null
-    is_open = ~(was_null | is_null)
-    if not is_open.any():
+    both_present = ~(was_null | is_null)
+    if not both_present.any():
         return differs
     if old.kind is new.kind is Kind.FLOAT:
-        differs |= is_open & (old.data.view(np.int64) != new.data.view(np.int64))
+        differs |= both_present & (old.data.view(np.int64) != new.data.view(np.int64))
     elif old.kind is new.kind is not Kind.OBJECT:
-        differs |= is_open & (old.data != new.data)
+        differs |= both_present & (old.data != new.data)
     else:
-        differs |= is_open & _surely_differing(old, new)
-        rows = np.flatnonzero(is_open & ~differs & ~_surely_equal(old, new))
+        differs |= both_present & _surely_differing(old, new)
+        rows = np.flatnonzero(both_present & ~differs & ~_surely_equal(old, new))
         differs[rows] = list(map(differ, boxed(old.take(rows)), boxed(new.take(rows))))
     return differs
 
