@@ -83,6 +83,7 @@ def _append(state: State, leadership: Leadership, membership: Membership) -> int
 def _changed(
     state: State, leadership: Leadership, change: MembershipChange
 ) -> Membership | RefusalReason:
+    """Return the membership after a requested change, or the reason to refuse it."""
     membership = state.membership
     if isinstance(change, AddMember):
         return _added(membership, change)
@@ -167,6 +168,7 @@ def _if_votable(
 def _in_role(
     state: State, leadership: Leadership, member: MemberEntry, role: MemberRole
 ) -> Membership | RefusalReason:
+    """Return the membership in which ``member`` has ``role``, or the reason to refuse it."""
     changed = state.membership.with_role(member.server_id, role)
     if role is member.role:
         return changed
@@ -185,6 +187,7 @@ def _promoted(
     state: State, leadership: Leadership, member: MemberEntry
 ) -> Membership | RefusalReason:
     changed = state.membership.with_role(member.server_id, MemberRole.VOTER)
+    # One voter too many is allowed while the voter that this member replaces is still there.
     if len(changed.voters) > VOTERS_MAX + (member.replaces in changed.voters):
         return RefusalReason.TOO_MANY
     if not _has_caught_up(state, leadership.progress[member.server_id]):
@@ -241,6 +244,7 @@ def sync_members(state: State, leadership: Leadership) -> None:
         progress[peer] = Progress(peer, log.last_index + 1, state.now_ms, state.config)
     for peer in progress:
         if peer not in members:
+            # 0 means "no deadline yet". ``forget_removed`` sets one once the removal is committed.
             leadership.removed.setdefault(peer, 0)
         else:  # a removed server may have been added again
             leadership.removed.pop(peer, None)

@@ -84,6 +84,7 @@ def _go_back(transfer: Transfer) -> None:
 
 
 def _transfer(state: State, peer: int) -> tuple[Progress, Transfer] | None:
+    """Return a follower's progress and snapshot transfer; None if no transfer is under way."""
     if state.leadership is None:
         return None
     progress = state.leadership.progress.get(peer)

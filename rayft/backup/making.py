@@ -135,10 +135,12 @@ class BackupMaker:
         )
 
     def _omission(self) -> str:
+        """Say which groups the last backup lacks; empty if it has all."""
         groups = listed([*map(str, self._missing)])
         return groups and f"the backup was made without group {groups}"
 
     def _into_folder(self, name: str, lease: Lease, job: BackupJobKind) -> BackupHead:
+        """Make the backup ``name`` in the lease's folder, and report it to the user."""
         location = lease.location
         output = self._output
         shared = None if self._options.self_contained else IncrementalBackup(lease, output.warn)
@@ -247,6 +249,7 @@ def record_omissions(location: Location, name: str, output: ToolOutput) -> None:
 
 
 def described(head: BackupHead, *, is_whole: bool = True) -> str:
+    """Summarize a backup in one line for the user."""
     scope = ""
     if isinstance(head, DatabasesHead) and head.only:
         scope = f"only the database {head.only}, with "

@@ -312,6 +312,7 @@ class _Connections:
             return self._use(files, action)
 
     def _use[T](self, files: Any, action: Callable[[Any], T]) -> T:
+        """Run ``action``, and return its connection to the pool only if it succeeds."""
         try:
             result = action(files)
         except BaseException:

@@ -185,6 +185,7 @@ def _check_branches_are_whole(contents: BackupContents, choice: RestoreOptions) 
 def _lost_data(
     contents: BackupContents, chosen: Iterable[DatabaseRecord], choice: RestoreOptions
 ) -> Iterator[str]:
+    """Yield a message for each group or chosen database whose data the backup may lack."""
     if not choice.only:
         for group in contents.missing_groups:
             yield (
@@ -212,6 +213,7 @@ def check_holds(backup: SavedBackup, choice: RestoreOptions) -> None:
 
 
 def _left_out(contents: BackupContents, choice: RestoreOptions) -> Iterator[str]:
+    """Yield remarks on what was not restored, by the user's choice or because it was not saved."""
     manifest = contents.manifest
     holds = manifest.holds if manifest else BackupRequest()
     if contents.groups and not (choice.only or choice.target):
@@ -336,6 +338,7 @@ class _RestoreRun:
                 self.created.append(name)
             self._set_options(records[number], name)
             self.access.restore_denials(records[number], name)
+            # Each branch has two graphs, which follow its parent's: its base and its current state.
             of_branches = (one for _, one in islice(graphs, 2 * len(branches)))
             ttl = self._choice.ttl
             if ttl is None and name != records[number].name:
@@ -418,6 +421,7 @@ class _RestoreRun:
             )
 
     def _gets_settings(self, name: str) -> bool:
+        """Whether the database ``name`` takes its settings from the backup."""
         has_some = isinstance(self._contents.head, DatabasesHead)
         return has_some and (self.is_whole or name not in self.existing)
 

@@ -112,6 +112,7 @@ class Uploader:
     def _send(
         self, db: BaseHandle, restore: str, parts: Iterator[bytes], tops: list[bytes]
     ) -> None:
+        """Send all parts and end the restore. If a part fails, cancel the restore."""
         try:
             for sent in _send_parts(db, restore, parts, Pace(limits.RESTORE_PARTS_JOINED_MAX)):
                 self._sent_bytes += sent
@@ -168,6 +169,7 @@ def _try_part(db: BaseHandle, values: dict[str, Any]) -> Any:
 
 
 def _send_part(db: BaseHandle, values: dict[str, Any]) -> None:
+    """Send one part, and retry for a limited time while the servers have no room for it."""
     deadline = time.monotonic() + WAIT_SECONDS_MAX
     while (result := _try_part(db, values)) != "done":
         if time.monotonic() >= deadline:

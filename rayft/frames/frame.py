@@ -211,6 +211,7 @@ def _listed_values(cells: Sequence[Any], start: int, stop: int) -> Sequence[Any]
 def _block_values(
     frames: list[Frame], starts: list[int], name: str, start: int, stop: int
 ) -> Sequence[Any]:
+    """Read a column's rows across several frames. ``starts`` has each frame's first row."""
     parts: list[Sequence[Any]] = []
     for number in range(bisect_right(starts, start) - 1, bisect_left(starts, stop, hi=len(frames))):
         frame = frames[number]
@@ -257,6 +258,7 @@ def _polars_values(series: Any, start: int, stop: int) -> Sequence[Any]:
 
 
 def _pandas_columns(frame: Any) -> Columns:
+    """Return a frame's index levels and columns, without levels that repeat a column."""
     own = [(_column_name(name), series) for name, series in frame.items()]
     columns = dict(own)  # set_index(drop=False) leaves a copy of the index among them
     levels = [

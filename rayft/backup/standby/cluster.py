@@ -210,6 +210,7 @@ class StandbyCluster:
             self._directory_due = time.monotonic() + seconds
 
     def _rounds(self) -> Iterator[StandbyProgress]:
+        """Pass over all databases again and again, and yield the total lag after each pass."""
         while True:
             self._refresh()
             steps = [step for record in self._wanted if (step := self._try(record)) is not None]
@@ -247,6 +248,7 @@ class StandbyCluster:
             self._lags[name] = Lag(name, reason=text[:REASON_CHARS_MAX])
             if self._is_changed(record):
                 self._directory_due = 0.0
+                # Report a lag of one transaction, so that the next pass begins without a pause.
                 return StandbyProgress(1, 0.0, 0)
             passes = isinstance(error, QueryError) and is_transient(error)
             is_main = bool(self._only) or name == DEFAULT_DATABASE
@@ -279,6 +281,7 @@ class StandbyCluster:
         return self._standbys[name]
 
     def _step(self, record: DatabaseRecord) -> StandbyProgress:
+        """Advance one database by a batch. Copy it first if it has no usable copy."""
         name = record.name
         standby = self._standby(record.name)
         step = standby.step if record.online else standby.compare
@@ -304,6 +307,7 @@ class StandbyCluster:
         return step()
 
     def _begin(self, record: DatabaseRecord) -> None:
+        """Create a database on the standby, block its writes, and note whether it needs a copy."""
         name = record.name
         standby = self._standby(record.name)
         self._check_not_taken_over(name)
@@ -456,6 +460,7 @@ class StandbyCluster:
         return bool(found != name)  # the name has become an alias
 
     def _copy_settings(self, record: DatabaseRecord, ours: DatabaseDirectory) -> None:
+        """Give the standby's copy the settings and aliases of the source's database."""
         present = ours.named(record.name)
         if present is None:
             return

@@ -6,6 +6,9 @@ can have no branches, since they take their ids from their parent.
 
 Whatever cannot be carried, and was not left out by the user's choice, is a problem. Each problem's
 text names that choice.
+
+The *parts* are the users, the branches and the functions. To *carry* a part is to copy it to the
+standby. Each method that handles one part returns its problem, or an empty string.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -169,6 +172,7 @@ class StandbyParts:
         return self._sent[1]
 
     def _mirror(self, request: AccessRequest) -> str:
+        """Make the standby's users equal to the source's. Returns why that is refused, if it is."""
         report = send_access(self._target, request)
         if report.losing and not request.replaces:
             return (

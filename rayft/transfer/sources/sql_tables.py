@@ -116,6 +116,7 @@ class SqlTable(SpooledTable):
 
 
 def _unless_rounded(cell: str | int | None, value: Any) -> Any:
+    """Return the converted ``value``, or the exact ``Decimal`` of ``cell`` if it was rounded."""
     if type(value) is list:  # an array of decimals, whose first rounded member stands for it
         numbers = re.findall(r"[\d.]+", str(cell)) if "." in str(cell) else ()
         members = (_unless_rounded(text, float(text)) for text in numbers)

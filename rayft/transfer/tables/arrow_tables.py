@@ -172,6 +172,7 @@ def _with_serials_as_integers(path: Path) -> bytes | None:
     """
     with path.open("rb") as file:
         size = file.seek(0, 2)
+        # A Parquet file ends with its footer, the footer's length in 4 bytes, and "PAR1".
         file.seek(max(size - 8, 0))
         file.seek(max(size - 8 - int.from_bytes(file.read(4), "little"), 0))
         footer = file.read(_FOOTER_BYTES_MAX)

@@ -173,6 +173,7 @@ class CsvWriter:
         return table
 
     def _write(self, key: tuple[str, ...], ids: str, properties: Mapping[str, Any]) -> None:
+        """Write one row. ``key`` is ("nodes", *labels) or ("relationships", type)."""
         table = self._table_for(key, {name: type_of(value) for name, value in properties.items()})
         texts = [ids, ",", table.names_cell]
         last = -1
@@ -183,6 +184,7 @@ class CsvWriter:
         self._file(table.path).write("".join(texts))
 
     def _cell(self, value: Any, table: _ExportedCsvFile) -> str:
+        """Format a value, and mark ``table`` as escaped if the text needed an escape."""
         if isinstance(value, (int, float)):
             return text_of(value)
         if is_temporal(value):
