@@ -1,4 +1,8 @@
-"""``apoc.nodes.group``, ``collapse`` and ``cycles``: summaries of a graph, and its cycles."""
+"""``apoc.nodes.group``, ``collapse`` and ``cycles``: summaries of a graph, and its cycles.
+
+The summaries consist of *virtual* nodes and relationships, which are returned but not stored. A
+*link* is a relationship, and a *place* is the index of a group of nodes.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -36,19 +40,19 @@ class _EntityGroup:
     members: list[dict[str, Any]] = field(default_factory=list)
 
     def properties(self, wanted: Map) -> dict[str, Any]:
-        found = dict(self.shared)
+        result = dict(self.shared)
         for key, functions in wanted.items():
-            values = [held[key] for held in self.members if held.get(key) is not None]
+            values = [member[key] for member in self.members if member.get(key) is not None]
             for function in [functions] if isinstance(functions, str) else functions:
                 name = f"{function}_{key}"
                 if key == _ALL:
-                    found[name] = len(self.members)
+                    result[name] = len(self.members)
                 elif values and function in _FUNCTIONS:
-                    found[name] = _FUNCTIONS[function](values)
+                    result[name] = _FUNCTIONS[function](values)
                 elif values:
                     known = ", ".join(_FUNCTIONS)
                     raise ValueError(f"`{function}` is not a supported aggregation: use {known}.")
-        return found
+        return result
 
 
 _FUNCTIONS: Final[dict[str, Callable[[list[Any]], Any]]] = {
@@ -72,34 +76,45 @@ _FUNCTIONS: Final[dict[str, Callable[[list[Any]], Any]]] = {
 def group(
     call: Call, labels: Sequence[str], keys: Sequence[str], wanted: Any, config: Map | None
 ) -> Iterator[Any]:
-    given = config or {}
+    options = config or {}
+    # The first map has the aggregations for nodes, the second those for relationships.
     aggregates: list[Map] = [*(wanted or [{_ALL: "count"}] * 2), {}, {}]
     of_nodes, of_links = aggregates[:2]
     nodes, places = _node_groups(call, labels, keys)
-    links = _link_groups(call, places, given)
+    links = _link_groups(call, places, options)
     context = call.execution.context
-    limits = given.get("filter") or {}
-    shown = {}
-    for place, each in enumerate(nodes):
-        held = each.properties(of_nodes)
-        if _within(limits, each.name, held):
-            shown[place] = virtual_node_of(context, [each.name], held)
-    leaving: dict[int, list[Any]] = {}
-    joined: set[int] = set()
-    for (source, type, target), each in links.items():
-        held = each.properties(of_links)
-        if source in shown and target in shown and _within(limits, type, held):
-            link = virtual_relationship_of(context, shown[source], type, held, shown[target])
-            leaving.setdefault(source, []).append(link)
-            joined |= {source, target}
-    chosen = [place for place in shown if given.get("orphans", True) or place in joined]
-    most, each_most = (int(given.get(name, -1)) for name in ("limitNodes", "relsPerNode"))
-    for place in chosen if most < 0 else chosen[:most]:
-        node = shown[place]
-        found = leaving.get(place, [])
-        found = found if each_most < 0 else found[:each_most]
-        yield [node], found, node, found[0] if found else None
-        yield from (([node], [link], node, link) for link in found[1:])
+    limits = options.get("filter") or {}
+    virtual_nodes = {}
+    for place, entity_group in enumerate(nodes):
+        properties_of_group = entity_group.properties(of_nodes)
+        if _within(limits, entity_group.name, properties_of_group):
+            virtual_nodes[place] = virtual_node_of(
+                context, [entity_group.name], properties_of_group
+            )
+    outgoing: dict[int, list[Any]] = {}
+    connected: set[int] = set()
+    for (source, type, target), entity_group in links.items():
+        properties_of_group = entity_group.properties(of_links)
+        if (
+            source in virtual_nodes
+            and target in virtual_nodes
+            and _within(limits, type, properties_of_group)
+        ):
+            link = virtual_relationship_of(
+                context, virtual_nodes[source], type, properties_of_group, virtual_nodes[target]
+            )
+            outgoing.setdefault(source, []).append(link)
+            connected |= {source, target}
+    chosen = [
+        place for place in virtual_nodes if options.get("orphans", True) or place in connected
+    ]
+    nodes_max, links_max = (int(options.get(name, -1)) for name in ("limitNodes", "relsPerNode"))
+    for place in chosen if nodes_max < 0 else chosen[:nodes_max]:
+        node = virtual_nodes[place]
+        node_links = outgoing.get(place, [])
+        node_links = node_links if links_max < 0 else node_links[:links_max]
+        yield [node], node_links, node, node_links[0] if node_links else None
+        yield from (([node], [link], node, link) for link in node_links[1:])
 
 
 def _node_groups(
@@ -114,15 +129,15 @@ def _node_groups(
         for ids in scan_pages(root.scan_nodes, label, _PAGE, call.budget.check):
             call.budget.charge(_MEMBER_BYTES * len(ids))
             for id in ids.tolist():
-                held = root.node_properties(id)
-                shared = {key: held.get(key) for key in keys}
+                properties = root.node_properties(id)
+                shared = {key: properties.get(key) for key in keys}
                 key = (label, *map(group_key, shared.values()))
                 if key not in groups:
                     groups[key] = len(groups), _EntityGroup(label, shared)
-                place, found = groups[key]
-                found.members.append(held)
+                place, node_group = groups[key]
+                node_group.members.append(properties)
                 places.setdefault(id, []).append(place)
-    return [found for _, found in groups.values()], places
+    return [node_group for _, node_group in groups.values()], places
 
 
 def _link_groups(
@@ -143,20 +158,20 @@ def _link_groups(
         for row, relationship, target, name in zip(
             rows.tolist(), relationships.tolist(), targets.tolist(), names, strict=True
         ):
-            held = root.relationship_properties(relationship)
-            for one in places[page.item(row)]:
-                for other in places.get(target, ()):
-                    if one != other or config.get("selfRels", True):
-                        key = (one, name, other)
-                        groups.setdefault(key, _EntityGroup(name)).members.append(held)
+            properties = root.relationship_properties(relationship)
+            for source_group in places[page.item(row)]:
+                for target_group in places.get(target, ()):
+                    if source_group != target_group or config.get("selfRels", True):
+                        key = (source_group, name, target_group)
+                        groups.setdefault(key, _EntityGroup(name)).members.append(properties)
     return groups
 
 
 def _within(limits: Map, name: str, held: Map) -> bool:
     """Whether a node or relationship passes filters such as ``{'Person.count_*.min': 2}``."""
-    for key, limit in held.items():
+    for key, value in held.items():
         least, most = (limits.get(f"{name}.{key}.{end}") for end in ("min", "max"))
-        if (least is not None and limit < least) or (most is not None and limit > most):
+        if (least is not None and value < least) or (most is not None and value > most):
             return False
     return True
 
@@ -168,43 +183,46 @@ def _within(limits: Map, name: str, held: Map) -> bool:
     "mergeVirtualRels: false, countMerge: false, collapsedLabel: true} say how.",
 )
 def collapse(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Iterator[Any]:
-    given = config or {}
+    options_map = config or {}
     root = call.root
     context = call.execution.context
     chosen = [node for node in dict.fromkeys(nodes or ()) if node is not None]
     if len(nodes or ()) < 2:
         yield from ((node, None, None) for node in chosen)
         return
-    options = MergeOptions.of({"properties": "overwrite", **given})
+    options = MergeOptions.of({"properties": "overwrite", **options_map})
     labels = dict.fromkeys(label for node in chosen for label in root.labels_of(node.id))
-    held: dict[str, Any] = {}
+    merged_properties: dict[str, Any] = {}
     for node in chosen:
-        held.update(options.merged(held, root.node_properties(node.id), False))
-    counted = given.get("countMerge", True)
+        merged_properties.update(
+            options.merged(merged_properties, root.node_properties(node.id), False)
+        )
+    counted = options_map.get("countMerge", True)
     if counted:
-        held["count"] = len(chosen)
-    if given.get("collapsedLabel"):
+        merged_properties["count"] = len(chosen)
+    if options_map.get("collapsedLabel"):
         labels["Collapsed"] = None
-    whole = virtual_node_of(context, list(labels), held)
-    inside = {node.id for node in chosen}
-    found: dict[Any, tuple[Any, str, Any, dict[str, Any]]] = {}
-    for link in attached_links(root, inside):
+    collapsed_node = virtual_node_of(context, list(labels), merged_properties)
+    member_ids = {node.id for node in chosen}
+    # The source, type, target and properties of each relationship of the result.
+    virtual_links: dict[Any, tuple[Any, str, Any, dict[str, Any]]] = {}
+    for link in attached_links(root, member_ids):
         call.budget.check()
-        within = link.source in inside and link.target in inside
-        if within and not given.get("selfRel"):
+        within = link.source in member_ids and link.target in member_ids
+        if within and not options_map.get("selfRel"):
             continue
-        ends = tuple(None if end in inside else end for end in (link.source, link.target))
-        key = (link.type, *ends) if given.get("mergeVirtualRels", True) else link.id
-        source, target = (whole if end is None else NodeRef(end) for end in ends)
-        is_first = key not in found
+        ends = tuple(None if end in member_ids else end for end in (link.source, link.target))
+        key = (link.type, *ends) if options_map.get("mergeVirtualRels", True) else link.id
+        source, target = (collapsed_node if end is None else NodeRef(end) for end in ends)
+        is_first = key not in virtual_links
         if is_first:
-            found[key] = source, link.type, target, dict(link.properties)
+            virtual_links[key] = source, link.type, target, dict(link.properties)
         else:
-            properties = found[key][3]
+            properties = virtual_links[key][3]
             properties.update(_COMBINED.merged(properties, link.properties, True))
         if counted and (within or not is_first):
-            found[key][3]["count"] = found[key][3].get("count", 0) + 1
-    for source, type, target, properties in found.values():
+            virtual_links[key][3]["count"] = virtual_links[key][3].get("count", 0) + 1
+    for source, type, target, properties in virtual_links.values():
         yield source, virtual_relationship_of(context, source, type, properties, target), target
 
 
@@ -213,12 +231,12 @@ def collapse(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Ite
     "Cycles through each of some nodes: {relTypes: ['KNOWS'], maxDepth: 5}.",
 )
 def cycles(call: Call, nodes: Sequence[Any] | None, config: Map | None) -> Iterator[Any]:
-    given = config or {}
-    types = tuple(given.get("relTypes") or ()) or None
-    most = given.get("maxDepth")
+    options = config or {}
+    types = tuple(options.get("relTypes") or ()) or None
+    depth_max = options.get("maxDepth")
     for node in dict.fromkeys(nodes or ()):
         if node is not None:
-            yield from ((path,) for path in _cycles(call, node, types, most))
+            yield from ((path,) for path in _cycles(call, node, types, depth_max))
 
 
 def _cycles(
@@ -226,6 +244,7 @@ def _cycles(
 ) -> Iterator[PathRef]:
     """Find cycles through a node, by the shortest path back from each of its successors."""
     onward = call.root.expand(ids_of([node]), "out", types)
+    # Map each successor to one relationship that leads to it.
     firsts = dict(zip(onward[2].tolist(), onward[1].tolist(), strict=True))
     for first, relationship in firsts.items():
         back = _way(call, first, node.id, types, most)
@@ -237,6 +256,7 @@ def _way(
     call: Call, start: int, end: int, types: tuple[str, ...] | None, most: int | None
 ) -> PathRef | None:
     """A shortest path between two nodes, found breadth first."""
+    # For each node reached: the relationship that led to it, and the previous node.
     before: dict[int, tuple[int, int]] = {start: (-1, -1)}
     level = [start]
     depth = 0

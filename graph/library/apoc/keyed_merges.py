@@ -1,4 +1,11 @@
-"""A merge of nodes that keeps their keys (``graph/library/provenance.py``)."""
+"""``rayft.refactor.mergeNodes``, which merges nodes so that imports still find them by their keys.
+
+The *survivor* is the node into which the others are merged. It gets the *provenance records* of
+all of them (``graph/library/provenance.py``), which hold their labels and key values. If the nodes
+with ``id: 1`` and ``id: 2`` are merged, a later import of either id finds the survivor.
+
+Each row of the CALL only plans its merge. ``_PlannedMerges.carry_out`` does all of them later.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -90,24 +97,33 @@ class _PlannedMerges:
         call = self._call
         root = call.changes.root_at(ids)
         first, *others = ids
-        records = [one for id in ids for one in self._provenance.pop(id)]
+        records = [record for id in ids for record in self._provenance.pop(id)]
+        # Read the nodes in reverse, so that the values of earlier nodes override later ones.
         values = {key: v for id in reversed(ids) for key, v in root.node_properties(id).items()}
-        held = root.node_properties(first)
-        filled = {key: value for key, value in values.items() if key not in held}
-        filled |= dict.fromkeys(_taken_keys(call, records, values)) | recorded(records)
-        merge_into(call, NodeRef(first), others, filled, MergeOptions.of(None))
+        survivor_properties = root.node_properties(first)
+        updates = {key: value for key, value in values.items() if key not in survivor_properties}
+        updates |= dict.fromkeys(_taken_keys(call, records, values)) | recorded(records)
+        merge_into(call, NodeRef(first), others, updates, MergeOptions.of(None))
         call.changes.add_labels(NodeRef(first), [MERGED] * is_merged(records))
 
 
 def _taken_keys(call: Call, rows: Sequence[Provenance], values: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the kept keys whose winning value another node has, under another row's label."""
-    labels = [{*one.labels} for one in rows]
+    """Yield the key properties that would violate a uniqueness constraint on the survivor.
+
+    For example, an ``:A`` without an id is merged with ``(:B {id: 1})``, while another node is
+    ``(:A {id: 1})``. If the ids of ``:A`` are unique, the survivor cannot take that id.
+    """
+    labels = [{*record.labels} for record in rows]
     for label, key in unique_keys(call.graph, set.union(*labels) - set.intersection(*labels)):
-        wanted = [*map(values.get, key)]
-        givers = [one for one in rows if [*map(one.key, key)] == wanted and None not in wanted]
-        if givers and all(label not in one.labels for one in givers):
+        key_values = [*map(values.get, key)]
+        source_records = [
+            record
+            for record in rows
+            if [*map(record.key, key)] == key_values and None not in key_values
+        ]
+        if source_records and all(label not in record.labels for record in source_records):
             index = call.root.find_index(label, key)
-            columns = [Vector.from_values([value]) for value in wanted]
+            columns = [Vector.from_values([value]) for value in key_values]
             if index and len(call.root.index_lookup_rows(index, columns)[1]):
                 yield from key
 

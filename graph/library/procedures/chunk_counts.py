@@ -8,6 +8,9 @@ stamp is a unique object that a write removes from its chunk.
 The counts of relationships depend on the labels of their end nodes, which may be in any chunk. They
 keep a reference to the node counts from which they were computed, and stay valid until one of those
 nodes changes its labels.
+
+Within a chunk, an *offset* or *slot* is the position of an entity. A *group* holds the entities
+with the same labels (for relationships, also the same type), and a *place* is the index of a group.
 """
 
 from array import array
@@ -66,21 +69,21 @@ class ChunkCounts:
 
     def types(self, properties: Properties) -> list[tuple[int, int, str, int]]:
         """Count the value types. Each entry has a key, a group, a type and a count."""
-        found = [
+        entries = [
             (key, place, name, count)
             for key in properties.dense_in(self.number)
             for (place, name), count in self._column_types(key, properties.arrays[key]).items()
         ]
         chunk = properties.sparse.chunks.get(self.number)
         if chunk is None:
-            return found
+            return entries
         stamp = _stamp(chunk)
-        known = self._types.get(None)
-        if known is None or known[0] is not stamp:
-            known = self._types[None] = stamp, self._sparse_types(chunk, properties.sparse.heap)
-        names, table = known[1]
-        found += [(key, place, names[code], count) for key, place, code, count in table.tolist()]
-        return sorted(found, key=itemgetter(0))
+        cached = self._types.get(None)
+        if cached is None or cached[0] is not stamp:
+            cached = self._types[None] = stamp, self._sparse_types(chunk, properties.sparse.heap)
+        names, table = cached[1]
+        entries += [(key, place, names[code], count) for key, place, code, count in table.tolist()]
+        return sorted(entries, key=itemgetter(0))
 
     def _sparse_types(self, chunk: SparseChunk, heap: Heap) -> tuple[list[str], npt.NDArray[Any]]:
         """Count the value types of the sparsely stored properties.
@@ -90,35 +93,37 @@ class ChunkCounts:
         arrays = chunk.arrays()
         codes = arrays.tags.astype(np.int64)
         rows = np.flatnonzero(arrays.tags == tagged_cells.OBJECT)
-        known = {"": tagged_cells.NULL} | {name: tag for tag, name in _TYPES.items()}
+        code_of_type = {"": tagged_cells.NULL} | {name: tag for tag, name in _TYPES.items()}
         names = _types_of(heap, arrays.cells[rows])
-        codes[rows] = [known.setdefault(name, len(known)) for name in names]
-        shape = CATALOG_NAMES_MAX, CHUNK_IDS, len(known)
+        codes[rows] = [code_of_type.setdefault(name, len(code_of_type)) for name in names]
+        # Encode each (key, group, type) as one integer, count those, and decode them again.
+        shape = CATALOG_NAMES_MAX, CHUNK_IDS, len(code_of_type)
         entries = np.ravel_multi_index((arrays.names, self.places[arrays.offsets], codes), shape)
         entries, counts = np.unique(entries, return_counts=True)
         table = np.column_stack([*np.unravel_index(entries, shape), counts])
-        return list(known), table.astype(np.uint16)
+        return list(code_of_type), table.astype(np.uint16)
 
     def _column_types(self, key: int, column: columns.Column) -> TypeCounts:
+        """Count the value types of one densely stored property, or return the cached counts."""
         chunk = column.chunks[self.number]
         stamp = _stamp(chunk)
-        known = self._types.get(key)
-        if known is not None and known[0] is stamp:
-            kept: TypeCounts = known[1]
-            return kept
+        cached = self._types.get(key)
+        if cached is not None and cached[0] is stamp:
+            cached_counts: TypeCounts = cached[1]
+            return cached_counts
         tags = np.where(self.places >= 0, chunk.arrays[0], tagged_cells.NULL)
         table = np.bincount(np.maximum(self.places, 0).astype(np.int64) * tagged_cells.TAGS + tags)
-        found: TypeCounts = Counter()
+        type_counts: TypeCounts = Counter()
         for cell in np.flatnonzero(table).tolist():
             place, tag = divmod(cell, tagged_cells.TAGS)
             if tag in _TYPES:
-                found[place, _TYPES[tag]] = table.item(cell)
+                type_counts[place, _TYPES[tag]] = table.item(cell)
         offsets = np.flatnonzero(tags == tagged_cells.OBJECT)
         if len(offsets):
             names = _types_of(column.heap, chunk.arrays[1][offsets])
-            found.update(zip(self.places[offsets].tolist(), names, strict=True))
-        self._types[key] = stamp, found
-        return found
+            type_counts.update(zip(self.places[offsets].tolist(), names, strict=True))
+        self._types[key] = stamp, type_counts
+        return type_counts
 
 
 def _types_of(heap: Heap, numbers: IntArray) -> Iterator[str]:
@@ -127,6 +132,7 @@ def _types_of(heap: Heap, numbers: IntArray) -> Iterator[str]:
 
 
 def _stamp(chunk: CellChunk | SparseChunk) -> Hashable:
+    """Return the chunk's stamp, and give it a new one if it has none."""
     if chunk.counts is None:
         chunk.counts = object()
     stamp: Hashable = chunk.counts
@@ -152,7 +158,7 @@ def node_counts(root: Root, budget: Budget) -> dict[int, ChunkCounts]:
     Within a chunk, groups are ordered by their first node.
     """
     labels = root.labels_members
-    found: dict[int, ChunkCounts] = {}
+    counts_by_chunk: dict[int, ChunkCounts] = {}
     for number in root.alive.order():
         basis = [_stamp(labels.arrays[label].chunks[number]) for label in labels.dense_in(number)]
         if (sparse := labels.sparse.chunks.get(number)) is not None:
@@ -163,12 +169,13 @@ def node_counts(root: Root, budget: Budget) -> dict[int, ChunkCounts]:
             budget.check()
             offsets = np.flatnonzero(chunk.arrays[0])
             places, sets = root.label_sets(root.alive.packing.ids_in(number, offsets))
+            # Renumber the label sets in the order of their first node.
             order = np.argsort(np.unique(places, return_index=True)[1])
             groups = [sets[place] for place in order.tolist()]
             counts = _counted(number, offsets, np.argsort(order)[places], groups, basis)
             chunk.counts = counts = replace(counts, pack=_pack_stamp(root, number))
-        found[number] = counts
-    return found
+        counts_by_chunk[number] = counts
+    return counts_by_chunk
 
 
 def relationship_counts(
@@ -178,13 +185,13 @@ def relationship_counts(
     labels: _NodeLabels | None = None
     # Caches, by ``id()``, whether a set of earlier node counts is still valid. Each entry keeps its
     # object alive, so that the id is not reused.
-    judged: dict[int, tuple[Any, bool]] = {}
+    validity: dict[int, tuple[Any, bool]] = {}
     for number in root.table.order():
         chunk = root.table.chunks[number]
         counts = chunk.counts
-        if counts is not None and id(counts.basis) not in judged:
-            judged[id(counts.basis)] = counts.basis, _labels_are_kept(counts.basis, nodes)
-        if counts is not None and judged[id(counts.basis)][1]:
+        if counts is not None and id(counts.basis) not in validity:
+            validity[id(counts.basis)] = counts.basis, _labels_are_kept(counts.basis, nodes)
+        if counts is not None and validity[id(counts.basis)][1]:
             counts = replace(counts, basis=nodes)
         else:
             budget.check()
@@ -200,15 +207,15 @@ def relationship_counts(
 def _labels_are_kept(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]) -> bool:
     """Whether every node that exists in both states has the same labels in both."""
     old_packs, new_packs = ({c.pack for c in side.values() if c.pack} for side in (before, now))
-    if old_packs != new_packs:  # nodes have moved to other slots
+    if old_packs != new_packs:  # nodes have new_place_of_old to other slots
         return False
     for number, new in now.items():
         old = before.get(number, new)
         if old is not new:
             place_now = {labels: place for place, labels in enumerate(new.groups)}
-            moved = np.array([*[place_now.get(labels, -1) for labels in old.groups], -1])
+            new_place_of_old = np.array([*[place_now.get(labels, -1) for labels in old.groups], -1])
             both = (old.places >= 0) & (new.places >= 0)
-            if (moved[old.places] != new.places)[both].any():
+            if (new_place_of_old[old.places] != new.places)[both].any():
                 return False
     return True
 
@@ -235,9 +242,12 @@ class _NodeLabels:
 def _count_relationships(
     root: Root, number: int, labels: _NodeLabels, basis: dict[int, ChunkCounts]
 ) -> ChunkCounts:
+    """Group the relationships of one chunk by their type and the labels of their end nodes."""
     types, sources, targets = root.table.chunks[number].arrays
     offsets = np.flatnonzero(types)
     width = len(labels.sets)
+    # Encode (source labels, target labels, type) as one integer. ``types`` holds each type's number
+    # plus 1, and 0 where there is no relationship.
     ends = labels.of(sources[offsets]) * width + labels.of(targets[offsets])
     codes, places = np.unique(ends * len(root.type_names) + types[offsets] - 1, return_inverse=True)
     groups = []

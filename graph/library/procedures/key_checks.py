@@ -8,6 +8,10 @@ row is a conflicting duplicate.
 
 The check finds the new rows' keys in an index, or their ends in the adjacency lists. It reads all
 unknown entities only if that is less work. So an import into an empty label pays little.
+
+An entity's *identity* is the values of its key properties and, for a relationship, the end nodes
+that its ``KeyRule`` names (0 is the start, 1 the end). *Bounds* describe ranges of ids in one flat
+list: ``(10, 20, 35, 40)`` means the ids 10 to 19 and 35 to 39.
 """
 
 import re
@@ -137,6 +141,7 @@ class _Search:
 
     @cached_property
     def _wanted(self) -> set[Hashable]:
+        """The identities of the new entities."""
         ends = [] if self._of_nodes else [self._ends[end] for end in self._rule.ends]
         wanted = set(_identities(ends, self._columns))
         # A node without any of the keys belongs to another table of the same label.
@@ -155,6 +160,11 @@ class _Search:
                 yield ids
 
     def _indexed(self, index: IndexInfo) -> Iterator[IntArray]:
+        """Look the new keys up in an index, and yield the unknown nodes that have them.
+
+        Since 7 and "7" are the same key, each combination of these forms is looked up. The first
+        column needs only one form if the index holds values of no other type.
+        """
         first, *others = self._columns
         rank = {Kind.INT: rank_of(0), Kind.STRING: rank_of("")}.get(first.kind)
         has_one_type = index_ranks(self._call, index) <= {rank}
@@ -163,6 +173,7 @@ class _Search:
             yield self._unknown(self._call.root.index_lookup_rows(index, columns)[1])
 
     def _may_have_first_key(self, ids: IntArray) -> bool:
+        """A quick test: False if none of these nodes can match a new one in the first key."""
         stored = self._call.root.node_property(ids, self._rule.keys[0])
         is_plain = stored.kind in (Kind.INT, Kind.STRING)
         return not (is_plain and self._first_keys.isdisjoint(stored.to_list()))
@@ -193,6 +204,7 @@ class _Search:
         if not sides or unknown_count <= len(self._ends[0]):
             yield from self._scanned()
             return
+        # Expand each new relationship from the end with the lower degree, unless a scan reads less.
         degrees = [root.degree_bounds(self._ends[side], _DIRECTIONS[side], types) for side in sides]
         choices = np.argmin(degrees, axis=0)
         searches = []
@@ -205,9 +217,9 @@ class _Search:
             return
         for nodes, direction, counts in searches:
             cuts = np.flatnonzero(np.diff(counts.cumsum() // _EXPANDED_ROWS)) + 1
-            for some in np.split(nodes, cuts):
+            for batch in np.split(nodes, cuts):
                 self._call.budget.check()
-                yield self._unknown(root.expand(some, direction, types)[1])
+                yield self._unknown(root.expand(batch, direction, types)[1])
 
     def _scanned(self) -> Iterator[IntArray]:
         """Yield pages of all unknown entities."""
@@ -218,6 +230,7 @@ class _Search:
         while start is not None:
             self._call.budget.check()
             place = int(bounds.searchsorted(start, "right"))
+            # An odd position means that ``start`` is inside a known range, so skip to its end.
             start = bounds.item(place) if place % 2 else start
             ids, start = scan(self._rule.name, start, _PAGE_ROWS)
             yield self._unknown(ids)

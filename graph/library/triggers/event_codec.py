@@ -1,7 +1,13 @@
 """Encodes the events of a transaction for a trigger's backlog, as a sequence of property values.
 
-Each kind begins with the list ``[kind, count]``. Created ids follow in lists. An update or a
-deleted entity is the number of its fields, and then these fields.
+The backlog is the queue of pending runs of an AFTER COMMIT trigger. A *kind* of events is a pair
+such as ``(NODE, UPDATE)``. Each kind begins with the list ``[index of the kind, count]``. Created
+ids follow in lists. An update or a deleted entity is the number of its fields, and then the fields:
+
+* Property update: id, key, old value, new value.
+* Label update: id, label, whether it was added.
+* Deleted node: id, labels, and then each property's key and value.
+* Deleted relationship: id, type, start, end, and then each property's key and value.
 
 Consecutive updates of one label or property mostly have equally long bytes with the same layout.
 Such a *run* is decoded as a matrix with a row for each event.
@@ -114,8 +120,8 @@ def decode_events(data: bytes) -> Events:
                     listed.append(_entity(kind[0], fields))
                     position = bounds[-1]
                 else:
-                    some, position = read_value(data, position)
-                    listed += some
+                    values, position = read_value(data, position)
+                    listed += values
     except (struct.error, ValueError, IndexError, TypeError) as error:
         raise CorruptionError(f"the events of a trigger are damaged: {error!r}") from error
     return events
@@ -142,7 +148,12 @@ def _entity(entity: str, fields: tuple[Any, ...]) -> Node | Relationship:
 
 
 def _read_updates(data: bytes, start: int, count: int) -> tuple[Any, int]:
-    """Read ``count`` updates, and return them with their end position."""
+    """Read ``count`` updates, and return them with their end position.
+
+    ``rank`` is the index of the next event. The loop tries to read a run of up to ``window`` events
+    at once. After a success the window grows. After a failure, events are read singly until the
+    rank ``next_try``, so that irregular data does not pay for an attempt at each event.
+    """
     singles: dict[int, tuple[Any, ...]] = {}  # by rank
     runs: list[UpdateColumn] = []
     rank = next_try = 0
@@ -175,8 +186,8 @@ def _run_at(
     width = offsets[-1]
     rows = min(rows_max, (len(data) - start) // width)
     matrix = np.frombuffer(data, np.uint8, rows * width, start).reshape(rows, width)
-    others = set(map(type, (fields[0], *fields[2:]))) - _FIXED
-    if others and others != {driver.Date}:
+    other_types = set(map(type, (fields[0], *fields[2:]))) - _FIXED
+    if other_types and other_types != {driver.Date}:
         return matrix[:0]
     # The number of fields, the name and all tags must be equal.
     layout = [*range(offsets[0]), *range(offsets[1], offsets[2]), *offsets[:-1]]
@@ -187,6 +198,7 @@ def _run_at(
 def _column_of(
     matrix: npt.NDArray[np.uint8], fields: tuple[Any, ...], offsets: list[int], rank: int
 ) -> UpdateColumn:
+    """Decode a run. ``fields``, their byte ``offsets`` and ``rank`` describe its first event."""
     cells = [matrix[:, start:stop] for start, stop in pairwise(offsets)]
     ids = _values_in(cells[0], fields[0]).data
     values = [*map(_values_in, cells[2:], fields[2:])]
