@@ -172,6 +172,8 @@ class BackupSchedule:
 
     def repeat(self, every: timedelta) -> None:
         """Make a backup whenever one is due, for ever. A failure is reported and retried."""
+        # ``due`` is the time of the next regular backup, and ``attempt`` that of the next try. A
+        # backup that the archiver requests before ``due`` is an extra one, and does not move it.
         due = attempt = self._first_wait(every).total_seconds() + self._clock()
         self._progress.establish()
         while True:

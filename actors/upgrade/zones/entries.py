@@ -3,6 +3,9 @@
 Releases up to 0.9.0 stored date-times in named zones without their UTC offsets. The leader logs the
 corrections (``leader.py``). This module applies them, and handles old graphs that arrive later, as
 by a restore or a move.
+
+Graphs are named by number. The base of the branch n has the negative number ``~n``, so
+``max(number, ~number)`` is the database or branch to which a graph belongs.
 """
 
 from contextlib import suppress
@@ -58,6 +61,7 @@ def _migrate(replica: Replica, command: ZonesRestated | ZonesMigrated, *, ours: 
     numbers = [command.graph] if isinstance(command, ZonesRestated) else command.graphs
     for database in filter(None, map(replica.databases.get, numbers)):
         number = database.record.number
+        # The proposing leader has changed its head already, except for a base (``leader.py``).
         is_applied = ours and number >= 0
         with replica.unless_damaged(replica.numbered(max(number, ~number))):
             if isinstance(command, ZonesMigrated):

@@ -72,6 +72,8 @@ def updated_entry(
     gone = [name for name in gone if not saved.ignores(name)]
     notes = [f"the column {name!r} is new, and was added to the mapping" for name in added]
     notes += [f"the column {name!r} is gone, and was removed from the mapping" for name in gone]
+    # ``linked`` has the columns whose references the flags state. ``taken`` has the columns for
+    # which the proposed entry replaces the saved one.
     linked = flagged(*options.reference, *options.extract)
     linked |= {n for r in proposed.references if linked & {*r.columns} for n in r.properties}
     taken = {*added, *linked, *flagged(*options.column, *options.keep_column)}

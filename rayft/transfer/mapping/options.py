@@ -1,4 +1,8 @@
-"""The options of an import that describe its tables."""
+"""The options of an import that describe its tables.
+
+A *convention* is a setting for one table, such as ``--convention orders=dmy``. The form of its
+value shows which option it sets (``option_of``).
+"""
 
 import codecs
 import re
@@ -160,6 +164,7 @@ class MappingOptions:
     def key_of(self, table: Table) -> tuple[str, ...] | None:
         """The columns that ``--id`` names as a table's key; None if the flag does not name it."""
         found = None
+        # The last match wins, so the values that name this table are sorted to the end.
         for text in sorted(self.id, key=lambda text: text.startswith(f"{table.name}.")):
             names = [text] if column_in(table, text) else text.split(",")
             key = tuple(column_in(table, name) for name in names)

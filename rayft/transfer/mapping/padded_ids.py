@@ -2,6 +2,8 @@
 
 The cells ``00517`` and ``517`` of a workbook have the same value. As text and as a number, they
 would no longer refer to each other.
+
+A *subject* is a table's normalized name, such as ``("customer",)`` (``names.py``).
 """
 
 from collections.abc import Iterator, Sequence

@@ -87,6 +87,7 @@ def source_graph_type(
 
 
 def _elements(mapped: MappedTable, has_dangling: bool) -> Iterator[_Element]:
+    """Yield the kinds of nodes and relationships that one table's mapping creates."""
     table = mapped.table
     mapping = mapped.mapping
     assert isinstance(table, SqlTable)
@@ -119,6 +120,7 @@ def _may_lack_node(table: SqlTable, reference: Reference) -> bool:
 
 
 def _property(mapped: MappedTable, name: str) -> _Property:
+    """Derive the Cypher type of a column's property, and whether every row has a value."""
     table = mapped.table
     column = mapped.mapping.column(name)
     assert isinstance(table, SqlTable)

@@ -72,6 +72,7 @@ def _leaf_count(kind: Any) -> int:
 
 
 def _leaves(array: Any) -> list[Any]:
+    """Return the primitive arrays within an array, in the order of their conversion."""
     found = []
 
     def collect(leaf: Any) -> list[None]:

@@ -46,6 +46,7 @@ class _SqliteTable(Table):
     ) -> None:
         self.query = query
         rows_of = f"(\n{query.strip().rstrip(';')}\n)" if query else quoted(name)
+        # Each row is (name, declared type, position in the primary key or 0).
         columns = database.execute(_COLUMNS, [name]).fetchall()
         if query:
             result = database.execute(f"SELECT * FROM {rows_of} LIMIT 0")  # noqa: S608
@@ -61,6 +62,7 @@ class _SqliteTable(Table):
         self.primary_key = tuple(header for place, header in keyed if place)
         spelled = dict(zip(cells, self.header, strict=True))
         foreign_keys = []
+        # Each row is one column of a foreign key: (key's id, other table, own column, its column).
         declared = [] if query else database.execute(_FOREIGN_KEYS, [name]).fetchall()
         for _, group in groupby(declared, lambda row: row[0]):
             rows = list(group)
