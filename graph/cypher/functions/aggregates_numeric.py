@@ -126,6 +126,7 @@ class SumState(AggregateState):
         """Add to the counts of some groups. ``counts`` is positive for each group with a value."""
         self.count_bound += float(weights.sum(dtype=np.float64))
         if self.count_bound >= SAFE_SUM:
+            # Keep 1 of each weight in ``counts``, and the rest in integers that cannot overflow.
             for group, weight in zip(groups.tolist(), weights.tolist(), strict=True):
                 self.exact_counts[group] += max(int(weight) - 1, 0)
             weights = np.minimum(weights, 1)
@@ -251,6 +252,7 @@ class SumAggregate(Aggregate[SumState]):
     ) -> None:
         groups, vector = present(groups, arguments[0])
         if len(groups) and len(arguments) > 1:
+            # Drop the weights of the rows whose value is null.
             weights, _ = present(arguments[1].data, arguments[0])
             state.add_weighted(groups, group_count, vector, weights, self.name)
         elif len(groups):
@@ -276,6 +278,7 @@ class SumAggregate(Aggregate[SumState]):
 
 
 def _sum(total: Any) -> Any:
+    """Convert a result of ``SumState.total`` to a Cypher value. A tuple is a duration."""
     if type(total) is tuple:
         return arithmetic.exact_duration(*total)
     # A sum that overflows an Integer becomes a Float.
@@ -382,6 +385,7 @@ class AverageOfSumsAggregate(AverageAggregate):
         super().update(state, groups, group_count, arguments[:1])
         counts, _ = present(arguments[1].data, arguments[0])
         groups, sums = present(groups, arguments[0])
+        # Each partial sum was counted as one value above, so add the rest of its count.
         more = np.maximum(counts - 1, 0)
         state.counts = grown(state.counts, group_count)
         state.add_weights(groups, more)
@@ -442,19 +446,20 @@ class DeviationAggregate(Aggregate[DeviationState]):
         if not len(groups):
             return
         data = self._floats(vector)
-        which, inverse = np.unique(groups, return_inverse=True)
+        # Compute the statistics of this chunk by group, and then merge them into the state.
+        chunk_groups, inverse = np.unique(groups, return_inverse=True)
         counts = np.bincount(inverse)
         with np.errstate(all="ignore"):
             means = np.bincount(inverse, weights=data) / counts
             squares = np.bincount(inverse, weights=(data - means[inverse]) ** 2)
-            old = state.counts[which]
+            old = state.counts[chunk_groups]
             total = old + counts
-            delta = means - state.means[which]
-            state.means[which] += delta * counts / total
+            delta = means - state.means[chunk_groups]
+            state.means[chunk_groups] += delta * counts / total
             # Skip groups without earlier values: 0 times an infinite distance is NaN.
-            apart = np.where(old > 0, delta**2 * old * counts / total, 0.0)
-            state.squares[which] += squares + apart
-            state.counts[which] = total
+            between_means = np.where(old > 0, delta**2 * old * counts / total, 0.0)
+            state.squares[chunk_groups] += squares + between_means
+            state.counts[chunk_groups] = total
 
     def _floats(self, vector: Vector) -> FloatArray:
         if vector.kind not in (Kind.INT, Kind.FLOAT):
@@ -467,5 +472,5 @@ class DeviationAggregate(Aggregate[DeviationState]):
         counts = grown(state.counts, group_count)[:group_count]
         squares = grown(state.squares, group_count)[:group_count]
         divisor = np.maximum(counts - (0 if self.population else 1), 1)
-        found = np.where(counts > 1, np.sqrt(squares / divisor), 0.0)
-        return Vector(Kind.FLOAT, found, counts > 0)
+        deviations = np.where(counts > 1, np.sqrt(squares / divisor), 0.0)
+        return Vector(Kind.FLOAT, deviations, counts > 0)

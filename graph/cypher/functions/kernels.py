@@ -76,17 +76,22 @@ def called(
     handles_nulls: bool = False,
     node: object = None,
 ) -> Vector | None:
-    """Run a kernel for ``node``. With ``handles_nulls``, a null argument need not give null."""
+    """Run the kernel ``name``, or return None if it does not apply to these arguments.
+
+    ``node`` is the function call in the syntax tree. ``handles_nulls`` says that the function need
+    not give null for a null argument.
+    """
     is_distance = name in distance_kernels.KERNELS
     if handles_nulls and not is_distance and any(map(has_nulls, arguments)):
         return None
     context.deadline_check()
+    # A distance, or a call with a column among its later arguments, needs ``OF_COLUMNS``.
     if is_distance or any(len(each) > 1 for each in arguments[1:]):
         kinds = [each.kind for each in arguments]
-        wanted = [Kind.STRING] * (3 if name == "replace" else 2)
+        expected_kinds = [Kind.STRING] * (3 if name == "replace" else 2)
         if name in substring_kernels.CUTS:
-            wanted[1:] = [Kind.INT] * len(kinds[1:])
-        if name not in OF_COLUMNS or kinds != wanted:
+            expected_kinds[1:] = [Kind.INT] * len(kinds[1:])
+        if name not in OF_COLUMNS or kinds != expected_kinds:
             return None
         return where_present(arguments, partial(OF_COLUMNS[name], context, node))
     constants = [boxed(each.slice(0, 1))[0] for each in arguments[1:]]
@@ -133,7 +138,7 @@ def _lengths(texts: Array) -> Array:
 
 
 def _length(context: Context, column: Vector) -> Vector | None:
-    """Strings that are objects already know their lengths."""
+    """Measure strings in Arrow. Return None for Python strings, which store their lengths."""
     return None if type(column) is Vector else _of_texts(_lengths)(context, column)
 
 
@@ -197,8 +202,8 @@ def _of_floats(name: str) -> Kernel:
         if column.kind not in (Kind.INT, Kind.FLOAT):
             return None
         numbers = from_numbers(column.data.astype(np.float64, copy=False))
-        found = to_vector(compute.call_function(name, [numbers]))
-        return found if found is not None and np.isfinite(found.data).all() else None
+        results = to_vector(compute.call_function(name, [numbers]))
+        return results if results is not None and np.isfinite(results.data).all() else None
 
     return kernel
 
@@ -234,6 +239,7 @@ def number_texts(column: Vector) -> Array | None:
     if not others.any():
         return texts
     written = from_strings(list(map(float_text, column.data[others].tolist())))
+    # Append the rewritten texts to the array, and point their rows to them.
     places = np.where(others, len(others) + others.cumsum() - 1, np.arange(len(others)))
     return written and taken(pa.concat_arrays([texts, written]), places)
 
@@ -251,6 +257,7 @@ def _split(context: Context, column: Vector, delimiter: Any) -> Vector | None:
 
 
 def _in_pieces(operation: Callable[[Array], Array], texts: Array, context: Context) -> Array:
+    """Apply an operation to batches of the strings, and check the deadline before each."""
     results = []
     for rows in pieces(byte_lengths(texts), _MATCHED_BYTES):
         context.deadline_check()
@@ -259,6 +266,7 @@ def _in_pieces(operation: Callable[[Array], Array], texts: Array, context: Conte
 
 
 def _with_pattern(column: Vector, pattern: Any, *, is_whole: bool) -> tuple[Array, str] | None:
+    """Return the strings in Arrow and the pattern in RE2's syntax, or None if RE2 is unsuitable."""
     translated = in_re2(pattern, is_whole=is_whole) if type(pattern) is str else None
     if translated is None or (texts := text_array(column)) is None:
         return None
@@ -267,20 +275,20 @@ def _with_pattern(column: Vector, pattern: Any, *, is_whole: bool) -> tuple[Arra
 
 
 def _matches(context: Context, column: Vector, pattern: Any) -> Vector | None:
-    if (found := _with_pattern(column, pattern, is_whole=True)) is None:
+    if (prepared := _with_pattern(column, pattern, is_whole=True)) is None:
         return None
-    match = partial(compute.match_substring_regex, pattern=found[1])
-    return to_vector(_in_pieces(match, found[0], context))
+    match = partial(compute.match_substring_regex, pattern=prepared[1])
+    return to_vector(_in_pieces(match, prepared[0], context))
 
 
 def _regex_replace(context: Context, column: Vector, pattern: Any, new: Any) -> Vector | None:
     if type(new) is not str or "$" in new or "\\" in new:
         return None
-    found = _with_pattern(column, pattern, is_whole=False)
-    if found is None or not _fits(found[0], 1 + len(new.encode())):
+    prepared = _with_pattern(column, pattern, is_whole=False)
+    if prepared is None or not _fits(prepared[0], 1 + len(new.encode())):
         return None
-    replace = partial(compute.replace_substring_regex, pattern=found[1], replacement=new)
-    return _result(_in_pieces(replace, found[0], context), context)
+    replace = partial(compute.replace_substring_regex, pattern=prepared[1], replacement=new)
+    return _result(_in_pieces(replace, prepared[0], context), context)
 
 
 def joined_texts(context: Context, left: Vector, right: Vector) -> Vector | None:

@@ -46,20 +46,22 @@ def changed_properties(
         raise CypherTypeError(AddToMap.MISUSE)
     if not keys:
         return changes
-    held = [_stored(context, owner, keys)]
+    # Descend along the keys, and collect the map at each level (None if it is missing).
+    nested_maps = [_stored(context, owner, keys)]
     while True:
-        outer = held[-1]
-        place = keys[: len(held)]
+        outer = nested_maps[-1]
+        keys_so_far = keys[: len(nested_maps)]
         if not isinstance(outer, dict) and (outer is not None or must_exist):
-            raise _no_map(outer, place)
-        if len(held) == len(keys):
+            raise _no_map(outer, keys_so_far)
+        if len(nested_maps) == len(keys):
             break
-        held.append((outer or {}).get(_key(keys[len(held)])))
-    old = held[-1] or {}
+        nested_maps.append((outer or {}).get(_key(keys[len(nested_maps)])))
+    old = nested_maps[-1] or {}
     if all(value is None and key not in old for key, value in changes.items()):
-        return {}
+        return {}  # the changes only remove keys that do not exist
     new = {k: v for k, v in {**old, **changes}.items() if v is not None or k not in changes}
-    for outer, key in zip(reversed(held[:-1]), reversed(keys[1:]), strict=True):
+    # Ascend again, and put the changed map into a copy of each enclosing map.
+    for outer, key in zip(reversed(nested_maps[:-1]), reversed(keys[1:]), strict=True):
         new = {**(outer or {}), key: new}
     return {keys[0]: new}
 

@@ -22,6 +22,7 @@ from rayft.graph.values.temporal.vector_fields import first_day, is_ordinary, mo
 from rayft.graph.values.temporal.vector_parse import parsed_bytes
 from rayft.graph.values.vector import Vector
 
+# One part of a pattern: a repeated letter such as "yyyy", the quoted T, or any other character.
 _PART = re.compile(r"([a-zA-Z])\1*|'T'|.", re.DOTALL)
 _LITERALS = {"'T'": "T", **{mark: mark for mark in "-/.:, _"}}
 _PATTERN_CHARS_MAX = 40
@@ -56,18 +57,19 @@ def formatted(context: Context, column: Vector, pattern: Any = "yyyy-MM-dd") -> 
     if column.type is not TemporalType.DATE and not {*pattern}.isdisjoint("Hms"):
         seconds = column.cells[:, TICKS] // NANOS_PER_SECOND
         fields |= {"HH": seconds // 3_600, "mm": seconds // 60 % 60, "ss": seconds % 60}
-    parts = [found[0] for found in _PART.finditer(pattern)]
+    parts = [match[0] for match in _PART.finditer(pattern)]
     if not parts or "''" in pattern or not {*parts} <= {*fields, *_LITERALS}:
         return None
     width = sum([len(_LITERALS.get(part, part)) for part in parts])
     context.budget.expect(width * len(days))
+    # Each row is one text. The loop fills one character position of all rows at a time.
     matrix = np.empty((len(days), width), np.uint8)
-    places = iter(matrix.T)
+    byte_columns = iter(matrix.T)
     for part in parts:
         if part in _LITERALS:
-            next(places)[:] = ord(_LITERALS[part])
+            next(byte_columns)[:] = ord(_LITERALS[part])
             continue
         numbers = fields[part].astype(np.uint16)
         for power in reversed(range(len(part))):
-            next(places)[:] = numbers // 10**power % 10 + ord("0")
+            next(byte_columns)[:] = numbers // 10**power % 10 + ord("0")
     return to_vector(from_buffers(np.arange(0, matrix.size + 1, width), matrix.ravel()))

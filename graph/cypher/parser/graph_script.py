@@ -35,7 +35,7 @@ class GraphScript:
         self._rows = 0
         self._all_chars = 0
         self._nodes = 0
-        self._nodes_open = True
+        self._nodes_open = True  # until the first relationship is added
         # How many nodes have each label, and each key, that the script changes for a while.
         self._escaped_labels: Counter[str] = Counter()
         self._escaped_keys: Counter[str] = Counter()
@@ -81,6 +81,7 @@ class GraphScript:
         yield from schema
 
     def _add(self, statement: str, row: str) -> Iterator[str]:
+        """Buffer a row for a statement, and yield the statements whose buffers must be emptied."""
         if len(row) > TEXT_CHARS_MAX - CHARS_MAX:
             raise LimitError(
                 f"A node or relationship has {len(row):,} characters of properties, too many for a "
@@ -102,6 +103,7 @@ class GraphScript:
             yield self._complete(statement)
 
     def _complete(self, statement: str) -> str:
+        """Take a statement's rows out of the buffer, and return the whole UNWIND statement."""
         rows = self._waiting.pop(statement)
         self._rows -= len(rows)
         self._all_chars -= self._chars.pop(statement)

@@ -69,6 +69,11 @@ class ScriptReader:
         self.__init__()  # type: ignore[misc]
 
     def _read(self, last: bool) -> Iterator[ScriptStatement]:
+        """Scan the buffered text, yield its complete statements and commands, and discard them.
+
+        The scan stops at an unclosed string, quoted name or comment, since more text may close it.
+        ``last`` says that no more text will come.
+        """
         text = self._text
         position = self._position
         self._enough = 0
@@ -85,12 +90,14 @@ class ScriptReader:
             if group == "comment":
                 position = end
                 continue
-            is_open = group == "bad" and (text[start] in _QUOTES or text.startswith("/*", start))
+            is_unclosed = group == "bad" and (
+                text[start] in _QUOTES or text.startswith("/*", start)
+            )
             if text[start] in "'\"" and _follows_s(text, start):
                 interpolated = _interpolated_end(text, start)
-                is_open = interpolated is None
+                is_unclosed = interpolated is None
                 end = interpolated or end
-            if is_open:
+            if is_unclosed:
                 if last:  # Treat the rest as a statement, so that the database reports the error.
                     self._begin = start if self._begin < 0 else self._begin
                 # An unclosed string is rescanned only when its length has doubled.
@@ -115,11 +122,11 @@ class ScriptReader:
 
     def _forget(self, position: int) -> None:
         """Discard the buffered text that precedes the unfinished statement."""
-        kept = self._begin if self._begin >= 0 else position
-        self._line = self._line_of(kept)
-        self._text = self._text[kept:]
-        self._position = position - kept
-        self._enough -= kept
+        keep_from = self._begin if self._begin >= 0 else position
+        self._line = self._line_of(keep_from)
+        self._text = self._text[keep_from:]
+        self._position = position - keep_from
+        self._enough -= keep_from
         self._begin = 0 if self._begin >= 0 else -1
         self._counted = (0, self._line)
 
@@ -153,6 +160,7 @@ def _line_end(text: str, start: int) -> int:
 
 
 def _dull_end(text: str, start: int) -> int:
+    """Skip to the next semicolon, quote or slash. Nothing else matters inside a statement."""
     match = _DULL.match(text, start)
     return match.end() if match else start
 

@@ -5,7 +5,8 @@ second gives properties for a column of ids. Each call returns one page: the row
 the columns in the encoding of write sets (``write_set_codec.py``).
 
 A hidden property reads as a missing one, so a refresh first asks ``rayft.import.unreadable``.
-Only a read of an entity's hidden part or rows fails, since a load would take it for its own.
+The exceptions are the provenance properties ``PART`` and ``ROWS``, which record what has loaded an
+entity. Reading a hidden one fails, since a load would otherwise take the entity for its own.
 """
 
 from collections.abc import Iterable, Iterator
@@ -66,11 +67,11 @@ def _scan(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     """Read properties for as many of the leading ids as fit on one page."""
     (of_nodes, data, keys), root = arguments, call.root
-    given = decoded_column(READ, data)
+    id_column = decoded_column(READ, data)
     has_keys = isinstance(keys, list) and all(type(key) is str for key in keys)
     id_stop = root.next_node_id if of_nodes else root.next_relationship_id
-    ids = given.data[:PAGE_ROWS_MAX]
-    if not has_keys or given.kind is not Kind.INT or ids.min() < 0 or ids.max() >= id_stop:
+    ids = id_column.data[:PAGE_ROWS_MAX]
+    if not has_keys or id_column.kind is not Kind.INT or ids.min() < 0 or ids.max() >= id_stop:
         raise CypherArgumentError(
             f"{READ} takes ids that {SCAN} has returned, and a list of property keys."
         )
@@ -86,18 +87,20 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     nulls = Vector.nulls(Kind.BOOL, len(ids))
     columns = (nulls if key in unused else read(ids, key) for key in keys)
     if not alive.all():  # deleted or hidden entities get nulls
+        # Position 0 holds a null, and the nth existing entity has its value at position n.
         places = alive.cumsum() * alive
-        found = (read(ids[alive], key).to_list() for key in keys)
-        columns = (Vector.from_values([None, *values]).take(places) for values in found)
+        alive_values = (read(ids[alive], key).to_list() for key in keys)
+        columns = (Vector.from_values([None, *values]).take(places) for values in alive_values)
     yield Chunk({"page": _page(call, len(ids), columns)}, 1)
 
 
 def _check_visible(call: Call, ids: IntArray, key: str, of_nodes: bool) -> None:
-    seen, held = (
+    """Raise an error if one of these entities has the property, but the user cannot see it."""
+    visible_nulls, stored_nulls = (
         (root.node_property if of_nodes else root.relationship_property)(ids, key).null_mask()
         for root in (call.root, stored_root(call.root))
     )
-    if (seen != held).any():
+    if (visible_nulls != stored_nulls).any():
         cause = f"This user may not read {key}, which says what other sources have loaded."
         remedy = f"Load as a user who may read all properties, or has GRANT READ {{{ROWS}}}."
         raise CypherArgumentError(ErrorText(cause, remedy))

@@ -207,7 +207,7 @@ def relationship_counts(
 def _labels_are_kept(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]) -> bool:
     """Whether every node that exists in both states has the same labels in both."""
     old_packs, new_packs = ({c.pack for c in side.values() if c.pack} for side in (before, now))
-    if old_packs != new_packs:  # nodes have new_place_of_old to other slots
+    if old_packs != new_packs:  # nodes have moved to other slots
         return False
     for number, new in now.items():
         old = before.get(number, new)

@@ -39,13 +39,16 @@ def grouped[Projecting: (With, Return)](
     """
     projection = clause.projection
     items = clause.projection.items
-    totals = tuple(replace(item, aliased=True) for item in items if aggregates(item.expression))
-    plain = {item.expression for item in items if not aggregates(item.expression)}
-    keys = plain
+    aggregate_items = tuple(
+        replace(item, aliased=True) for item in items if aggregates(item.expression)
+    )
+    non_aggregates = {item.expression for item in items if not aggregates(item.expression)}
+    keys = non_aggregates
     if group_by.keys is not None:
         keys = {_key(parser, key, items, group_by.at) for key in group_by.keys}
-    if plain == keys or projection.star:
-        projection = replace(projection, distinct=projection.distinct or not totals)
+    if non_aggregates == keys or projection.star:
+        # Implicit grouping suffices. Without any aggregate, grouping is the same as DISTINCT.
+        projection = replace(projection, distinct=projection.distinct or not aggregate_items)
         if projection.star and group_by.keys is not None:
             names = frozenset(key.name for key in keys if isinstance(key, Variable))
             # The analysis checks the keys, because it knows which variables * includes.
@@ -53,9 +56,11 @@ def grouped[Projecting: (With, Return)](
         return None, replace(clause, projection=projection)
     columns = {key: _column(key, number) for number, key in enumerate(sorted(keys, key=repr))}
     grouping = tuple(ProjectionItem(key, column.name, True) for key, column in columns.items())
-    first = With(Projection(totals + grouping, False, not totals, (), None, None), None)
-    columns |= {item.expression: Variable(item.name) for item in totals}
-    return first, _after(parser, clause, columns, group_by.at)
+    grouping_clause = With(
+        Projection(aggregate_items + grouping, False, not aggregate_items, (), None, None), None
+    )
+    columns |= {item.expression: Variable(item.name) for item in aggregate_items}
+    return grouping_clause, _after(parser, clause, columns, group_by.at)
 
 
 def _after[Projecting: (With, Return)](
@@ -63,14 +68,14 @@ def _after[Projecting: (With, Return)](
 ) -> Projecting:
     """Rewrite a clause to read precomputed columns in place of their expressions."""
     projection = clause.projection
-    known = {column.name for column in columns.values()}
+    column_names = {column.name for column in columns.values()}
     items = []
     for item in projection.items:
-        left = substitute(item.expression, columns)
-        used = {part.name for part in walk(left) if isinstance(part, Variable)}
-        if (used & variables_in(left)) - known:
+        rewritten = substitute(item.expression, columns)
+        used = {part.name for part in walk(rewritten) if isinstance(part, Variable)}
+        if (used & variables_in(rewritten)) - column_names:
             parser.error(_INCOMPLETE, at=at)
-        items.append(replace(item, expression=left, aliased=True))
+        items.append(replace(item, expression=rewritten, aliased=True))
     order = tuple(
         replace(sort, expression=substitute(sort.expression, columns))
         for sort in projection.order_by
@@ -84,10 +89,10 @@ def _after[Projecting: (With, Return)](
 def _key(parser: Parser, key: Expression, items: tuple[ProjectionItem, ...], at: int) -> Expression:
     """Resolve a key of GROUP BY, where an alias hides a variable of the same name."""
     aliases = {item.name: item.expression for item in items if item.aliased}
-    found = aliases.get(key.name, key) if isinstance(key, Variable) else key
-    if aggregates(found):
+    resolved = aliases.get(key.name, key) if isinstance(key, Variable) else key
+    if aggregates(resolved):
         parser.error("GROUP BY cannot group by an aggregating function", at=at)
-    if found is key:
+    if resolved is key:
         for name in sorted(variables_in(key) & aliases.keys()):
             if aliases[name] != Variable(name):
                 parser.error(
@@ -95,7 +100,7 @@ def _key(parser: Parser, key: Expression, items: tuple[ProjectionItem, ...], at:
                     "give the column another name",
                     at=at,
                 )
-    return found
+    return resolved
 
 
 def _column(key: Expression, number: int) -> Variable:

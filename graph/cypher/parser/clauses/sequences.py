@@ -44,6 +44,7 @@ def before_next(query: s.Query, given: Sequence[str], position: int) -> tuple[s.
     if not isinstance(last, s.Finish):
         clauses.append(last)
     # A query without RETURN passes exactly one row without columns to the next query.
+    # ``WITH count(*)`` gives that one row, and an empty WITH then drops its column.
     counted = _projection([(s.CountStar(position=position), _ROW)], position)
     ending = (s.With(each, None, position=position) for each in (counted, _projection([], 0)))
     return (*clauses, *ending)
@@ -56,14 +57,15 @@ def as_clauses(query: s.Query, given: Sequence[str], position: int) -> tuple[s.C
     parts = [_aliased(part) for part in with_named_columns(query, given).parts]
     if not given:
         return _called(replace(query, parts=tuple(parts)), position)
+    # Collect the input rows into one list, which each part of the UNION unwinds again.
     row = s.ListLiteral(tuple(s.Variable(name, position=position) for name in given))
-    held = s.Variable(_TABLE.format(position))
+    table_variable = s.Variable(_TABLE.format(position))
     table = _projection(
-        [(s.FunctionCall("collect", (row,), position=position), held.name)], position
+        [(s.FunctionCall("collect", (row,), position=position), table_variable.name)], position
     )
     columns = [(s.Index(s.Variable(_ROW), s.Literal(at)), name) for at, name in enumerate(given)]
     unpacked = (
-        s.Unwind(held, _ROW, position=position),
+        s.Unwind(table_variable, _ROW, position=position),
         s.With(_projection(columns, position), None, REPLACING, position=position),
     )
     union = replace(query, parts=tuple(s.SingleQuery(unpacked + part.clauses) for part in parts))
@@ -99,8 +101,8 @@ def chosen(
         guard = s.With(_star(), s.Binary("=", branch, number, position=position), position=position)
         # An aggregation returns a row even for empty input. So a branch that aggregates becomes a
         # subquery, which runs only for the rows that pass the guard.
-        apart = len(query.parts) > 1 or _aggregates(query.parts[0])
-        inner = _called(query, position) if apart else query.parts[0].clauses
+        needs_subquery = len(query.parts) > 1 or _aggregates(query.parts[0])
+        inner = _called(query, position) if needs_subquery else query.parts[0].clauses
         parts.append(s.SingleQuery((guard, *inner)))
     union = s.Query(tuple(parts), (True,) * (len(parts) - 1))
     start = s.With(_star(item), None, position=position)
@@ -152,4 +154,5 @@ def _projection(columns: Sequence[tuple[s.Expression, str]], position: int) -> s
 
 
 def _star(*items: s.ProjectionItem) -> s.Projection:
+    """Build the projection ``*, items``."""
     return s.Projection(items, True, False, (), None, None)
