@@ -436,11 +436,22 @@ class _Proposer:
         key = record.key if record and record.labels else ()
         if key and {*key} <= {*profile.columns} and profile.distinct_share(*key) == 1:
             return key
-        has_own_id = any(map(draft.is_own_id, draft.own_ids(self._others(draft))))
-        if not self._refreshes and (has_own_id or profile.is_neo4j):
+        if self._refreshes:
+            return self._constrained_key(draft)
+        others = self._others(draft)
+        ids = draft.own_ids(others)
+        if any(map(draft.is_own_id, ids)) or profile.is_neo4j:
             return ()
+        key = self._distinct_constrained_key(draft)
+        # A name by which other tables refer to the rows comes before another unique property.
+        # ``_complete_key`` decides between the two, once the references are known.
+        name = draft.natural_key(others) if others and not ids else ""
+        return () if name and name not in key else key
+
+    def _distinct_constrained_key(self, draft: MappingDraft) -> tuple[str, ...]:
+        """The key that a constraint gives a table, if no two rows have the same values for it."""
         key = self._constrained_key(draft)
-        return key if key and (self._refreshes or profile.distinct_share(*key) == 1) else ()
+        return key if key and draft.profile.distinct_share(*key) == 1 else ()
 
     def _judge_key(self, draft: MappingDraft) -> None:
         """Decide whether a table's key is certain, or only a guess that may overwrite nothing.
@@ -674,7 +685,7 @@ class _Proposer:
                 draft.key = key
 
     def _complete_key(self, draft: MappingDraft) -> None:
-        """Choose a key for a table without an id: a referenced column, or a combination."""
+        """Choose a key for a table without an id: a referenced or unique column, or a counter."""
         profile = draft.profile
         label = draft.first_label
         used = [r for d in self._drafts for r in (*d.ends, *d.references.values())]
@@ -682,6 +693,7 @@ class _Proposer:
         columns = (*draft.id_columns, *profile.row_numbers)
         referred = (name for name in columns if (profile.columns[name].name,) in wanted)
         draft.key = next(((name,) for name in referred if profile.distinct_share(name) == 1), ())
+        draft.key = draft.key or self._distinct_constrained_key(draft)
         if not (draft.key or draft.named.kind or self._declared.is_complete(draft)):
             draft.key = draft.numbering()
 

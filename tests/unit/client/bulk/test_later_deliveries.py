@@ -104,6 +104,14 @@ def test_another_unique_property_does_not_replace_the_key(db, key):
     assert (done.added, done.changed, done.removed) == (0, 1, 0)
 
 
+def test_a_users_constraint_is_the_key_if_no_table_refers_to_the_name(db):
+    db.query("CREATE CONSTRAINT FOR (n:Item) REQUIRE n.mail IS UNIQUE")
+    write("id,amount 1,5 2,5", "sales.csv")
+    db.import_files(write("name,mail Ada,a Bob,b"), "sales.csv")
+    db.import_files(write("name,mail Eve,a Bob,b"), "sales.csv")
+    assert values(db, "n.name") == ["Eve", "Bob"]
+
+
 def test_a_second_import_and_a_type_constraint_keep_types(db):
     db.query("CREATE CONSTRAINT FOR (n:Item) REQUIRE n.v IS :: STRING")
     db.import_files(write("id,v,w 1,1.10,a"))
