@@ -109,6 +109,9 @@ class Batch:
     # node that would otherwise be deleted. None means that a new node replaces the old one.
     paired_by: tuple[str, ...] | None = None
     row_numbers: tuple[str, ...] = ()  # the properties that say nothing about identity
+    # For rows without a key: the properties that their table has gained since its last load. They
+    # are not compared, and a row gives them to the entity that it repeats.
+    new_properties: tuple[str, ...] = ()
     matching: Matching = Matching.NEVER
     # Set for a foreign key, which allows each node only one such relationship. It holds that node's
     # end (0: start, 1: end), and the label at the other end.

@@ -310,7 +310,7 @@ class Existing:
     def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
         """Match rows without a key to equal nodes. Properties without a column do not count."""
         columns = frozenset(batch.properties)
-        names = columns.difference(batch.row_numbers) or columns
+        names = columns.difference(batch.row_numbers, batch.new_properties) or columns
         if (label, names) not in self._keyless:
             nodes = self._keyless[label, names] = {}
             query = f"MATCH {pattern_of(label)} WHERE id(x) <= $last RETURN id(x)"
@@ -337,8 +337,8 @@ class Existing:
     ) -> None:
         match_by = batch.match_by
         compared = match_by
-        if match_by is None and batch.row_numbers:
-            compared = tuple(batch.properties.keys() - {*batch.row_numbers})
+        if match_by is None and (ignored := {*batch.row_numbers, *batch.new_properties}):
+            compared = tuple(batch.properties.keys() - ignored)
         node_counts = (len(distinct(ids)) for ids in batch.ends)
         own, other_label = batch.single or (int(np.argmax([*node_counts])), "")
         query = _BETWEEN.format(

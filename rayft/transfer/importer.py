@@ -524,9 +524,11 @@ def _write_set(
     batch = replace(work.batch, keys=())
     created = batch if len(new) == len(batch) else batch.take(new)
     changes = created.with_source(shared.database.source).write_set()
+    update = changes.set_relationship_property if batch.ends else changes.set_node_property
+    for name in batch.new_properties if len(old) else ():
+        update(work.matches.ids[old], name, batch.properties[name].take(old))
     if len(old) and batch.match_by is not None:
         ids, rows = work.matches.ids[old], batch.take(old)
-        update = changes.set_relationship_property if batch.ends else changes.set_node_property
         for entities, name, values in updates(shared, rows, ids):
             update(entities, name, values)
         for kind, labels in enumerate(() if batch.ends else batch.names):
@@ -545,7 +547,8 @@ def _write_set(
 def _confirmations(work: _BatchWork, old: IntArray) -> tuple[Confirmation, ...]:
     """Name the entities of the rows ``old``, with the keys by which they were found."""
     batch = work.batch
-    keys = tuple(batch.properties) if batch.match_by is None else batch.match_by
+    compared = tuple(name for name in batch.properties if name not in batch.new_properties)
+    keys = compared if batch.match_by is None else batch.match_by
     is_updated = bool(batch.properties.keys() - set(keys))
     kinds = batch.kinds[old]
     ids = work.matches.ids[old]

@@ -40,7 +40,7 @@ from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.renamed_columns import refuse_renamed
 from rayft.transfer.script_runner import ScriptRunner, check_script
 from rayft.transfer.server_zones import ServerZones
-from rayft.transfer.source_records import forgotten_source_questions, remember
+from rayft.transfer.source_records import forgotten_source_questions, remember, same_name_questions
 from rayft.transfer.table_import import check_kept_keys, constrain_keys, sources_of
 from rayft.transfer.tables.arrow_tables import ParquetTable
 from rayft.transfer.tables.csv_tables import CsvTable
@@ -296,6 +296,7 @@ class ImportPlan:
             report = check(rows, database, progress)
         questions = report.questions(database, skipped_max, skips_existing=skips_existing)
         if report.existing:  # the answer to this question changes the others
+            questions += same_name_questions(database, self.tables)
             questions = forgotten_source_questions(database, self.tables) or questions
         if questions:
             raise OpenQuestions(questions)

@@ -211,3 +211,28 @@ def forgotten_source_questions(
     offered = sorted(sources)[-_OFFERED_SOURCES_MAX:]
     choices = tuple(Choice(f"from {source}", (("part", source),)) for source in offered)
     return [Question(text, choices)]
+
+
+def same_name_questions(database: JobHandle, tables: Sequence[MappedTable]) -> list[Question]:
+    """Ask about each table that has the name and the key of a recorded one, but other columns.
+
+    Only the names of their files gave the two the same label, so equal ids may be a coincidence.
+    The caller asks only if rows of the load find entities of the graph.
+    """
+    records = [old for old in _stored_tables(database).values() if old.source == database.source]
+    questions = []
+    for mapped in tables:
+        new = record_of(mapped, database.source)
+        is_guess = new.has_guessed_name and all(flag != "id" for flag, _ in new.answers)
+        if mapped.table.record or not (is_guess and new.node_key and new.is_matched_by_key):
+            continue
+        namesakes = [old for old in records if old.name == new.name and old.has_same_entities(new)]
+        if namesakes and not new.sql_table:
+            text = (
+                f"{mapped.table.origin} has the name of a table that was loaded before, but mostly "
+                f"other columns. Are its rows the same nodes :{new.labels[0]}? If not, rename the "
+                "file, so that they get a label of their own."
+            )
+            key = ",".join(f"{new.name}.{column}" for column in new.key)
+            questions.append(Question(text, (Choice("yes, update those nodes", (("id", key),)),)))
+    return questions

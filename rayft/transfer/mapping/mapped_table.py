@@ -214,7 +214,8 @@ class MappedTable:
 
     def _matched(self, batch: Batch, match_by: tuple[str, ...] | None) -> Batch:
         guessed = (self.table.name, *self.mapping.key) if self.table.has_guessed_key else ()
-        batch = replace(batch, matching=self._matching, match_by=match_by)
+        gained = tuple(sorted(self._new_properties(batch))) if match_by is None else ()
+        batch = replace(batch, matching=self._matching, match_by=match_by, new_properties=gained)
         numbers = tuple(sorted(self._row_numbers()))
         return replace(batch, retyped=self._retyped, guessed=guessed, row_numbers=numbers)
 

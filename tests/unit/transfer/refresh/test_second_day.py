@@ -244,6 +244,32 @@ def test_a_new_column_replaces_no_node_without_a_key(db: rayft.Database) -> None
     assert values(db, "MATCH (n:Visit {score: 1}) RETURN n.ms") == [1, 2, 3]
 
 
+def test_a_new_column_doubles_no_rows_without_a_key(db: rayft.Database) -> None:
+    names = [
+        file("people.csv", "id,name\n1,Ada\n2,Bob\n"),
+        file("visits.csv", "who,page\na,x\na,x\n"),
+        file("calls.csv", "source,target,cost\n1,2,5\n1,2,6\n"),
+    ]
+    db.import_files(*names, part="log")
+    file("visits.csv", "who,page,ms\na,x,1\na,x,2\n")
+    file("calls.csv", "source,target,cost,ms\n1,2,5,3\n1,2,6,\n")
+    for _ in range(2):
+        db.import_files(*names, part="log")
+        assert values(db, "MATCH (n:Visit) RETURN n.ms") == [1, 2]
+        assert values(db, "MATCH ()-[r]->() RETURN [r.cost, r.ms]") == [[5, 3], [6, None]]
+
+
+def test_another_table_with_the_same_name_is_not_merged_unasked(db: rayft.Database) -> None:
+    db.import_files(file("data.csv", "id,name,age\n1,Ada,36\n"))
+    file("data.csv", "id,product,price\n1,tea,3\n")
+    with pytest.raises(rayft.FrameError, match=r"(?s)mostly other columns.*id='data\.id'"):
+        db.import_files("data.csv")
+    assert values(db, "MATCH (n) RETURN n.product") == [None]
+    db.import_files("data.csv", id="data.id")
+    db.import_files("data.csv")
+    assert values(db, "MATCH (n) RETURN [n.name, n.product]") == [["Ada", "tea"]]
+
+
 # ----------------------------------------------------------------- several sources
 
 
