@@ -264,6 +264,8 @@ class _KeyedFrame:
         self._frame = source if isinstance(source, Frame) else Frame.of(source)
         if "" in self._frame.readers:
             raise _refused("a column or attribute has no name; rename or drop it")
+        if name := next(filter(_has_half_pair, self._frame.readers), None):
+            raise _refused(f"the name {name!r} has half of a surrogate pair; rename or drop it")
         self._keys: dict[str, Sequence[Any]] = {}
         self._types: dict[str, str] = {}
         self.row_count = self._frame.row_count
@@ -531,6 +533,8 @@ def _import(
 def _check_names(what: str, names: Sequence[Any]) -> None:
     if not names or not all(isinstance(name, str) and name for name in names):
         raise _refused(f"a {what} must be a string that is not empty")
+    if name := next(filter(_has_half_pair, names), None):
+        raise _refused(f"the {what} {name!r} has half of a surrogate pair")
 
 
 def _examples(texts: Sequence[Any]) -> str:

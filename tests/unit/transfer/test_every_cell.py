@@ -432,11 +432,11 @@ def test_a_saved_mapping_drops_only_totals(command: Command, tuesday: str, refre
 
 
 @pytest.mark.parametrize("key", ["id", "payment_id"])
-def test_files_that_each_number_their_rows_overwrite_nothing(command: Command, key: str) -> None:
-    for amount, status in ((10, 0), (10, 0), (20, 1)):
+def test_a_tables_own_id_updates_its_rows(command: Command, key: str) -> None:
+    for amount in (10, 10, 20):
         command.write({"payments.csv": f"{key},amount\n1,{amount}\n2,12\n"})
-        command("payments.csv", status=status)
-        assert [node["amount"] for node in command.nodes()] == [10, 12]
+        command("payments.csv")
+        assert [node["amount"] for node in command.nodes()] == [amount, 12]
 
 
 @pytest.mark.parametrize(

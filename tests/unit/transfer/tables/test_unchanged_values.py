@@ -44,6 +44,8 @@ def test_floats_of_an_earlier_import_are_not_doubled(command: Command, name, fla
     flags = flags.replace(" id", f" {name}")
     command.write({"chapters.csv": f"{name},title\n1.1,Roots\n1.2,Bark\n"})
     command(f"chapters.csv --column {name}={name}:double")
+    # Earlier releases guessed that type, so no record says that the user has chosen it.
+    command.graph.run("DROP SOURCE ''", {})
     before = command.nodes()
     command(f"chapters.csv {flags}")
     command.write({"chapters.csv": f"{name},title\n1.1,Roots\n1.2,Bark\n1.10,Seeds\n"})
