@@ -29,10 +29,10 @@ PARSED: list[tuple[str, str, Any]] = [
 REFUSED = [
     ("int", "1.5", "not a whole number"),
     ("int", "9223372036854775808", "64 bits"),
-    ("int", "1,234", "--decimal"),
-    ("float", "1,234", "--decimal"),
+    ("int", "1,234", "decimal="),
+    ("float", "1,234", "decimal="),
     ("float", "5 EUR", "not a number"),
-    ("date", "01/02/2024", "--dates"),
+    ("date", "01/02/2024", "dates="),
     ("date", "2024-02-30", "2024-02-30"),
     ("boolean", "perhaps", "neither true nor false"),
 ]
