@@ -484,15 +484,9 @@ class _Proposer:
         else:
             (name,) = draft.key
             is_name = not (names.is_id_like(name) or name in profile.row_numbers)
-<<<<<<< HEAD
             # Nested rows refer to whatever key was guessed for their parents, which proves nothing.
             is_used_as_key = is_name and is_referred_to and not draft.key_is_nested
             is_certain = draft.is_own_id(name) or is_used_as_key
-=======
-            # Nested objects refer to their row by a key that we chose, which proves nothing.
-            is_used_by_source = is_referred_to and not draft.key_is_nested
-            is_certain = draft.is_own_id(name) or (is_name and is_used_by_source)
->>>>>>> c51083329 (Never overwrite by the key that was guessed for nested objects)
         table.has_guessed_key = not is_certain
         table.has_guessed_name = not (draft.named.kind or profile.is_neo4j)
         table.row_numbers = profile.row_numbers
