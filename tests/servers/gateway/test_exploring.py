@@ -281,7 +281,8 @@ def test_html_and_cypher_in_names_stay_text(page: Any, db: neo4j.Session) -> Non
     pick(page, "far end")
     page.get_by_label("Along").select_option(ODD)
     press(page, "Shortest paths")
-    assert texts(page.locator(".entry.action")) == ["<img src=y> 2"]
+    stops = [f"Start: {ODD}!", "<img src=y> 2", "End: far end"]
+    assert texts(page.locator(".entry.action")) == stops
     press(page, "Steps")
     assert page.locator(":is(main, dialog) img").count() == 0
     assert f"from {ODD}! to far end" in answer(page, "Close")
