@@ -8,10 +8,10 @@ is measured. Every answer is compared with a model.
 
 All figures are CPU time of the client and of all processes of its database together. Another
 process writes 50 times a second meanwhile. Before each round of reads, the same processes are
-measured with those writes alone, and that much is subtracted. A replica follows the writes during
-both, so its cost for each write is in a table of its own. The clients take turns, and the median of
-the rounds counts. The peer's driver uses one session for each task and autocommit queries, which is
-its cheapest way.
+measured with those writes alone, and that much is subtracted for each write. A replica follows the
+writes during both, so its cost for each write is in a table of its own. The clients take turns, and
+the median of the rounds counts. The peer's driver uses one session for each task and autocommit
+queries, which is its cheapest way.
 """
 
 import argparse
@@ -92,9 +92,9 @@ class Usage(NamedTuple):
     elapsed: float
     count: int  # what the work has returned
 
-    def ms_each(self, without: Usage) -> float:
-        """The CPU milliseconds for each unit of work, beyond the rate of use in ``without``."""
-        background = (without.client + without.server) * self.elapsed / without.elapsed
+    def ms_each(self, without: Usage, times: float) -> float:
+        """The CPU milliseconds for each unit of work, after subtracting ``times * without``."""
+        background = (without.client + without.server) * times
         return 1e3 * (self.client + self.server - background) / self.count
 
 
@@ -247,9 +247,13 @@ def compare_small_reads(
                     read(questions[question], warm_up / len(work))
                 began = time.monotonic(), writes.value
                 for (way, read), question in work:
+                    first = writes.value
                     without = at_rest(server, options.seconds / 2)
+                    second = writes.value
                     usage = measured(server, partial(read, questions[question], options.seconds))
-                    times[way, question][client].append(usage.ms_each(without))
+                    # Reads may slow the writer down, so only the writes that were made count.
+                    write_ratio = (writes.value - second) / max(second - first, 1)
+                    times[way, question][client].append(usage.ms_each(without, write_ratio))
                 write_rates.append((writes.value - began[1]) / (time.monotonic() - began[0]))
         status = replica.replica_status()
     ratios = [f"replica / {name}" for name in peers]
@@ -304,7 +308,7 @@ def compare_spellings(cluster: Server, tenant: Tenant) -> None:
             for text in spellings.values():
                 ask_all(text, examples[:SPELLING_WARM_UPS])
                 usage = measured(cluster, partial(ask_all, text, examples[SPELLING_WARM_UPS:]))
-                ms.append(usage.ms_each(without))
+                ms.append(usage.ms_each(without, usage.elapsed / without.elapsed))
             rows.append([question, *(f"{one:.1f} ({one / min(ms):.1f})" for one in ms)])
     print_table(["CPU ms, and the ratio to the best", *BATCHES], rows)
 
