@@ -105,8 +105,10 @@ def _blank(step: Any, key: str, is_final: BoolArray) -> bool:
     """Blank a step's values of one key where ``is_final`` is false. Return whether it had any."""
     if isinstance(step, bulk.CREATIONS):
         written = step.properties[key]
+    elif isinstance(step, single.NodeValue | single.RelationshipValue):
+        written = step.value
     else:
-        written = step.value if isinstance(step, single.EntityChange) else step.values
+        written = step.values
     blanked = _blanked(written, is_final)
     if isinstance(step, bulk.CREATIONS):
         step.properties[key] = blanked
