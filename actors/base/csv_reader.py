@@ -144,8 +144,7 @@ def _split(
     widths = np.diff(last_cells, prepend=-1)
     cells: list[Any] = bare.replace("\n", delimiter).split(delimiter)
     cells.pop()
-    # ``kept`` marks the records to return, which excludes empty lines.
-    kept = widths > 1
+    kept = widths > 1  # marks the records to return, which excludes empty lines
     alone = [cells[place] for place in last_cells[~kept].tolist()]
     kept[~kept] = list(map(bool, map(str.strip, alone) if lenient else alone))
     if lenient:
@@ -153,8 +152,7 @@ def _split(
             cells[place] = None
     if trims:
         cells = [cell and (cell.strip() or None) for cell in cells]
-    # The number of lines of each record. A quoted cell may contain line breaks.
-    heights = np.ones(len(widths), np.int64)
+    heights = np.ones(len(widths), np.int64)  # lines per record: quoted cells may span several
     faults = {}
     if quoted:
         # The index of each quoted cell among all cells, and the index of its record (``owners``).
