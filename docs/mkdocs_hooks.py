@@ -71,9 +71,14 @@ def _entries(page: Path, row: str) -> list[dict[str, Any]]:
 
 
 def _navigation() -> list[dict[str, Any]]:
-    tabs: list[dict[str, Any]] = [{"Contents": "docs/README.md"}]
+    tabs: list[dict[str, Any]] = [
+        {"Contents": "docs/README.md"},
+        {"Tutorial": "docs/tutorial.md"},
+    ]
     for part in INDEX.read_text("utf-8").split("\n## ")[1:]:
         title, _, text = part.partition("\n")
+        if title == "Find a task":  # its links lead into pages that the other sections list
+            continue
         tables = {}
         for table in (block for block in text.strip().split("\n\n") if block.startswith("|")):
             head, _, *rows = table.strip().splitlines()
