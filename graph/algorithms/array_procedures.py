@@ -33,7 +33,7 @@ STEPS_MAX: Final = 100_000
 _PAGE_BYTES: Final = 2 << 20
 # The number of property values that are read between two checks of the time and memory limits.
 # Once the size of numeric values is known, each read fills a page, up to the second limit.
-_FEATURE_ROWS: Final = 4_096  # randomized: 1..8
+_FEATURE_ROWS: Final = 4_096  # tuning only; tests vary it from 1 to 8
 _FEATURE_ROWS_MAX: Final = 16_384
 _OUTPUTS: Final = (("name", "string"), ("type", "string"), ("shape", "any"), ("data", "any"))
 

@@ -26,12 +26,12 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import IntArray
 
-_CHECKED_EVERY = 4_096  # randomized: 1..16
+_CHECKED_EVERY = 4_096  # tuning only; tests vary it from 1 to 16
 # Python follows this many relationships in the time that a round of NumPy's calls takes.
-_FEW_ENDS = 128  # randomized: 0..16
+_FEW_ENDS = 128  # tuning only; tests vary it from 0 to 16
 # Chains are searched for once the rounds of a core have taken about as long as that search, which
 # reads this many relationships in the time of a round.
-_ENDS_PER_ROUND = 1 << 14  # randomized: 1..64
+_ENDS_PER_ROUND = 1 << 14  # tuning only; tests vary it from 1 to 64
 
 
 def weak(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:

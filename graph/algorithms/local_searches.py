@@ -33,7 +33,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 # which may get a process of its own. The manual names this limit: a projection checks all weights.
 _SOURCES_MAX = 8
 # The fixed cost of building a projection, expressed as a number of nodes and edges.
-_PROJECTION_SIZE = 4_096  # randomized: 0..16
+_PROJECTION_SIZE = 4_096  # tuning only; tests vary it from 0 to 16
 # The free memory per node and edge that is required before a subgraph is copied again.
 _COPY_BYTES = 256
 

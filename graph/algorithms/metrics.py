@@ -24,7 +24,7 @@ from rayft.graph.values import cosine
 
 METRICS = ("DEFAULT", "COSINE", "EUCLIDEAN", "PEARSON", "JACCARD", "OVERLAP")
 # Vectors are processed in blocks of this many coordinates, which fit the processor's cache.
-_BLOCK_CELLS = 1 << 18  # randomized: 1..64
+_BLOCK_CELLS = 1 << 18  # tuning only; tests vary it from 1 to 64
 
 
 class Metric(Protocol):

@@ -29,12 +29,12 @@ from rayft.graph.values.arrays import pieces, spans
 
 METRICS = ("JACCARD", "OVERLAP", "COSINE")
 # The maximum number of multiplications in one block. Each may produce a 12-byte matrix entry.
-_BLOCK_PRODUCTS = 1 << 22  # randomized: 1..64
+_BLOCK_PRODUCTS = 1 << 22  # tuning only; tests vary it from 1 to 64
 _ENTRY_BYTES = 48
 # The number of neighbour pairs that are tested in one batch, which fits the processor's cache.
-_BLOCK_PAIRS = 1 << 16  # randomized: 1..64
+_BLOCK_PAIRS = 1 << 16  # tuning only; tests vary it from 1 to 64
 # The entries of one table for that test, where a row counts as 8 more. It has at most 2 MiB.
-_TABLE_ENTRIES = 1 << 13  # randomized: 1..64
+_TABLE_ENTRIES = 1 << 13  # tuning only; tests vary it from 1 to 64
 
 
 def _blocks(left: Any, right: Any, budget: Budget) -> Iterator[slice]:

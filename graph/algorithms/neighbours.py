@@ -27,12 +27,12 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # The number of relationships to expand in one batch. A single node's list is never split.
-_PIECE_ROWS: Final = 262_144  # randomized: 1..16
+_PIECE_ROWS: Final = 262_144  # tuning only; tests vary it from 1 to 16
 # The fixed cost of one expansion, expressed as a number of relationships.
-_CALL_ROWS: Final = 2_000  # randomized: 0..16
+_CALL_ROWS: Final = 2_000  # tuning only; tests vary it from 0 to 16
 # The maximum number of selections (labels, types, direction and restrictions) that are cached for
 # one version of the topology.
-_SELECTIONS_MAX: Final = 16  # randomized: 1..4
+_SELECTIONS_MAX: Final = 16  # tuning only; tests vary it from 1 to 4
 # The bytes per node in a flat copy: its id, its dense number and a one-byte mark.
 _NUMBERED_BYTES: Final = 13
 

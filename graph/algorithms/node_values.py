@@ -26,9 +26,9 @@ Array = npt.NDArray[Any]
 
 _MISSING_INTEGER = np.iinfo(np.int64).min
 # The batch size for converting numbers from or to Python objects. A conversion holds the GIL.
-_CELLS_AT_ONCE = 65_536  # randomized: 1..16
+_CELLS_AT_ONCE = 65_536  # tuning only; tests vary it from 1 to 16
 # The batch size in nodes for reading a property. It is small because values may be long lists.
-_PAGE_ROWS = 1_024  # randomized: 1..16
+_PAGE_ROWS = 1_024  # tuning only; tests vary it from 1 to 16
 _ARRAY_BYTES = 120  # the overhead of one NumPy array, without its data
 _NUMBERS = frozenset((int, float))
 

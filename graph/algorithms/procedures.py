@@ -33,7 +33,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 _KINDS = {"node": Kind.NODE, "integer": Kind.INT, "float": Kind.FLOAT}
 # The maximum total number of list elements in one chunk of results.
-_CHUNK_ITEMS = 1 << 18  # randomized: 1..16
+_CHUNK_ITEMS = 1 << 18  # tuning only; tests vary it from 1 to 16
 
 
 @dataclass(frozen=True, slots=True)

@@ -41,7 +41,7 @@ IN = "IN"
 BOTH = "BOTH"
 # The number of relationships that are read at a time. It is large enough to amortise the call
 # overhead, and small enough that a heartbeat does not wait for the GIL.
-PAGE_ROWS = 65_536  # randomized: 1..16
+PAGE_ROWS = 65_536  # tuning only; tests vary it from 1 to 16
 # Positions are int32, as SciPy's graph routines want them.
 POSITIONS_MAX = 2**31 - 2
 

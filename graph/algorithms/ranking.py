@@ -42,10 +42,10 @@ _Words = npt.NDArray[np.uint64]
 _WORD_BITS = 64
 # The cost of following one relationship from a sparse frontier, relative to its cost in a pass over
 # all relationships.
-_THIN = 12  # randomized: 0..100
+_THIN = 12  # tuning only; tests vary it from 0 to 100
 # The number of cells (nodes x searches) in one batch of betweenness searches. Each array of a batch
 # then takes 16 MiB.
-_BLOCK_CELLS = 1 << 21  # randomized: 1..256
+_BLOCK_CELLS = 1 << 21  # tuning only; tests vary it from 1 to 256
 
 
 def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:

@@ -19,7 +19,7 @@ from rayft.graph.values.references import NodeRef
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # The number of similarities that are computed in one block.
-_BLOCK_CELLS = 1 << 20  # randomized: 1..64
+_BLOCK_CELLS = 1 << 20  # tuning only; tests vary it from 1 to 64
 _OUTPUTS = (("node1", "node"), ("node2", "node"), ("similarity", "float"))
 
 

@@ -40,7 +40,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 # Repeated ids are removed from a column whenever it has grown by this many, or has doubled.
 _COMPACTED_IDS_MIN: Final = 65_536
 # Up to this many ids of a column are encoded as they are, which is faster.
-_PLAIN_IDS_MAX: Final = 64  # randomized: 0..2
+_PLAIN_IDS_MAX: Final = 64  # tuning only; tests vary it from 0 to 2
 _ON_RELATIONSHIPS: Final = (
     one.NewRelationship,
     one.RelationshipDeleted,

@@ -39,7 +39,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 Check = Callable[[], None]
 
 # The maximum number of values to compare between two heaps, after the blocks that they share.
-_COMPARED_VALUES_MAX = 16_384  # randomized: 0..16
+_COMPARED_VALUES_MAX = 16_384  # tuning only; tests vary it from 0 to 16
 
 
 def changed_names(

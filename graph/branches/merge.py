@@ -80,7 +80,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 CONFLICTS_MAX = 10_000
 # A step that creates or deletes relationships may visit every adjacency group, so such steps are
 # large.
-_RELATIONSHIPS_PER_STEP = 1 << 19  # randomized: 1..16
+_RELATIONSHIPS_PER_STEP = 1 << 19  # tuning only; tests vary it from 1 to 16
 
 
 class Winner(NamedTuple):

@@ -27,7 +27,7 @@ Array = npt.NDArray[Any]
 _LENGTH = struct.Struct("<I")
 _LEVEL = 1
 # Values are buffered up to this count before compression, since smaller pieces compress badly.
-_PIECE_ROWS_MIN = 16_384  # randomized: 1..16
+_PIECE_ROWS_MIN = 16_384  # tuning only; tests vary it from 1 to 16
 
 
 class GrowingArray:

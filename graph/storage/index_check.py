@@ -32,7 +32,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 
 # The number of entities or entries in one step, which then takes a few milliseconds.
-_STEP_ROWS = 512  # randomized: 2..16
+_STEP_ROWS = 512  # tuning only; tests vary it from 2 to 16
 # In each step, up to this many terms of each property of this many entities are looked up.
 _SAMPLED_TERMS = 8
 _SAMPLED_ENTITIES = 16

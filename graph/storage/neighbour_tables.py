@@ -25,9 +25,9 @@ from rayft.graph.storage.overlay import Overlay
 from rayft.graph.values.vector import CHUNK_ROWS, IntArray
 
 # After more relationships than this were tested one by one, the next row gets a table.
-_TESTED_MAX = 16  # randomized: 0..2
+_TESTED_MAX = 16  # tuning only; tests vary it from 0 to 2
 # Above this degree, the first row gets one, too.
-_HUB_DEGREE = 256  # randomized: 0..4
+_HUB_DEGREE = 256  # tuning only; tests vary it from 0 to 4
 # So many relationships are hashed, or passed over, in the time of one step of generated code.
 _HASHED_PER_STEP = 4
 _PASSED_PER_STEP = 16

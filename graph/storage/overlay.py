@@ -40,9 +40,9 @@ from rayft.graph.values import Node, Relationship
 from rayft.graph.values.vector import CHUNK_ROWS
 
 # Above this degree, expanding a node whose relationships have changed raises ``NeedsRootError``.
-_REWIRED_DEGREE_MAX = 1_024  # randomized: 0..4
+_REWIRED_DEGREE_MAX = 1_024  # tuning only; tests vary it from 0 to 4
 # The maximum number of results of index lookups that an overlay remembers.
-_STORED_MAX = 4_096  # randomized: 1..4
+_STORED_MAX = 4_096  # tuning only; tests vary it from 1 to 4
 _NO_LABELS: Mapping[str, bool] = {}
 _NO_VALUES: Mapping[str, Any] = {}
 

@@ -237,7 +237,7 @@ def shown(rule: IndexInfo | ConstraintInfo | IndexSpec | ConstraintSpec) -> str:
 _Form = tuple[str, str, tuple[str, ...], tuple[str, ...]]
 
 # Up to this many indexes or constraints, trying each is faster than reading a node's labels.
-_FEW_RULES = 6  # randomized: 0..2
+_FEW_RULES = 6  # tuning only; tests vary it from 0 to 2
 
 
 class Guarded(NamedTuple):

@@ -101,11 +101,11 @@ _ZLIB = 1
 _GOES_ON = 2
 _ZSTANDARD = 4
 _LEVEL = 1
-_CHUNKS_PER_SECTION = 16  # randomized: 1..4
+_CHUNKS_PER_SECTION = 16  # tuning only; tests vary it from 1 to 4
 _FRAME_BYTES_MAX = 8 * 1024 * 1024
 # The size of newly written frames. It is below the maximum, as a backup holds several copies of
 # a frame in memory.
-_FRAME_BYTES = 1024 * 1024  # randomized: 100..2_000
+_FRAME_BYTES = 1024 * 1024  # tuning only; tests vary it from 100 to 2_000
 
 
 class _Tag(IntEnum):

@@ -117,7 +117,7 @@ _MATRIX_KIND = 16
 _MATRIX_EXPANSION = 3
 _INT_DTYPES = (np.dtype("<i1"), np.dtype("<i2"), np.dtype("<i4"), np.dtype("<i8"))
 # Below this many rows, finding the narrowest integer costs more than it saves.
-_NARROW_ROWS_MIN = 16  # randomized: 1..4
+_NARROW_ROWS_MIN = 16  # tuning only; tests vary it from 1 to 4
 # The header of a one-row column: its kind, the flag for no nulls, and other constant fields.
 _INTEGER_HEAD = bytes([Kind.INT, 0, len(_INT_DTYPES) - 1])
 _STRING_KIND = int(Kind.STRING)

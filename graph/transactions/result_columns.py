@@ -27,9 +27,9 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 _PLAIN = (Kind.BOOL, Kind.INT, Kind.FLOAT, Kind.STRING)
 # The fixed cost of a column, expressed as a number of rows.
-_ROWS_PER_COLUMN = 1_024  # randomized: 0..16
+_ROWS_PER_COLUMN = 1_024  # tuning only; tests vary it from 0 to 16
 # This many cells of a column cost as much as one property in an object.
-_CELLS_PER_PROPERTY = 16  # randomized: 1_000..1
+_CELLS_PER_PROPERTY = 16  # tuning only; tests vary it from 1_000 to 1
 
 
 def result_column(

@@ -77,10 +77,10 @@ TRANSACTION_FAILED = "Neo.ClientError.Transaction.TransactionTerminated"
 SCHEMA_AFTER_WRITE = "Neo.ClientError.Transaction.ForbiddenDueToTransactionType"
 _DEFAULT_LIMITS = QueryLimits()
 # The number of tracked cursors at which finished ones are pruned.
-_CURSORS_CHECKED = 64  # randomized: 1..4
+_CURSORS_CHECKED = 64  # tuning only; tests vary it from 1 to 4
 # Pending write steps are applied to the root once there are more than this, because some reads of
 # the overlay scan all of them.
-_PENDING_STEPS_MAX = 256  # randomized: 0..16
+_PENDING_STEPS_MAX = 256  # tuning only; tests vary it from 0 to 16
 
 
 class Transaction:
@@ -638,7 +638,7 @@ class Transaction:
 
 
 # The number of rows of a read that are converted to Python values at a time.
-MATERIALISED_ROWS = 256  # randomized: 1..16
+MATERIALISED_ROWS = 256  # tuning only; tests vary it from 1 to 16
 
 
 class _ReadCursor:

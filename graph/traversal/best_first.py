@@ -28,7 +28,7 @@ from rayft.graph.values.vector import IntArray
 
 # A search gives up after ``_WORK_MAX`` steps, plus ``_WORK_PER_ELEMENT`` for each node and edge of
 # its subgraph.
-_WORK_MAX = 1 << 18  # randomized: 2_000..0
+_WORK_MAX = 1 << 18  # tuning only; tests vary it from 2_000 to 0
 _WORK_PER_ELEMENT = 16
 _WORK_PER_CHECK = 512
 _QUEUED_BYTES = 200

@@ -19,7 +19,7 @@ from rayft.graph.values.references import PathRef
 
 # A complete search is considered only if the two sides have not met after this many steps. In
 # a shallower graph, a bidirectional search visits far fewer nodes.
-_DEEP_STEPS = 6  # randomized: 1..4
+_DEEP_STEPS = 6  # tuning only; tests vary it from 1 to 4
 
 
 class PairSearch:

@@ -36,10 +36,10 @@ _FORECAST_MAX = 8
 # A search that has reached ``_TRIMMED_NODES_MIN`` nodes searches backwards from its end nodes, to
 # prune the nodes that lead to none. The backward search is abandoned once it costs more than
 # ``_TRIMMING_WORK`` for each reached node.
-_TRIMMED_NODES_MIN = 4_096  # randomized: 0..16
-_TRIMMING_WORK = 50  # randomized: 1e6..1
+_TRIMMED_NODES_MIN = 4_096  # tuning only; tests vary it from 0 to 16
+_TRIMMING_WORK = 50  # tuning only; tests vary it from 1e6 to 1
 # A lazy search yields its partial tree each time the tree has grown by this factor.
-_GROWTH = 4  # randomized: 2..3
+_GROWTH = 4  # tuning only; tests vary it from 2 to 3
 _NARROW_NODE_BYTES = 48
 _WIDE_NODE_BYTES = 24
 _UNCHARGED_BYTES_MAX = 1 << 16

@@ -25,17 +25,17 @@ from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
 # Above this queue length, vectorized relaxation is faster than a binary heap.
-_QUEUE_MAX = 96  # randomized: 1..8
+_QUEUE_MAX = 96  # tuning only; tests vary it from 1 to 8
 # Dijkstra's algorithm settles this many nodes before the search considers another method.
-_NODES_AT_A_TIME = 16  # randomized: 1..4
+_NODES_AT_A_TIME = 16  # tuning only; tests vary it from 1 to 4
 # The cost of setting up a SciPy search, per node and edge of the subgraph.
 _PREPARING_WORK = 0.25
 # A subgraph with up to this many nodes plus edges is searched completely, not within a growing
 # radius. That costs about as much as the overhead of one more SciPy call.
-_SMALL_SIZE_MAX = 4_096  # randomized: 0..16
+_SMALL_SIZE_MAX = 4_096  # tuning only; tests vary it from 0 to 16
 _NODE_BYTES = 250
 # The work of a single-source search: a fixed part, and a part for each node that it reaches.
-_SEARCH_WORK = 60_000  # randomized: 1e9..1
+_SEARCH_WORK = 60_000  # tuning only; tests vary it from 1e9 to 1
 _REACHED_WORK = 200
 # The work and memory per source and subgraph node, when a block of sources is searched in one call.
 _BLOCK_NODE_WORK = 10

@@ -23,7 +23,7 @@ from rayft.graph.values.vector import IntArray
 
 # SciPy's search has no depth limit, so its result is truncated afterwards. To find the cut, depths
 # are first computed for this number of leading nodes, and for more only if needed.
-_FIRST_NODES = 4_096  # randomized: 1..16
+_FIRST_NODES = 4_096  # tuning only; tests vary it from 1 to 16
 
 
 def scipy_breadth_first(

@@ -11,7 +11,7 @@ from rayft.graph.traversal.subgraph import Subgraph, marked
 from rayft.graph.values.vector import IntArray
 
 # Below this many nodes and edges, plain Python is faster than a call of SciPy.
-_SCIPY_SIZE_MIN = 400  # randomized: 0..16
+_SCIPY_SIZE_MIN = 400  # tuning only; tests vary it from 0 to 16
 # Peeling off the nodes without incoming edges must shrink the graph to at most this fraction of its
 # size. Otherwise Tarjan's algorithm is used.
 _REST_SHARE_MAX = 0.75

@@ -19,7 +19,7 @@ from rayft.graph.values.vector import IntArray
 
 NODE_BYTES = 32
 # If more nodes than this are queued, a round expands only the cheaper half of them.
-_ROUND_NODES_MIN = 768  # randomized: 2..8
+_ROUND_NODES_MIN = 768  # tuning only; tests vary it from 2 to 8
 
 
 def delta_stepping(

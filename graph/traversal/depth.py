@@ -11,7 +11,7 @@ from rayft.graph.traversal.tree import ParentLinks, SearchTree
 # The search yields its tree whenever the tree has grown by the factor ``_GROWTH``, or by
 # ``_VISITS_MAX`` nodes.
 _GROWTH = 4
-_VISITS_MAX = 1 << 16  # randomized: 1..16
+_VISITS_MAX = 1 << 16  # tuning only; tests vary it from 1 to 16
 _NODE_BYTES = 600
 
 

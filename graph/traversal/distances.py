@@ -26,10 +26,10 @@ from rayft.graph.values.vector import IntArray
 
 FAR: Final = np.iinfo(np.int64).max // 4
 # The fixed cost of expanding one level, in units of the work for one relationship.
-_STEP_WORK = 256  # randomized: 1..16
+_STEP_WORK = 256  # tuning only; tests vary it from 1 to 16
 # The backward search's initial budget, in relationships. Good distance bounds are needed early,
 # because the caller must enumerate its trails again whenever a bound proves too low.
-_FIRST_WORK = 4_096  # randomized: 0..16
+_FIRST_WORK = 4_096  # tuning only; tests vary it from 0 to 16
 
 
 def step_work(network: StoredNetwork, nodes: IntArray) -> int:

@@ -36,7 +36,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 # In an undirected pattern, finding cycles back to the source takes one search for each of the
 # source's relationships. With more relationships than this, the paths are enumerated instead.
-_RETURNS_MAX = 256  # randomized: 8..0
+_RETURNS_MAX = 256  # tuning only; tests vary it from 8 to 0
 
 
 def detours_never_pay(fold: Fold, wanted: str) -> bool:

@@ -30,9 +30,9 @@ from rayft.graph.values.vector import BoolArray, IntArray
 NO_PAIRS: IntArray = np.zeros(0, dtype=np.int64)
 # Recently visited (search, node) pairs stay in a separate array, up to this number. Otherwise a
 # search along a chain would copy its whole visited set at every step.
-_RECENT_PAIRS_MAX = 4_096  # randomized: 1..16
+_RECENT_PAIRS_MAX = 4_096  # tuning only; tests vary it from 1 to 16
 # From this number of pairs on, merging two sorted arrays is faster than a binary search for each.
-_MERGED_PAIRS_MIN = 1_024  # randomized: 0..16
+_MERGED_PAIRS_MIN = 1_024  # tuning only; tests vary it from 0 to 16
 # In ``distances_between``, many searches may share the frontier at one end. Advancing that frontier
 # has this extra cost, in relationships, for each search that waits for it.
 _WAITING_COST = 1 / 8
@@ -40,7 +40,7 @@ _WAITING_COST = 1 / 8
 _LEVEL_PAIRS = 512
 # A batch is split into single searches once its work per search reaches this number of pairs. For
 # deep searches, a quarter of that is enough.
-_ALONE_PAIRS = 8_192  # randomized: 512..4_096
+_ALONE_PAIRS = 8_192  # tuning only; tests vary it from 512 to 4_096
 
 # A vectorized edge filter that depends on the input row. Its arguments are each edge's input row,
 # left node, relationship and right node. It returns a mask, or None if all edges pass.

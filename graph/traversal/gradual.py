@@ -15,7 +15,7 @@ from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.vector import IntArray
 
 # The fixed cost of one level of a search, in units of work.
-_LEVEL_WORK = 32  # randomized: 1..16
+_LEVEL_WORK = 32  # tuning only; tests vary it from 1 to 16
 
 type Gradual[Result] = Generator[int, None, Result]
 

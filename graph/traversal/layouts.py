@@ -25,10 +25,10 @@ from rayft.graph.storage.reading.recorded import RecordedReads
 from rayft.graph.traversal.limits import SearchBudget
 from rayft.graph.traversal.subgraph import NO_IDS, Subgraph, stable_order
 
-_PAGE_ROWS = 65_536  # randomized: 1..16
+_PAGE_ROWS = 65_536  # tuning only; tests vary it from 1 to 16
 # The maximum number of cached subgraphs for one version of some relationship types. They differ in
 # direction, filter or weights.
-_LAYOUTS_MAX = 16  # randomized: 1..4
+_LAYOUTS_MAX = 16  # tuning only; tests vary it from 1 to 4
 
 
 class Way(NamedTuple):

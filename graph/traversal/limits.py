@@ -6,12 +6,12 @@ Work is counted, not timed. Its unit is about a nanosecond; only the ratios matt
 from typing import Protocol
 
 # The fixed cost of one step with arrays, and of one call of SciPy.
-ARRAY_STEP_WORK = 30_000  # randomized: 1e9..1
-SCIPY_CALL_WORK = 70_000  # randomized: 0..1e9
+ARRAY_STEP_WORK = 30_000  # tuning only; tests vary it from 1e9 to 1
+SCIPY_CALL_WORK = 70_000  # tuning only; tests vary it from 0 to 1e9
 # The cost of each relationship that a step follows.
 ENTRY_WORK = 40
 # A search counts as deep from this many levels on. The fixed cost per level then dominates.
-DEEP_LEVELS = 10  # randomized: 2..4
+DEEP_LEVELS = 10  # tuning only; tests vary it from 2 to 4
 
 
 class SearchBudget(Protocol):

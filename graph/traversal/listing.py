@@ -30,13 +30,13 @@ from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
 # Above this number of trails in one level, vectorized expansion is faster than plain Python.
-_TRAILS_MAX = 96  # randomized: 1..16
-_LOOKBACK_MAX = 512  # randomized: 1..16
+_TRAILS_MAX = 96  # tuning only; tests vary it from 1 to 16
+_LOOKBACK_MAX = 512  # tuning only; tests vary it from 1 to 16
 _TRAIL_BYTES = 200
 _EARLIER_STEP_BYTES = 80
 # Simple paths are first enumerated without pruning, for up to this number of steps. That costs
 # about as much as computing the distances that pruning needs.
-_UNPRUNED_STEPS_MAX = 256  # randomized: 1..16
+_UNPRUNED_STEPS_MAX = 256  # tuning only; tests vary it from 1 to 16
 
 
 class TooManyStepsError(Exception):

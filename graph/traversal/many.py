@@ -29,11 +29,11 @@ from rayft.graph.values.vector import IntArray
 
 # Limits on the relationships that the searches may follow, per row and in total. ``_ENTRY_BYTES``
 # is the memory for each relationship while its level is sorted.
-_ROW_ENTRIES_MAX = 4_096  # randomized: 64..1
-_ENTRIES_MAX = 1 << 19  # randomized: 256..8
+_ROW_ENTRIES_MAX = 4_096  # tuning only; tests vary it from 64 to 1
+_ENTRIES_MAX = 1 << 19  # tuning only; tests vary it from 256 to 8
 _ENTRY_BYTES = 128
-_WALKS_MAX = 8_192  # randomized: 1..16
-_PROBES_MAX = 65_536  # randomized: 1..16
+_WALKS_MAX = 8_192  # tuning only; tests vary it from 1 to 16
+_PROBES_MAX = 65_536  # tuning only; tests vary it from 1 to 16
 # If all rows share their source or their target, one complete search can serve them all. The cost
 # estimate then counts this many rows as a single search.
 _ROWS_PER_SEARCH = 8

@@ -26,12 +26,12 @@ WeightedSteps = tuple[Sequence[int], Sequence[int], Sequence[float]]
 Upcoming = Callable[[], Sequence[int]]
 
 # A vectorized expansion reads this many relationships per batch, unless one node has more.
-PIECE_ENTRIES_MAX = 1 << 17  # randomized: 1..16
+PIECE_ENTRIES_MAX = 1 << 17  # tuning only; tests vary it from 1 to 16
 # A search in plain Python checks the deadline at intervals of this many work units.
 _CHECK_WORK = 200_000
 _NARROW_STEP_WORK = 4_000
 # Importing SciPy takes a third of a second, so a search imports it only after this amount of work.
-_IMPORT_WORK = 8_000_000  # randomized: 0..16
+_IMPORT_WORK = 8_000_000  # tuning only; tests vary it from 0 to 16
 
 
 class Network:
@@ -41,8 +41,8 @@ class Network:
     """
 
     # A frontier within these limits counts as narrow, and is expanded in plain Python.
-    narrow_nodes_max = 20  # randomized: 1..4
-    narrow_entries_max = 600  # randomized: 1..16
+    narrow_nodes_max = 20  # tuning only; tests vary it from 1 to 4
+    narrow_entries_max = 600  # tuning only; tests vary it from 1 to 16
     narrow_depth_min = 0
     # The work of one call of ``incident``.
     node_work = 2_000
@@ -126,7 +126,7 @@ class SubgraphNetwork(Network):
     harmless.
     """
 
-    narrow_nodes_max = 32  # randomized: 1..4
+    narrow_nodes_max = 32  # tuning only; tests vary it from 1 to 4
     node_work = 1_000
 
     def __init__(

@@ -16,7 +16,7 @@ from rayft.graph.traversal.subgraph import Positions
 from rayft.graph.values.vector import IntArray
 
 # The number of array cells that can be zeroed in the time of one dictionary lookup.
-_CELLS_PER_LOOKUP = 1_024  # randomized: 1..16
+_CELLS_PER_LOOKUP = 1_024  # tuning only; tests vary it from 1 to 16
 # ``_NODE_BYTES`` is the memory of one node in the dictionary. The budget is charged in batches,
 # whenever more than ``_UNCHARGED_NODES_MAX`` nodes have been added.
 _NODE_BYTES = 120

@@ -29,7 +29,7 @@ PathTest = Callable[[SearchTree, IntArray, IntArray, IntArray], BoolArray]
 
 # Unless the search proceeds by path length, each round extends only the cheapest third of the
 # queued paths (labels), but at least this many.
-_ROUND_LABELS_MIN = 512  # randomized: 2..8
+_ROUND_LABELS_MIN = 512  # tuning only; tests vary it from 2 to 8
 _LABEL_BYTES = 64
 # The rows of ``Relaxation._labels``, which has one column for each label: its last node, that
 # node's dense number, the label that it extends, its last relationship, and its length.

@@ -41,7 +41,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 # The work of building a subgraph, in this order: the fixed cost, the cost per edge, the cost per
 # scanned relationship of any type, and the cost per edge of evaluating filter and weight.
-_BUILD_WORK_MIN = 500_000  # randomized: 0..1e5
+_BUILD_WORK_MIN = 500_000  # tuning only; tests vary it from 0 to 1e5
 _BUILD_WORK = 45
 _SCAN_WORK = 1
 _RULE_WORK = 20
@@ -52,19 +52,19 @@ _BUILD_BYTES = 96
 _ENTRIES_MAX = 1 << 24
 # A plain Python step prefetches up to ``_AHEAD_NODES`` nodes or ``_AHEAD_ENTRIES`` edges. The cache
 # of prefetched edges is cleared when it exceeds ``_KNOWN_ENTRIES_MAX``.
-_AHEAD_NODES = 48  # randomized: 1..4
-_AHEAD_ENTRIES = 256  # randomized: 1..16
-_KNOWN_ENTRIES_MAX = 8_192  # randomized: 1..16
+_AHEAD_NODES = 48  # tuning only; tests vary it from 1 to 4
+_AHEAD_ENTRIES = 256  # tuning only; tests vary it from 1 to 16
+_KNOWN_ENTRIES_MAX = 8_192  # tuning only; tests vary it from 1 to 16
 # A cheapest-path search prefetches this many extra nodes for each node in its queue.
 _AHEAD_LEVELS = 4
 # While the store has no flat copy of the adjacency lists, a step with arrays costs
 # ``_SCATTERED_FACTOR`` times more. Plain Python then handles frontiers of up to
 # ``_SCATTERED_NARROW_NODES`` nodes.
 _SCATTERED_FACTOR = 4
-_SCATTERED_NARROW_NODES = 240  # randomized: 1..4
+_SCATTERED_NARROW_NODES = 240  # tuning only; tests vary it from 1 to 4
 # Ids count as dense if the next id is at most ``_IDS_PER_NODE * node_count + _SPARE_IDS``.
-_IDS_PER_NODE = 8  # randomized: 0..4
-_SPARE_IDS = 1 << 14  # randomized: 0..64
+_IDS_PER_NODE = 8  # tuning only; tests vary it from 0 to 4
+_SPARE_IDS = 1 << 14  # tuning only; tests vary it from 0 to 64
 
 _StepTest = Callable[[IntArray, IntArray, IntArray], BoolArray | None]
 

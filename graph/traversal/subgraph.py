@@ -27,9 +27,9 @@ Positions = npt.NDArray[np.signedinteger[Any]]
 NO_IDS: IntArray = np.zeros(0, dtype=np.int64)
 # The maximum number of nodes plus edges for one call of SciPy, which holds the GIL. At this size a
 # call takes about a tenth of a second. A weighted search is several times slower per element.
-_CALL_SIZE_MAX = 2_500_000  # randomized: 256..8
-_WEIGHTED_CALL_SIZE_MAX = 600_000  # randomized: 256..8
-_PAGE_ENTRIES = 1 << 15  # randomized: 1..16
+_CALL_SIZE_MAX = 2_500_000  # tuning only; tests vary it from 256 to 8
+_WEIGHTED_CALL_SIZE_MAX = 600_000  # tuning only; tests vary it from 256 to 8
+_PAGE_ENTRIES = 1 << 15  # tuning only; tests vary it from 1 to 16
 
 
 @dataclass(frozen=True, slots=True)

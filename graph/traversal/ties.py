@@ -26,9 +26,9 @@ from rayft.graph.traversal.walks import Walks, block_rows
 from rayft.graph.values.arrays import pieces, spans
 from rayft.graph.values.vector import BoolArray, IntArray
 
-_BLOCK_ROWS = 8_192  # randomized: 1..16
+_BLOCK_ROWS = 8_192  # tuning only; tests vary it from 1 to 16
 # If the levels average fewer nodes than this, a bidirectional search saves little.
-_THIN = 32  # randomized: 0..4
+_THIN = 32  # tuning only; tests vary it from 0 to 4
 
 
 class ShortestSteps:

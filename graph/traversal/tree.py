@@ -14,7 +14,7 @@ from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
 
 # Up to this number of paths are reconstructed one by one in plain Python, rather than with arrays.
-_FEW_PATHS = 24  # randomized: 0..4
+_FEW_PATHS = 24  # tuning only; tests vary it from 0 to 4
 _PLACE_BYTES = 32
 _PATH_STEP_BYTES = 48
 

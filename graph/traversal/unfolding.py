@@ -36,7 +36,7 @@ from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # A component whose edges outnumber its nodes by more than this has too many trails to represent.
-_SURPLUS_ENTRIES_MAX = 48  # randomized: 8..0
+_SURPLUS_ENTRIES_MAX = 48  # tuning only; tests vary it from 8 to 0
 # The maximum number of edges in a component. Each state has one bit for each of them.
 _COMPONENT_ENTRIES_MAX = 2_048
 # Limits on the transitions between states: those within components (about a second of work), and

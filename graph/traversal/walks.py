@@ -14,8 +14,8 @@ from rayft.graph.values.vector import IntArray
 
 Matrix = npt.NDArray[np.int64]
 
-_BLOCK_ROWS_MAX = 8_192  # randomized: 1..16
-_WAITING_STEPS_MAX = 1 << 23  # randomized: 1..256
+_BLOCK_ROWS_MAX = 8_192  # tuning only; tests vary it from 1 to 16
+_WAITING_STEPS_MAX = 1 << 23  # tuning only; tests vary it from 1 to 256
 _STEP_BYTES = 64
 
 

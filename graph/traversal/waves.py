@@ -21,8 +21,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 # One vectorized wave takes as long as ``_WAVE_MOVES_MIN`` moves in plain Python. So waves must
 # average that size, apart from an allowance of ``_SMALL_WAVES`` waves.
-_WAVE_MOVES_MIN = 128  # randomized: 0..4
-_SMALL_WAVES = 8  # randomized: 0..4
+_WAVE_MOVES_MIN = 128  # tuning only; tests vary it from 0 to 4
+_SMALL_WAVES = 8  # tuning only; tests vary it from 0 to 4
 
 
 def waves_of(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:

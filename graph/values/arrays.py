@@ -9,7 +9,7 @@ import numpy.typing as npt
 from rayft.graph.values.vector import IntArray, ObjectArray
 
 # Below this many rows, sorting key by key is faster than packing the keys.
-_PACKED_ROWS_MIN = 512  # randomized: 1..16
+_PACKED_ROWS_MIN = 512  # tuning only; tests vary it from 1 to 16
 
 
 def spans(starts: IntArray, counts: npt.NDArray[np.signedinteger[Any]]) -> IntArray:

@@ -33,9 +33,9 @@ Array = Any  # a ``pyarrow.Array``; one of strings has the type ``large_string``
 Bytes = npt.NDArray[np.uint8]
 
 # Below this many rows, a kernel saves too little to be worth its call.
-KERNEL_ROWS_MIN = 1_024  # randomized: 2..16
+KERNEL_ROWS_MIN = 1_024  # tuning only; tests vary it from 2 to 16
 # The most bytes that a kernel takes at once. It is then done in some tens of milliseconds.
-KERNEL_BYTES_MAX = 16 << 20  # randomized: 4_000..16
+KERNEL_BYTES_MAX = 16 << 20  # tuning only; tests vary it from 4_000 to 16
 # A longer string stays an object, so that a statement's budget counts it.
 TEXT_BYTES_MAX = 1_000
 _OBJECT_BYTES = 49  # a Python string without its characters

@@ -23,7 +23,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 _CONTAINERS = frozenset((dict, list, tuple))
 # The number of values that are searched for entities between two deadline checks.
-_SEARCHED_AT_ONCE = 16_384  # randomized: 1..16
+_SEARCHED_AT_ONCE = 16_384  # tuning only; tests vary it from 1 to 16
 # The maximum nesting depth of lists and maps. Bolt clients process values recursively, as we do.
 NESTING_LEVELS_MAX = 200
 # The maximum number of elements in one value, nested ones included. For example, `reduce(a = [1], i
@@ -32,7 +32,7 @@ NESTING_LEVELS_MAX = 200
 ELEMENTS_MAX = 10_000_000
 # The number of elements visited between two deadline checks, which takes a few milliseconds.
 _CHECK_ELEMENTS = 20_000
-_FETCHED_ROWS = 4_096  # randomized: 1..16
+_FETCHED_ROWS = 4_096  # tuning only; tests vary it from 1 to 16
 
 
 class Work:

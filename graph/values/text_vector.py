@@ -16,11 +16,11 @@ import numpy.typing as npt
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 # Below this many rows, plain strings are faster than dictionary encoding.
-CODED_ROWS_MIN = 512  # randomized: 1..16
+CODED_ROWS_MIN = 512  # tuning only; tests vary it from 1 to 16
 # Distinct codes are found with a lookup table if it needs at most this many slots per row.
-_PLACES_PER_ROW = 8  # randomized: 0..4
+_PLACES_PER_ROW = 8  # tuning only; tests vary it from 0 to 4
 # Up to this dictionary size, an operation runs once for each string, not as a kernel or a view.
-_FEW_TEXTS = 4_096  # randomized: 0..16
+_FEW_TEXTS = 4_096  # tuning only; tests vary it from 0 to 16
 
 
 class Dictionary:

@@ -27,7 +27,7 @@ import numpy.typing as npt
 # 10,000 nodes take half the time that they take with 2,048 rows), small enough that a chunk of ten
 # columns stays in the second-level cache.
 CHUNK_ROWS = 8192
-_OBJECTS_AT_ONCE = 65_536  # randomized: 1..16
+_OBJECTS_AT_ONCE = 65_536  # tuning only; tests vary it from 1 to 16
 
 IntArray = npt.NDArray[np.int64]
 BoolArray = npt.NDArray[np.bool_]

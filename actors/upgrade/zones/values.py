@@ -51,7 +51,7 @@ from rayft.graph.values.temporal.values import time_of_ticks, zone_name
 from rayft.graph.values.temporal.vector import OFFSET, ZONE, TemporalType, TemporalVector
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-_STEP_ROWS = 2_048  # randomized: 1..16
+_STEP_ROWS = 2_048  # tuning only; tests vary it from 1 to 16
 # In a heap of embeddings, a page of equally long values of this size or more is not searched.
 _EMBEDDING_BYTES_MIN = 256
 _TIMELESS = frozenset((str, int, float))

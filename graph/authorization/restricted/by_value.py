@@ -22,15 +22,15 @@ Test = Callable[[int], bool]
 _Verdicts = npt.NDArray[np.int8]
 
 # The cache size for single-entity checks. A view checks an entity for each property that it reads.
-_SINGLE_VERDICTS_MAX = 4_096  # randomized: 1..16
+_SINGLE_VERDICTS_MAX = 4_096  # tuning only; tests vary it from 1 to 16
 # The cache for bulk checks has one byte per id. It is allocated by the first check of at least
 # ``_CACHED_ROWS_MIN`` ids that does not continue an ascending scan, and only if at least one in
 # ``_IDS_PER_ENTITY_MAX`` ids is in use.
-_CACHED_ROWS_MIN = 512  # randomized: 1..16
+_CACHED_ROWS_MIN = 512  # tuning only; tests vary it from 1 to 16
 _IDS_PER_ENTITY_MAX = 8
 # The cache for strings has one byte per dictionary code. It is skipped if there are more codes per
 # checked row than this, so that a small check does not allocate a large cache.
-_CODES_PER_ROW_MAX = 256  # randomized: 16..0
+_CODES_PER_ROW_MAX = 256  # tuning only; tests vary it from 16 to 0
 _UNKNOWN = 0
 _REFUSED = 1
 _ALLOWED = 2

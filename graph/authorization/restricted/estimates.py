@@ -19,9 +19,9 @@ from rayft.graph.storage.schema import NODE, RELATIONSHIP, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 
-_SAMPLE_ROWS = 1_024  # randomized: 8..16
+_SAMPLE_ROWS = 1_024  # tuning only; tests vary it from 8 to 16
 # The minimum number of nodes to sample for each label when a sample spans several labels.
-_SOURCE_ROWS_MIN = 64  # randomized: 1..16
+_SOURCE_ROWS_MIN = 64  # tuning only; tests vary it from 1 to 16
 # The number of positions in the table from which relationships are sampled.
 _PLACES = 8
 

@@ -38,16 +38,16 @@ from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # The maximum number of states of graphs for which the sets of one rule are kept.
-_STATES_MAX = 16  # randomized: 1..4
+_STATES_MAX = 16  # tuning only; tests vary it from 1 to 4
 # The fixed cost of a read, and that of a search, as a number of checked ids.
-_READ_IDS = 64  # randomized: 1_000..0
-_SEARCH_IDS = 2_048  # randomized: 0..16
+_READ_IDS = 64  # tuning only; tests vary it from 1_000 to 0
+_SEARCH_IDS = 2_048  # tuning only; tests vary it from 0 to 16
 # The number of ids in one step of a search.
-_STEP_IDS = 8_192  # randomized: 1..16
+_STEP_IDS = 8_192  # tuning only; tests vary it from 1 to 16
 # After its first step, a read continues a search for up to this multiple of its own work.
 _SEARCHED_PER_CHECKED = 8
 # Finding a relationship or looking at a node's list costs as much as checking this many ids.
-_IDS_PER_RELATIONSHIP = 16  # randomized: 0..4
+_IDS_PER_RELATIONSHIP = 16  # tuning only; tests vary it from 0 to 4
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 _Key = tuple[Hashable, ...]

@@ -33,9 +33,9 @@ Pairs = tuple[IntArray, IntArray]
 
 # The maximum number of consecutive hidden entries that generated code skips before it gives up,
 # since it cannot account for their time.
-_SKIPPED_MAX = 1_024  # randomized: 1..4
+_SKIPPED_MAX = 1_024  # tuning only; tests vary it from 1 to 4
 # The maximum number of ids to check one by one rather than as an array.
-_FEW_IDS = 32  # randomized: 0..16
+_FEW_IDS = 32  # tuning only; tests vary it from 0 to 16
 
 
 class RestrictedIndexReads(RestrictedReads):

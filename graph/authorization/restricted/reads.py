@@ -33,14 +33,14 @@ Types = tuple[str, ...] | None
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 # The minimum number of ids that a scan reads at a time, since most may be hidden.
-_PAGE_ROWS_MIN = 256  # randomized: 1..4
-_PAGE_ROWS_MAX = 65_536  # randomized: 4..16
+_PAGE_ROWS_MIN = 256  # tuning only; tests vary it from 1 to 4
+_PAGE_ROWS_MAX = 65_536  # tuning only; tests vary it from 4 to 16
 # The maximum number of labels or types that each get their own scan, which stops at the first
 # match. More names are counted together in one scan.
-_SCANNED_NAMES_MAX = 16  # randomized: 0..2
+_SCANNED_NAMES_MAX = 16  # tuning only; tests vary it from 0 to 2
 # The maximum number of relationships, including hidden ones, that an expansion reads at a time. A
 # single node with more relationships is still read whole.
-_EXPAND_ROWS_MAX = 262_144  # randomized: 1..16
+_EXPAND_ROWS_MAX = 262_144  # tuning only; tests vary it from 1 to 16
 
 
 def pages(scan: Callable[[int, int], Page]) -> Iterator[IntArray]:

@@ -25,7 +25,7 @@ _SAMPLE_ROWS = 2_048
 _SAMPLE_VISIBLE_MIN = 128
 # The maximum number of documents in an index built for one search. Each takes about 20 us.
 _OWN_DOCUMENTS_MAX = 20_000
-_READ_ROWS = 4_096  # randomized: 1..16
+_READ_ROWS = 4_096  # tuning only; tests vary it from 1 to 16
 
 
 def visible_texts(whole: FulltextReader, view: GraphReads, visible: Visibility) -> FulltextReader:

@@ -61,10 +61,10 @@ SHARED = (
     "type_names",
 )
 # The maximum number of a node's neighbours to check one by one rather than as an array.
-_FEW_NEIGHBOURS = 48  # randomized: 0..4
+_FEW_NEIGHBOURS = 48  # tuning only; tests vary it from 0 to 4
 # The maximum number of pages without a visible node that generated code scans before it gives up.
-_EMPTY_PAGES_MAX = 16  # randomized: 1..4
-_PAGE_ROWS = 256  # randomized: 1..16
+_EMPTY_PAGES_MAX = 16  # tuning only; tests vary it from 1 to 4
+_PAGE_ROWS = 256  # tuning only; tests vary it from 1 to 16
 
 
 class RestrictedRoot(RestrictedIndexReads):

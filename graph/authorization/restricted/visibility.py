@@ -38,11 +38,11 @@ from rayft.graph.values.vector import BoolArray, IntArray
 Test = Callable[[int], bool]
 
 # Above this many labels in a rule, reading a node's labels is faster than testing for each.
-_TESTED_LABELS_MAX = 4  # randomized: 0..2
+_TESTED_LABELS_MAX = 4  # tuning only; tests vary it from 0 to 2
 # The maximum number of ids to check one by one, which is faster than calling NumPy.
-_FEW_IDS = 6  # randomized: 0..4
+_FEW_IDS = 6  # tuning only; tests vary it from 0 to 4
 # Above this many types in a graph, an expansion reads all and filters out the denied ones.
-_LISTED_TYPES_MAX = 64  # randomized: 0..2
+_LISTED_TYPES_MAX = 64  # tuning only; tests vary it from 0 to 2
 
 
 class Visibility:

@@ -30,7 +30,7 @@ from rayft.graph.cypher.syntax.trees import aggregates, declared_anew, only_adds
 from rayft.graph.cypher.syntax.variables import descendants, with_children
 
 # In a larger scope, a ``WITH *`` that merges no rows does not list the variables.
-_STARRED_MAX = 32  # randomized: 0..4
+_STARRED_MAX = 32  # tuning only; tests vary it from 0 to 4
 
 
 class BoundQuery(NamedTuple):

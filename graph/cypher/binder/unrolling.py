@@ -11,7 +11,7 @@ from rayft.graph.cypher.algebra.failures import match_can_fail
 from rayft.graph.cypher.syntax.variables import free_variables
 
 # The maximum number of repetitions to unroll. Beyond it, a search finds the end nodes faster.
-_HOPS_MAX = 3  # randomized: 1..4
+_HOPS_MAX = 3  # tuning only; tests vary it from 1 to 4
 _ANY_NODE = s.NodePattern(None, (), None)
 
 

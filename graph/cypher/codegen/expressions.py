@@ -56,7 +56,7 @@ _PYTHON_OPERATORS = {"=": "==", "<>": "!="}
 _GROWING = frozenset((str, list))
 # A longer string or list parameter makes the run fall back to the operators, because even one
 # function call on it would take too long for a small statement.
-_PARAMETER_LENGTH_MAX = 65_536  # randomized: 0..16
+_PARAMETER_LENGTH_MAX = 65_536  # tuning only; tests vary it from 0 to 16
 # The cost of evaluating an expression in its vectorized form, in steps (loop iterations).
 _VECTORIZED_STEPS = 30
 _LOOPS = (syntax.ListComprehension, syntax.Quantifier, syntax.Reduce)

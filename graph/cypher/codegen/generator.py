@@ -33,7 +33,7 @@ from rayft.graph.values.vector import Kind
 ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 REFERENCES = {Kind.NODE: "NodeRef", Kind.RELATIONSHIP: "RelationshipRef"}
 # A loop with at most this many iterations starts without checking that it fits the step limit.
-_SHORT_LOOP = 32  # randomized: 0..16
+_SHORT_LOOP = 32  # tuning only; tests vary it from 0 to 16
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,7 +35,7 @@ from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import Kind
 
 # The cost of telling a watch of one change, in steps.
-_CHANGE_STEPS = 4  # randomized: 0..1
+_CHANGE_STEPS = 4  # tuning only; tests vary it from 0 to 1
 
 _Rows = list[tuple[Any, ...]]
 

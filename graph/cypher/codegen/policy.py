@@ -53,7 +53,7 @@ _OPERATOR_STEPS: dict[type, int] = {
     **dict.fromkeys((p.Merge, p.Update), 768),
     p.Delete: 1_024,
 }
-_BREAK_EVEN_MAX = 2_048  # randomized: 1..64
+_BREAK_EVEN_MAX = 2_048  # tuning only; tests vary it from 1 to 64
 # A function is generated unless the row estimate exceeds the step limit by this factor. Estimates
 # of paths are often far too high, and a run that falls back costs little.
 _ESTIMATE_SLACK = 16

@@ -39,7 +39,7 @@ from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector,
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 # Up to this many rows, a Python loop is faster than NumPy (measured: the break-even is near 6).
-_SMALL_ROWS = 4  # randomized: 0..16
+_SMALL_ROWS = 4  # tuning only; tests vary it from 0 to 16
 # Products whose float estimate stays below this cannot overflow, whatever the rounding.
 SAFE_PRODUCT = 2.0**62
 

@@ -12,8 +12,8 @@ from rayft.graph.values.nested.structs import StructVector
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # The filter's size in one-byte slots: slots per member, the minimum, and log2 of the maximum.
-_SLOTS_PER_MEMBER = 16  # randomized: 1..4
-_SLOTS_MIN = 1 << 15  # randomized: 2..16
+_SLOTS_PER_MEMBER = 16  # tuning only; tests vary it from 1 to 4
+_SLOTS_MIN = 1 << 15  # tuning only; tests vary it from 2 to 16
 _SLOT_BITS_MAX = 22
 # Fibonacci hashing multiplies by 2**64 divided by the golden ratio.
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)

@@ -41,7 +41,7 @@ from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector,
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # Rows with equal further arguments are computed together if such a group has this many on average.
-_GROUP_ROWS_MIN = 64  # randomized: 1..4
+_GROUP_ROWS_MIN = 64  # tuning only; tests vary it from 1 to 4
 _KEY_KINDS = (Kind.INT, Kind.STRING)
 
 # Takes the node, the arguments, the number of rows and the context. None passes to the next way.

@@ -31,9 +31,9 @@ _Pieces = list[tuple[IntArray, Vector]]  # row numbers, and the values of those 
 
 # A failing group of rows is split into this many parts. Halving would double the work if all
 # of its rows fail.
-_SPLIT_PARTS = 16  # randomized: 2..4
+_SPLIT_PARTS = 16  # tuning only; tests vary it from 2 to 4
 # The rows of a failing group up to this size are evaluated one by one.
-_SINGLY_ROWS_MAX = 128  # randomized: 1..16
+_SINGLY_ROWS_MAX = 128  # tuning only; tests vary it from 1 to 16
 _CONTAINERS: dict[type, str] = {dict: "map", list: "list", tuple: "list"}
 _TRUTHS = (bool, list, type(None))  # the types that a filter accepts as a predicate
 # Types whose equal values are interchangeable. Floats are not among them: 0.0 equals -0.0.

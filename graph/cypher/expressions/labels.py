@@ -35,7 +35,7 @@ from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 # The number of names tested between deadline checks, which takes a millisecond or two.
-_NAMES_AT_ONCE = 256  # randomized: 1..4
+_NAMES_AT_ONCE = 256  # tuning only; tests vary it from 1 to 4
 # A type number that matches no relationship, not even a deleted one (-1).
 _UNKNOWN = -2
 

@@ -57,13 +57,13 @@ from rayft.graph.values.sizes import own_bytes
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
-PIECE_ROWS = CHUNK_ROWS  # randomized: 1..16
+PIECE_ROWS = CHUNK_ROWS  # tuning only; tests vary it from 1 to 16
 # A body that builds no value takes this many pieces at once.
 _LIGHT_PIECES = 4
 # If the absolute values of some integers add up to less than this, no partial sum overflows.
 _SAFE_SUM = 2.0**62
 # The minimum mean list length at which it is worth detecting rows that share the same list.
-_SHARED_SIZE_MIN = 8  # randomized: 0..4
+_SHARED_SIZE_MIN = 8  # tuning only; tests vary it from 0 to 4
 
 
 def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, Vector]:

@@ -34,7 +34,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 # Values of these types serve directly as hash keys, without ``semantics.group_key``.
 _OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
 # Up to this many members, comparing a column with each is faster than a lookup.
-_COMPARED_MEMBERS_MAX = 24  # randomized: 0..4
+_COMPARED_MEMBERS_MAX = 24  # tuning only; tests vary it from 0 to 4
 
 
 class MemberSet:

@@ -34,12 +34,12 @@ from rayft.graph.values.text_vector import distinct_codes
 from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, Vector
 
 # The number of element comparisons that cost the same as one lookup.
-_COMPARED_PER_ROW = 6  # randomized: 0..4
+_COMPARED_PER_ROW = 6  # tuning only; tests vary it from 0 to 4
 # The memory that an ``_ElementIndex`` needs for one (list number, element) pair.
 _PAIR_BYTES = 40
 # A lookup adds its pair to the index even if the pair is not a member. The index is rebuilt once
 # these non-members outnumber the members by this margin.
-_STRANGERS_MAX = 1 << 17  # randomized: 0..16
+_STRANGERS_MAX = 1 << 17  # tuning only; tests vary it from 0 to 16
 
 
 def members_by_columns(

@@ -38,8 +38,8 @@ Operation = Callable[[Vector], Vector]
 
 # An operation caches its results for later chunks. That cache holds at most ``_KEPT_MAX`` results,
 # whose strings have at most ``_KEPT_CHARS_MAX`` characters in total.
-_KEPT_MAX = 32_768  # randomized: 0..16
-_KEPT_CHARS_MAX = 1 << 20  # randomized: 0..64
+_KEPT_MAX = 32_768  # tuning only; tests vary it from 0 to 16
+_KEPT_CHARS_MAX = 1 << 20  # tuning only; tests vary it from 0 to 64
 # ``_KEPT_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
 # caches and code tables of a run. A code table is an array with one entry for each dictionary code.
 _KEPT_BYTES = 2 << 20
@@ -49,10 +49,10 @@ _CODE_BYTES = 128  # the typical size of one result
 _PLACES_PER_ROW = 4_096
 # An operation builds no code table until it has seen this many rows, unless the rows far
 # outnumber the column's distinct strings.
-_FIRST_ROWS = 4_096  # randomized: 0..16
+_FIRST_ROWS = 4_096  # tuning only; tests vary it from 0 to 16
 # A kernel takes whole dictionaries of up to this size, once it has seen so many rows for each code.
-_WHOLE_CODES_MAX = 1 << 20  # randomized: 0..64
-_ROWS_PER_CODE = 4  # randomized: 0..2
+_WHOLE_CODES_MAX = 1 << 20  # tuning only; tests vary it from 0 to 64
+_ROWS_PER_CODE = 4  # tuning only; tests vary it from 0 to 2
 
 
 def is_coded(vector: Vector) -> TypeGuard[TextVector]:

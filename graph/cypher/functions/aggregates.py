@@ -92,7 +92,7 @@ class CountAggregate(Aggregate[CountState]):
 # ``_Cells`` is a batch of packed temporal values with their group numbers. ``min`` and ``max``
 # buffer at most ``_PIECES_MAX`` batches before they reduce them.
 _Cells = tuple[IntArray, TemporalVector]
-_PIECES_MAX = 256  # randomized: 1..4
+_PIECES_MAX = 256  # tuning only; tests vary it from 1 to 4
 
 
 class ExtremeState(AggregateState):

@@ -26,10 +26,10 @@ from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
 # The estimated memory of a collected value: a pointer, list growth, and a small object.
 VALUE_BYTES = 48
 # The number of objects freed in one batch. For maps, that holds the GIL for about 5 ms.
-_FREED_AT_ONCE = 32_768  # randomized: 1..16
+_FREED_AT_ONCE = 32_768  # tuning only; tests vary it from 1 to 16
 # Small batches of collected values are merged once this many have accumulated, since each batch has
 # a memory overhead.
-_SMALL_PIECES = 64  # randomized: 2..4
+_SMALL_PIECES = 64  # tuning only; tests vary it from 2 to 4
 
 
 class ListsState(AggregateState):

@@ -32,9 +32,9 @@ else:
 Array = npt.NDArray[Any]
 
 # This many pairs of letters are compared between two checks of the deadline.
-_COMPARED_MAX = 1 << 22  # randomized: 1..256
+_COMPARED_MAX = 1 << 22  # tuning only; tests vary it from 1 to 256
 # A step takes one position of many strings, which pays for this many letters.
-_LETTERS_PER_STEP_MIN = 40  # randomized: 0..2
+_LETTERS_PER_STEP_MIN = 40  # tuning only; tests vary it from 0 to 2
 
 
 def _of_pairs(measure: Any, kind: Kind, context: Context, node: object, *columns: Vector) -> Any:

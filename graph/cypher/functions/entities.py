@@ -30,9 +30,9 @@ from rayft.graph.values.values import DeletedRelationship
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # Below this many entities, reading their keys one by one is faster.
-_KEYS_ROWS_MIN = 32  # randomized: 1..16
+_KEYS_ROWS_MIN = 32  # tuning only; tests vary it from 1 to 16
 # The number of whole entities that are read between two checks of the deadline.
-_ENTITIES_AT_ONCE = 1_024  # randomized: 1..16
+_ENTITIES_AT_ONCE = 1_024  # tuning only; tests vary it from 1 to 16
 
 FAMILY = Family("Scalar")
 

@@ -54,7 +54,7 @@ from rayft.graph.values.vector import Kind, Vector
 Kernel = Callable[..., Vector | None]
 
 # A regular expression takes this many bytes between two checks of the deadline.
-_MATCHED_BYTES = 256 * 1024  # randomized: 1..64
+_MATCHED_BYTES = 256 * 1024  # tuning only; tests vary it from 1 to 64
 # These positions are beyond the end of every string, and Arrow's arithmetic on them is safe.
 _POSITION_MAX = 2**20
 _DIGITS_MAX = 60

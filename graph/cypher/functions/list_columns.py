@@ -24,7 +24,7 @@ from rayft.graph.values.vector import Kind, Vector
 # Below this bound, the difference of two integers fits 64 bits.
 _BOUND_MAX = 1 << 61
 # The maximum total length of the strings that are split in one batch.
-_SPLIT_CHARS_MAX = 1 << 21  # randomized: 1..64
+_SPLIT_CHARS_MAX = 1 << 21  # tuning only; tests vary it from 1 to 64
 # The memory overhead of each substring.
 _PART_BYTES = 64
 

@@ -21,7 +21,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 # Integers whose sum stays below this are added without rounding, as floats too.
 _EXACT_MAX = 2**53
 # Floats are added position by position, which pays if a step adds this many on average.
-_ADDED_PER_STEP_MIN = 32  # randomized: 0..2
+_ADDED_PER_STEP_MIN = 32  # tuning only; tests vary it from 0 to 2
 
 
 def _flat(column: Vector, *kinds: Kind) -> tuple[IntArray, Vector] | None:

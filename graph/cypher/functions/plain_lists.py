@@ -23,7 +23,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, Kind, Vector
 NUMBERS = (Kind.INT, Kind.FLOAT)
 _ORDERED = (*NUMBERS, Kind.STRING)
 # The maximum number of elements that are converted to objects in one batch.
-_PIECE_ELEMENTS = CHUNK_ROWS  # randomized: 1..16
+_PIECE_ELEMENTS = CHUNK_ROWS  # tuning only; tests vary it from 1 to 16
 # The memory of one result element while the batches are concatenated.
 _ELEMENT_BYTES = 16
 

@@ -32,11 +32,11 @@ from rayft.graph.values.arrow_texts import (
 from rayft.graph.values.vector import Kind, Vector
 
 # The kernels here need eight bytes for each letter, and take at most so many letters at once.
-_LETTERS_MAX = 1 << 20  # randomized: 4_000..16
+_LETTERS_MAX = 1 << 20  # tuning only; tests vary it from 4_000 to 16
 # Above this mean length in bytes, signatures have too many bits set to exclude many rows.
 _SIGNED_MEAN_MAX = 64
 # Above this mean length, substrings are copied faster one by one than letter by letter.
-_CUT_MEAN_MAX = 32  # randomized: 1_000..2
+_CUT_MEAN_MAX = 32  # tuning only; tests vary it from 1_000 to 2
 
 
 def _signatures(column: Vector) -> Vector | None:

@@ -43,7 +43,7 @@ FAMILY = Family("Vector")
 FloatArray = npt.NDArray[np.float64]
 Measure = Callable[[FloatArray, FloatArray], FloatArray]
 # The matrix elements per batch. A batch fits the CPU cache, since a metric reads it repeatedly.
-_MATRIX_NUMBERS = 65_536  # randomized: 1..64
+_MATRIX_NUMBERS = 65_536  # tuning only; tests vary it from 1 to 64
 
 
 def _cosine(a: FloatArray, b: FloatArray) -> FloatArray:

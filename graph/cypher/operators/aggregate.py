@@ -46,13 +46,13 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # The maximum number of entities whose group is cached, and the bytes of a cache entry. Once the
 # cache is full, keys are read for each row.
-_ENTITIES_MAX = 1 << 20  # randomized: 4..64
+_ENTITIES_MAX = 1 << 20  # tuning only; tests vary it from 4 to 64
 _ENTITY_BYTES = 40
 # For a chunk with fewer rows, reading the keys is faster than deduplicating the entities.
-_ENTITY_ROWS_MIN = 4_096  # randomized: 1..16
+_ENTITY_ROWS_MIN = 4_096  # tuning only; tests vary it from 1 to 16
 # With more groups than this, an aggregation over sorted input outputs its complete groups before
 # the input ends (``ordered_groups.py``).
-_HELD_GROUPS = 1 << 16  # randomized: 0..16
+_HELD_GROUPS = 1 << 16  # tuning only; tests vary it from 0 to 16
 # The approximate size of one aggregate's state for one group.
 _STATE_BYTES = 24
 

@@ -33,13 +33,13 @@ from rayft.graph.values.nested.list_operations import lists_by_group
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 # The maximum number of rows buffered for sorting. A chunk that produces more is split.
-_ORDERED_ROWS_MAX = 65_536  # randomized: 1..16
+_ORDERED_ROWS_MAX = 65_536  # tuning only; tests vary it from 1 to 16
 # The buffer may be ``_ROOMY_FACTOR`` times larger if there is no LIMIT above, and while it takes at
 # most 1 / ``_MEMORY_SHARE`` of the remaining memory.
-_ROOMY_FACTOR = 16  # randomized: 1..4
+_ROOMY_FACTOR = 16  # tuning only; tests vary it from 1 to 4
 _MEMORY_SHARE = 16
 # Skipping fewer rows than this is faster than restarting the inner plan.
-_RESTART_ROWS = 128  # randomized: 1..16
+_RESTART_ROWS = 128  # tuning only; tests vary it from 1 to 16
 
 
 def _inner(execution: Execution, inner: Operator, row: str, chunk: Chunk) -> Iterator[Chunk]:

@@ -36,14 +36,14 @@ if TYPE_CHECKING:
 # The input of a top-level statement: one row without columns.
 ONE_ROW = Chunk({}, 1)
 # For most operators, a batch of this size costs little more than a single row.
-FEW_ROWS = 64  # randomized: 1..16
+FEW_ROWS = 64  # tuning only; tests vary it from 1 to 16
 # The factor by which successive batches grow below a LIMIT.
-_GROWTH = 4  # randomized: 2..8
+_GROWTH = 4  # tuning only; tests vary it from 2 to 8
 # Value sizes are not checked in chunks up to this length, which keeps small statements cheap.
-_UNWEIGHED_ROWS = 32  # randomized: 1..16
+_UNWEIGHED_ROWS = 32  # tuning only; tests vary it from 1 to 16
 # The chunk length for bulk input, and the free memory that it requires. With chunks of
 # ``CHUNK_ROWS``, half the time of a scan is the fixed cost of its calls.
-_BULK_ROWS = 4 * CHUNK_ROWS  # randomized: 4..64
+_BULK_ROWS = 4 * CHUNK_ROWS  # tuning only; tests vary it from 4 to 64
 _BULK_BYTES_MIN = 64 << 20
 
 

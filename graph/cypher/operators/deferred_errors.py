@@ -39,7 +39,7 @@ from rayft.graph.values.vector import BoolArray, Chunk
 FAILED = object()
 # A filter bisects failing chunks until the run has had this many errors, which is enough to
 # isolate one bad row. With many bad rows, it is cheaper to pass whole slices on to the recheck.
-_FILTER_ERRORS_MAX = 16  # randomized: 1..8
+_FILTER_ERRORS_MAX = 16  # tuning only; tests vary it from 1 to 8
 # Seven attempts cover a chunk, its two halves and its four quarters. If all of them fail, bisection
 # stops, because it could not isolate a bad row within ``_FILTER_ERRORS_MAX`` errors.
 _HOPELESS_ATTEMPTS = 7

@@ -43,17 +43,17 @@ DIRECTIONS = {Direction.OUT: "out", Direction.IN: "in", Direction.BOTH: "both"}
 FLIPPED = {"out": "in", "in": "out", "both": "both"}
 # If the sources have at most this many relationships in total, they are expanded at once.
 # Reading the targets' degrees to choose the cheaper end would take longer.
-_FEW_ROWS = 1 << 10  # randomized: 0..16
+_FEW_ROWS = 1 << 10  # tuning only; tests vary it from 0 to 16
 # The same holds up to this average number of relationships for each source.
-_LOW_DEGREE = 8  # randomized: 0..2
+_LOW_DEGREE = 8  # tuning only; tests vary it from 0 to 2
 # The cost of sorting one relationship, relative to comparing its end node.
-_SORTED = 4  # randomized: 0..16
+_SORTED = 4  # tuning only; tests vary it from 0 to 16
 # Up to this many node pairs, looking up each pair separately is faster.
-_FEW_PAIRS = 16  # randomized: 0..4
+_FEW_PAIRS = 16  # tuning only; tests vary it from 0 to 4
 # The number of relationships that can be read and filtered for the cost of one more expand call.
-_ROWS_PER_CALL = 64  # randomized: 1..16
+_ROWS_PER_CALL = 64  # tuning only; tests vary it from 1 to 16
 # For longer lists of relationships, hashing is faster than comparing each position.
-_POSITIONS_MAX = 16  # randomized: 0..4
+_POSITIONS_MAX = 16  # tuning only; tests vary it from 0 to 4
 _FIRST: BoolArray = np.ones(1, dtype=np.bool_)
 
 Found = tuple[IntArray, IntArray, IntArray]  # positions, relationships, neighbours

@@ -40,13 +40,13 @@ from rayft.graph.values.vector import Chunk, Kind
 
 # A read is split into ``_LINEAR_MORSELS`` morsels per worker, or into ``_OTHER_MORSELS`` per worker
 # if the morsels repeat some of each other's work. ``_MORSELS_MAX`` limits the total.
-_LINEAR_MORSELS = 16  # randomized: 1..4
-_OTHER_MORSELS = 4  # randomized: 1..4
+_LINEAR_MORSELS = 16  # tuning only; tests vary it from 1 to 4
+_OTHER_MORSELS = 4  # tuning only; tests vary it from 1 to 4
 _MORSELS_MAX = 1_024
 # The minimum expected duration of a morsel, since starting one takes a millisecond or two.
 _MORSEL_SECONDS_MIN = 0.015
 # No further morsel starts while the buffered rows of finished morsels exceed this size.
-_WAITING_BYTES_MAX = 64 << 20  # randomized: 1..2_000
+_WAITING_BYTES_MAX = 64 << 20  # tuning only; tests vary it from 1 to 2_000
 # The interval at which a waiting statement checks its limits.
 _LOOK_SECONDS = 0.02
 

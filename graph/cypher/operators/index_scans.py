@@ -46,7 +46,7 @@ from rayft.graph.values.semantics import as_list, group_key
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # Below a LIMIT, keys are read one by one, in pages, if they average more entities than this.
-_PAGED_ROWS = 64  # randomized: 0..16
+_PAGED_ROWS = 64  # tuning only; tests vary it from 0 to 16
 
 
 class IndexTarget(Struct, eq=False):

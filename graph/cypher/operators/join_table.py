@@ -40,7 +40,7 @@ _ARRAY_BYTES = 40
 _ENTRY_BYTES = 80
 _NO_CODE = -1
 # Arrow hashes the table's strings for each search, which pays up to this many for each key.
-_HASHED_PER_KEY = 2  # randomized: 0..8
+_HASHED_PER_KEY = 2  # tuning only; tests vary it from 0 to 8
 
 
 class _Codes:

@@ -40,12 +40,12 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 # Without an index, a chunk with at most this many rows is cross-joined with the label's nodes,
 # and a later filter checks the properties. A longer chunk uses a hash join.
-_CROSSED_ROWS_MAX = 4  # randomized: 0..16
+_CROSSED_ROWS_MAX = 4  # tuning only; tests vary it from 0 to 16
 # With more labels than this, one scan of all nodes is faster than one scan per label.
-_LABELS_MAX = 16  # randomized: 0..2
+_LABELS_MAX = 16  # tuning only; tests vary it from 0 to 2
 # If a chunk's rows ask for more distinct labels or types than this, they share one scan of all
 # entities.
-_NAMES_MAX = 64  # randomized: 0..2
+_NAMES_MAX = 64  # tuning only; tests vary it from 0 to 2
 
 
 def _any_label(root: GraphReads, ids: IntArray, labels: tuple[str, ...]) -> BoolArray:

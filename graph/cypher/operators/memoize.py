@@ -42,12 +42,12 @@ from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # The cache is bypassed until this many input rows have arrived.
-_ROWS_MIN = 16  # randomized: 0..16
+_ROWS_MIN = 16  # tuning only; tests vary it from 0 to 16
 # Caching starts at this ratio of input rows to distinct keys.
-_REPEATS_MIN = 1.25  # randomized: 1..2
+_REPEATS_MIN = 1.25  # tuning only; tests vary it from 1 to 2
 # A memo uses at most 1 / ``_MEMORY_SHARE`` of the remaining memory, and at most ``_BYTES_MAX``.
 _MEMORY_SHARE = 8
-_BYTES_MAX = 64 << 20  # randomized: 1e6..100
+_BYTES_MAX = 64 << 20  # tuning only; tests vary it from 1e6 to 100
 _KEY_BYTES = 80
 
 

@@ -30,10 +30,10 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind
 # A half-open range of ids: (start, stop).
 IdRange = tuple[int, int]
 # A morsel with a larger result is left to the statement's own thread, which can stream it.
-ROWS_BYTES_MAX = 16 << 20  # randomized: 200..1e5
+ROWS_BYTES_MAX = 16 << 20  # tuning only; tests vary it from 200 to 1e5
 _SAMPLED_ROWS = 8
 _SAMPLED_LEVELS = 3
-_PAGE_IDS = 1 << 17  # randomized: 1..16
+_PAGE_IDS = 1 << 17  # tuning only; tests vary it from 1 to 16
 # A bound above all ids, which ends the last range.
 _END = 1 << 62
 

@@ -42,10 +42,10 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # The work (see ``traversal/gradual.py``) that the later steps need for one scanned row, for each
 # single relationship of the pattern, and for each one of variable length.
-_EXPAND_WORK = 2  # randomized: 1_000..1
-_SEARCH_WORK = 8  # randomized: 1_000..1
+_EXPAND_WORK = 2  # tuning only; tests vary it from 1_000 to 1
+_SEARCH_WORK = 8  # tuning only; tests vary it from 1_000 to 1
 # The fixed cost of testing a page of the scan, as a number of rows.
-_PAGE_ROWS = 256  # randomized: 0..16
+_PAGE_ROWS = 256  # tuning only; tests vary it from 0 to 16
 # The work of computing the index key of one node, and sorting by it.
 _SORT_WORK = 2
 # The reducers of a scan may hold 1 / ``_MEMORY_SHARE`` of the remaining memory. They hold at most

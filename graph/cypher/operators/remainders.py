@@ -25,7 +25,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray
 
 # Work limits for the search for a match, counted in operator rows and in steps of checked paths.
 # ``_TRIAL_WORK_MAX`` allows a first attempt of a few milliseconds, and ``_WORK_MAX`` a few seconds.
-_TRIAL_WORK_MAX = 1 << 14  # randomized: 0..100
+_TRIAL_WORK_MAX = 1 << 14  # tuning only; tests vary it from 0 to 100
 _WORK_MAX = 1 << 24
 
 

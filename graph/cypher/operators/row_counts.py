@@ -12,9 +12,9 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Expression
 
 # Smaller chunks are not counted, so that small statements pay nothing.
-COUNTED_ROWS_MIN = 128  # randomized: 1..16
+COUNTED_ROWS_MIN = 128  # tuning only; tests vary it from 1 to 16
 # An estimate that is right within this factor needs no correction.
-_CLOSE_RATIO = 8  # randomized: 1..4
+_CLOSE_RATIO = 8  # tuning only; tests vary it from 1 to 4
 
 
 class PredicateCount(Struct):

@@ -24,11 +24,11 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # A chunk with fewer rows than this beyond the wanted ones is passed on whole.
-_SURPLUS_ROWS_MIN = 32  # randomized: 1..4
+_SURPLUS_ROWS_MIN = 32  # tuning only; tests vary it from 1 to 4
 # The rows whose vectors are read at once. Lists that are not packed then become objects.
-_READ_ROWS = 2_048  # randomized: 2..16
+_READ_ROWS = 2_048  # tuning only; tests vary it from 2 to 16
 # The numbers that are copied into one matrix, which then stays in the processor's cache.
-_MATRIX_NUMBERS = 131_072  # randomized: 1..64
+_MATRIX_NUMBERS = 131_072  # tuning only; tests vary it from 1 to 64
 # Twice the unit roundoff of 32 bits, times two for the sums and roots around a dot product.
 _ERROR_PER_DIMENSION: Final = 2.0**-22
 # The squared lengths for which neither overflow nor underflow disturbs that bound.

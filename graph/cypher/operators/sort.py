@@ -36,7 +36,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 # ``TopOperator`` sorts its buffer and drops the surplus rows once the buffer exceeds both this size
 # and twice the number of wanted rows.
-_TOP_ROWS_HELD = 512  # randomized: 0..16
+_TOP_ROWS_HELD = 512  # tuning only; tests vary it from 0 to 16
 
 
 class SortOperator(UnaryOperator):

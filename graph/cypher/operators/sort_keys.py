@@ -30,9 +30,9 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 SortItems = tuple[tuple[str, bool], ...]
 Keys = list[npt.NDArray[Any]]
 # The maximum number of key vectors for sorting lists position by position.
-_LIST_KEYS_MAX = 32  # randomized: 0..8
+_LIST_KEYS_MAX = 32  # tuning only; tests vary it from 0 to 8
 # Sorting this many strings takes about 50 ms, in which the deadline is not checked.
-_RANKED_ROWS_MAX = 1 << 17  # randomized: 64..4
+_RANKED_ROWS_MAX = 1 << 17  # tuning only; tests vary it from 64 to 4
 # The memory of one list or map element within a sort key, where it is a pair in a tuple.
 _KEY_BYTES = 64
 # Sort memory per row: for each NumPy key, and for ranking strings or other objects first.

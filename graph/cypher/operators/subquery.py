@@ -28,7 +28,7 @@ from rayft.graph.storage.overlay import Overlay
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 # The maximum number of cached rows of an uncorrelated subquery. With more, it is run again.
-_HELD_ROWS_MAX = 65_536  # randomized: 0..16
+_HELD_ROWS_MAX = 65_536  # tuning only; tests vary it from 0 to 16
 
 
 @dataclass(frozen=True, slots=True)

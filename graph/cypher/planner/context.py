@@ -68,7 +68,7 @@ _Subquery = (
 )
 # The minimum number of input rows for passing property values to a subquery instead of their
 # entities. With fewer rows, caching its results by value does not pay.
-_MANY_ROWS = 100  # randomized: 0..16
+_MANY_ROWS = 100  # tuning only; tests vary it from 0 to 16
 _TYPES: dict[Kind | None, str] = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
 
 

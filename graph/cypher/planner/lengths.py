@@ -5,9 +5,9 @@ from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.plan.walk import steps_of
 
 # Below this many paths per node, as in a tree, listing them is as fast as counting them.
-_PATHS_MIN = 16  # randomized: 0..4
+_PATHS_MIN = 16  # tuning only; tests vary it from 0 to 4
 # Below this total number of matches, the fixed cost of counting each length does not pay.
-_ROWS_MIN = 6_000  # randomized: 0..16
+_ROWS_MIN = 6_000  # tuning only; tests vary it from 0 to 16
 
 
 def has_many_paths(listing: p.Plan, runs: float) -> bool:

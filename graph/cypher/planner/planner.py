@@ -67,9 +67,9 @@ _WRITES: dict[type, Callable[[PlannerContext, p.Plan, Any, Scope], Planned]] = {
 _ONLY_ADDING = (logical.MultiJoin, logical.Mutation, logical.PatternJoin)
 # A scope with more variables than this is *large*. The planner avoids copying a large scope into
 # each step, so that planning time stays linear in the number of clauses.
-_SCOPE_MAX = 32  # randomized: 0..4
+_SCOPE_MAX = 32  # tuning only; tests vary it from 0 to 4
 # In a query with more clauses than this, a plain ``WITH *`` is dropped (``_without_stars``).
-_CLAUSES_WITH_STARS_MAX = 64  # randomized: 0..8
+_CLAUSES_WITH_STARS_MAX = 64  # tuning only; tests vary it from 0 to 8
 
 
 def plan_query(query: s.Query, statistics: Statistics, procedures: Procedures) -> PlannedQuery:

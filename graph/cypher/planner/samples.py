@@ -24,13 +24,13 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray
 
 # The maximum numbers of sampled nodes of a label, and of relationships followed from them.
-_NODES_MAX = 1_024  # randomized: 4..16
-_RELATIONSHIPS_MAX = 16_384  # randomized: 4..16
+_NODES_MAX = 1_024  # tuning only; tests vary it from 4 to 16
+_RELATIONSHIPS_MAX = 16_384  # tuning only; tests vary it from 4 to 16
 # Planning has no memory budget, so it does not expand a node with more relationships than this.
 # Expanding a node with this many takes up to 20 MiB.
 _LISTED_DEGREE_MAX = 300_000
 # The minimum number of sampled end nodes from which labels and degrees are estimated.
-_ENDS_MIN = 64  # randomized: 1..16
+_ENDS_MIN = 64  # tuning only; tests vary it from 1 to 16
 _ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
 # The maximum number of ends whose degrees ``degree_behind`` reads.
 _ARRIVALS_MAX = 256
@@ -54,11 +54,11 @@ _RUNS = 128
 _RUNS_WANTED = 8
 # Samples are cached only for graphs with at least ``_KEPT_RELATIONSHIPS_MIN`` relationships. The
 # other two constants limit the cached arrays and numbers. A cache that exceeds one is discarded.
-_KEPT_RELATIONSHIPS_MIN = 10_000  # randomized: 0..16
+_KEPT_RELATIONSHIPS_MIN = 10_000  # tuning only; tests vary it from 0 to 16
 _KEPT_ARRAYS_MAX = 128
 _KEPT_NUMBERS_MAX = 4_096
 # The maximum number of a graph's caches for restricted users. Equal restrictions share one.
-_KEPT_VIEWS_MAX = 8  # randomized: 1..2
+_KEPT_VIEWS_MAX = 8  # tuning only; tests vary it from 1 to 2
 # The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_DIVISOR.
 _DRIFT_DIVISOR = 128
 # Values count as common if they occur this many times in a sample, on average.

@@ -24,7 +24,7 @@ Counted = tuple[bool, str]  # True for a label or False for a relationship type,
 # about 2 ** _BITS. Until then, an outdated plan may be slower but is still correct.
 _BITS = 3
 # Graphs with at most this many nodes and relationships share plans (``graph_magnitude``).
-_SHARED_PLANS_ENTITIES_MAX = 10_000  # randomized: 0..16
+_SHARED_PLANS_ENTITIES_MAX = 10_000  # tuning only; tests vary it from 0 to 16
 
 
 def noting_counts(statistics: Statistics, asked: set[Counted]) -> Statistics:

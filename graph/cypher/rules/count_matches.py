@@ -59,18 +59,18 @@ from rayft.graph.values.vector import Kind
 
 # The fixed cost of counting, for each relationship of the pattern and each inclusion-exclusion term
 # (``plan/terms.py``). The unit is the time to list one row.
-_FIXED_ROWS = 2_000  # randomized: 0..16
+_FIXED_ROWS = 2_000  # tuning only; tests vary it from 0 to 16
 # With fewer source nodes than this, ``ends.py`` finds the ends of a chain faster.
-_FEW_SOURCES = 64  # randomized: 0..16
+_FEW_SOURCES = 64  # tuning only; tests vary it from 0 to 16
 # If an EXISTS has at least this many matches, stopping at the first one is faster than
 # counting all of them by intersections.
 _MANY_MATCHES = 500
 # Computing an aggregate's value for one relationship costs as much as listing this many matches.
-_MEASURED_ROWS = 3  # randomized: 0..2
+_MEASURED_ROWS = 3  # tuning only; tests vary it from 0 to 2
 # Below this selectivity, a hash join is faster than testing the equality on each counted pair.
 _JOINED_SHARE = 0.05
 # An expansion that follows less than this share of a type's relationships seldom repeats one.
-_REPEATED_SHARE = 0.25  # randomized: 0..1
+_REPEATED_SHARE = 0.25  # tuning only; tests vary it from 0 to 1
 # Below this number of relationships per row, counting them saves little over listing them.
 _SPARSE_DEGREE = 3
 # The matching steps, which never bind a variable to null.

@@ -36,8 +36,8 @@ from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
 
 # The minimum fan-out of a branch (output rows per input row), and its minimum input rows.
-_FAN_OUT_MIN = 16  # randomized: 0..4
-_ROWS_MIN = 16  # randomized: 0..4
+_FAN_OUT_MIN = 16  # tuning only; tests vary it from 0 to 4
+_ROWS_MIN = 16  # tuning only; tests vary it from 0 to 4
 
 
 def eager_aggregates(plan: p.Plan) -> p.Plan:

@@ -36,7 +36,7 @@ from rayft.graph.cypher.syntax.variables import Names
 # The rule needs at least _HOPS_MIN hops, and _WALKS_MIN estimated walks per input row. Smaller
 # chains have few duplicates to drop.
 _HOPS_MIN = 3
-_WALKS_MIN = 2_000  # randomized: 0..16
+_WALKS_MIN = 2_000  # tuning only; tests vary it from 0 to 16
 _ROW_WISE = (p.Filter, p.Extend, p.Project, p.Prune)
 
 

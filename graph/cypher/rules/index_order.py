@@ -51,7 +51,7 @@ _SPANNING = (p.Cartesian, p.Distinct, p.HashJoin)
 # duplicates do not matter.
 _PLAIN_EXPANSIONS_MAX = 2
 # The number of rows that a LIMIT is assumed to want.
-_PAGE_ROWS = 100  # randomized: 0..16
+_PAGE_ROWS = 100  # tuning only; tests vary it from 0 to 16
 
 # The sort keys. Each has an expression (None if it cannot be traced), and a flag for descending.
 Order = list[tuple[Expression | None, bool]]

@@ -38,7 +38,7 @@ from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
 
 # The maximum number of path parts over which a ``reduce`` is split. Each part nests it deeper.
-_PARTS_MAX = 8  # randomized: 1..4
+_PARTS_MAX = 8  # tuning only; tests vary it from 1 to 4
 _Step = p.Filter | p.Extend | p.Project | p.Aggregation | p.SemiApply
 
 

@@ -54,21 +54,21 @@ from rayft.graph.cypher.syntax.kinds import NODE
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 # In a graph with fewer nodes and relationships than this, no step is slow enough for caching.
-_ENTITIES_MIN = 2_000  # randomized: 0..16
+_ENTITIES_MIN = 2_000  # tuning only; tests vary it from 0 to 16
 # To be cached, steps must process at least _WORK_MIN rows per input row, and at least _GAIN_MIN
 # rows per output row.
-_WORK_MIN = 8.0  # randomized: 0..2
-_GAIN_MIN = 3.0  # randomized: 0..2
+_WORK_MIN = 8.0  # tuning only; tests vary it from 0 to 2
+_GAIN_MIN = 3.0  # tuning only; tests vary it from 0 to 2
 # The first cached step must process at least this many rows per input row. After a cheaper
 # step, it is better to cache by the node that the step reaches, which repeats more often.
-_FIRST_WORK_MIN = 2.0  # randomized: 0..2
+_FIRST_WORK_MIN = 2.0  # tuning only; tests vary it from 0 to 2
 # The cost of a row of a search, relative to a row of an expansion.
 _SEARCH_WORK = 4.0
 # Under EXISTS or LIMIT, steps with more output rows than this are not cached, because stopping
 # early is faster than computing all rows for the cache.
 _FEW_ROWS = 16.0
 # Nodes up to this mean degree are treated as having a single relationship.
-_ONE_DEGREE_MAX = 1.5  # randomized: 1e6..1
+_ONE_DEGREE_MAX = 1.5  # tuning only; tests vary it from 1e6 to 1
 # The maximum number of steps in a branch.
 _STEPS_MAX = 16
 _JOINS = (p.Apply, p.Optional, p.RollUp, p.SemiApply)

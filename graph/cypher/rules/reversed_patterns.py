@@ -23,7 +23,7 @@ from rayft.graph.cypher.syntax.dataclass_fields import with_fields
 from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 # The minimum estimated number of matches per scanned entity, for a pattern to be reordered.
-_MATCHES_MIN = 0.125  # randomized: 0..1
+_MATCHES_MIN = 0.125  # tuning only; tests vary it from 0 to 1
 _HOPS_MAX = 3
 
 _Expansion = p.Expand | p.VariableExpand

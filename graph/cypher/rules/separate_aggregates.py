@@ -39,8 +39,8 @@ from rayft.graph.cypher.syntax.variables import free_variables
 
 # The minimum number of input rows, and the minimum factor by which each part must reduce them.
 # Otherwise a single aggregation is faster.
-_ROWS_MIN = 50_000  # randomized: 0..16
-_GAIN_MIN = 4  # randomized: 0..2
+_ROWS_MIN = 50_000  # tuning only; tests vary it from 0 to 16
+_GAIN_MIN = 4  # tuning only; tests vary it from 0 to 2
 
 
 def separate_aggregates(plan: p.Plan) -> p.Plan:

@@ -37,8 +37,8 @@ from rayft.graph.cypher.plan.walk import (
 from rayft.graph.errors import LimitError
 from rayft.graph.limits import PLAN_DEPTH_MAX
 
-_UNCUT_DEPTH_MAX = 120  # randomized: 0..16
-_STAGE_STEPS = 32  # randomized: 3..8
+_UNCUT_DEPTH_MAX = 120  # tuning only; tests vary it from 0 to 16
+_STAGE_STEPS = 32  # tuning only; tests vary it from 3 to 8
 # A stage goes on for this many steps after one that lists paths, unless a step reduces them.
 _STEPS_AFTER_PATHS = 16
 # It also goes on if a LIMIT follows within this many steps.

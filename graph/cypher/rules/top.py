@@ -55,7 +55,7 @@ from rayft.graph.cypher.plan.walk import stacked, steps_of
 from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Parameter, Variable
 
 # With fewer rows than this, joining them all is faster than sorting twice.
-_ROWS_MIN = 32  # randomized: 0..16
+_ROWS_MIN = 32  # tuning only; tests vary it from 0 to 16
 
 
 def top(plan: p.Plan) -> p.Plan:

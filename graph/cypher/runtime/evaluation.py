@@ -57,7 +57,7 @@ _KEPT_COLUMNS = frozenset({CASE_COLUMN, ROW_COLUMN})
 LARGE_VALUE = 1_000
 # The initial and maximum number of rows between deadline checks. A single row needs no check.
 _FIRST_PIECE = 2
-_PIECE = 256  # randomized: 2..16
+_PIECE = 256  # tuning only; tests vary it from 2 to 16
 # A batch of rows between deadline checks grows while it takes less time than this.
 _PIECE_SECONDS = 0.004
 _NOTIFICATIONS_MAX = 10

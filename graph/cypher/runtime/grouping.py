@@ -41,18 +41,18 @@ from rayft.graph.values.text_vector import TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 # Up to this many rows, a dictionary is the faster way to remove duplicates.
-_FIRST_ROWS = 512  # randomized: 0..16
+_FIRST_ROWS = 512  # tuning only; tests vary it from 0 to 16
 # The approximate bytes per group key: in tables of integers, and in a dictionary.
 _CODED_KEY_BYTES = 56
 _KEY_BYTES = 120
 # A (group, code) pair is encoded as ``group * width + code``. The width grows with the number of
 # codes while it is at most ``_NARROW_WIDTH``, or while groups times width is at most
 # ``_SMALL_CELLS``. After that it is ``_FULL_WIDTH``, which is enough for any code.
-_NARROW_WIDTH = 8  # randomized: 1..4
-_SMALL_CELLS = 1 << 22  # randomized: 1..64
+_NARROW_WIDTH = 8  # tuning only; tests vary it from 1 to 4
+_SMALL_CELLS = 1 << 22  # tuning only; tests vary it from 1 to 64
 _FULL_WIDTH = 1 << 31
 # The number of strings decoded in one batch. Other threads can run between batches.
-_DECODED_AT_ONCE = 16_384  # randomized: 1..16
+_DECODED_AT_ONCE = 16_384  # tuning only; tests vary it from 1 to 16
 
 _pack_float = Struct("=d").pack
 _unpack_bits = Struct("=q").unpack

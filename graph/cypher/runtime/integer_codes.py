@@ -17,15 +17,15 @@ import numpy.typing as npt
 from rayft.graph.values.vector import IntArray
 
 # For a chunk with fewer rows, building an array costs more than using the dictionary.
-_TABLE_ROWS_MIN = 256  # randomized: 1..16
+_TABLE_ROWS_MIN = 256  # tuning only; tests vary it from 1 to 16
 # Integers index the table directly if their span is below the largest of: a fixed minimum, an
 # allowance per row seen (with a cap), and an allowance per distinct integer.
-_SPAN_MIN = 1 << 14  # randomized: 1..16
-_SPAN_PER_ROW = 128  # randomized: 0..4
+_SPAN_MIN = 1 << 14  # tuning only; tests vary it from 1 to 16
+_SPAN_PER_ROW = 128  # tuning only; tests vary it from 0 to 4
 _SPAN_BY_ROWS_MAX = 1 << 22
-_SPAN_PER_INTEGER = 8  # randomized: 1..4
+_SPAN_PER_INTEGER = 8  # tuning only; tests vary it from 1 to 4
 # A new table is filled in batches of this size, which keeps temporary arrays small.
-_MOVED_AT_ONCE = 65_536  # randomized: 1..16
+_MOVED_AT_ONCE = 65_536  # tuning only; tests vary it from 1 to 16
 # Marks an empty slot of a hash table. If this integer itself occurs as a key, it gets a reserved
 # last slot, which probing never reaches.
 _EMPTY = -(2**63)

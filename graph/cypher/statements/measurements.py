@@ -49,7 +49,7 @@ _PARTS_MAX = 24
 _CHARS_MAX = 256
 _MEMBERS_MAX = 16
 # The number of runs that reuse a sample. It is then redrawn, to include newly added entities.
-_SAMPLE_USES = 32  # randomized: 1..4
+_SAMPLE_USES = 32  # tuning only; tests vary it from 1 to 4
 _UNUSED_RANDOM = Random(0)  # noqa: S311  # no cheap function is random
 
 

@@ -25,10 +25,10 @@ from rayft.graph.cypher.syntax.variables import descendants, free_variables
 from rayft.graph.values.vector import Chunk
 
 # An estimate is far off if it is wrong by this factor. Counts below ``_ROWS_MIN`` count as equal.
-_RATIO_MAX = 16.0  # randomized: 1..4
+_RATIO_MAX = 16.0  # tuning only; tests vary it from 1 to 4
 _ROWS_MIN = 4.0
 # A predicate that tested fewer rows is not corrected: replanning would cost more than it saves.
-_CANDIDATES_MIN = 4_000  # randomized: 1..16
+_CANDIDATES_MIN = 4_000  # tuning only; tests vary it from 1 to 16
 # Limits for one statement: the predicates that have corrections, and the corrections in total.
 _PREDICATES_MAX = 4
 _CORRECTIONS_MAX = 64

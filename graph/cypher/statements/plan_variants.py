@@ -24,14 +24,14 @@ from rayft.graph.storage.reading.interface import GraphReads
 
 # A plan is not reused if a measured cardinality differs from its assumption by more than this
 # factor.
-_RATIO_MAX = 4.0  # randomized: 1..2
+_RATIO_MAX = 4.0  # tuning only; tests vary it from 1 to 2
 # Sizes below this many rows are treated as equal.
 _ROWS_MIN = 4.0
-_VARIANTS_MAX = 8  # randomized: 1..4
+_VARIANTS_MAX = 8  # tuning only; tests vary it from 1 to 4
 # Replaces ``_RATIO_MAX`` once ``_VARIANTS_MAX`` plans exist, so that replanning stays rare.
 _RATIO_WHEN_FULL_MAX = 32.0
 # The maximum number of sizes measured per run, to keep the check short. Others are guessed.
-_PROBES_MAX = 16  # randomized: 0..4
+_PROBES_MAX = 16  # tuning only; tests vary it from 0 to 4
 
 _Sizes = dict[Measurement, float | None]
 _Shares = dict[Expression, float]

@@ -23,7 +23,7 @@ from rayft.graph.values.semantics import group_key, order_key
 GROUPING = Namespace()
 Map = Mapping[str, Any]
 _ALL: Final = "*"
-_PAGE: Final = 4_096  # randomized: 1..16
+_PAGE: Final = 4_096  # tuning only; tests vary it from 1 to 16
 # The estimated size of one member's dictionary of properties.
 _MEMBER_BYTES: Final = 300
 _STEP_BYTES: Final = 150

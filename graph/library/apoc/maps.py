@@ -20,7 +20,7 @@ from rayft.graph.values.sizes import check_size
 MAPS = Namespace()
 Map = Mapping[str, Any]
 List = Sequence[Any]
-_PAGE = 4_096  # randomized: 1..16
+_PAGE = 4_096  # tuning only; tests vary it from 1 to 16
 
 
 def _from_lists(keys: List, values: List) -> Map:

@@ -29,7 +29,7 @@ from rayft.graph.values.vector import IntArray
 
 MERGING = Namespace()
 Map = Mapping[str, Any]
-_PAGE = 8_192  # randomized: 1..16
+_PAGE = 8_192  # tuning only; tests vary it from 1 to 16
 _ENTRY_BYTES = 200
 _SEMANTIC = "Neo.ClientError.Statement.SemanticError"
 

@@ -36,7 +36,7 @@ from rayft.graph.values.semantics import group_key
 REFACTORING = Namespace()
 Map = Mapping[str, Any]
 _MODES = ("combine", "discard", "overwrite", "override")
-_PAGE = 4_096  # randomized: 1..16
+_PAGE = 4_096  # tuning only; tests vary it from 1 to 16
 
 
 # ----------------------------------------------------------------------------- merging properties

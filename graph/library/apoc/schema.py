@@ -30,7 +30,7 @@ from rayft.graph.storage.write_set import WriteSet
 
 SCHEMA = Namespace()
 Wanted = Mapping[str, Any] | None
-_PAGE = 4_096  # randomized: 1..16
+_PAGE = 4_096  # tuning only; tests vary it from 1 to 16
 
 
 @SCHEMA.procedure(

@@ -40,7 +40,7 @@ FIND_NODES: Final = "rayft.import.find"
 _NO_NODE: Final = -1
 SEVERAL: Final = -2
 # The number of keys that are looked up between two checks of the deadline.
-_FOUND_ROWS: Final = 65_536  # randomized: 1..16
+_FOUND_ROWS: Final = 65_536  # tuning only; tests vary it from 1 to 16
 # The largest batch whose names are listed. That blocks other writes for some tens of milliseconds.
 _NAMED_BYTES_MAX: Final = 4 * 2**20
 

@@ -11,7 +11,7 @@ from rayft.graph.storage.ttl import is_running
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # The number of nodes or relationships that are read at a time.
-_PAGE: Final = 256  # randomized: 1..16
+_PAGE: Final = 256  # tuning only; tests vary it from 1 to 16
 
 
 def dump_database(call: Call, schema: list[str]) -> Iterator[Chunk]:

@@ -37,8 +37,8 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 # Drivers must not retry this error: the same batch would fail again.
 OUTDATED: Final = "Neo.ClientError.Transaction.ImportOutdated"
-_PAGE_ROWS: Final = 4_096  # randomized: 1..16
-_EXPANDED_ROWS: Final = 1 << 18  # randomized: 1..16
+_PAGE_ROWS: Final = 4_096  # tuning only; tests vary it from 1 to 16
+_EXPANDED_ROWS: Final = 1 << 18  # tuning only; tests vary it from 1 to 16
 # Each column of a key is looked up as numbers and as text. Longer keys are found by a scan.
 _INDEXED_KEYS_MAX: Final = 5
 _DIRECTIONS: Final = ("out", "in")  # of a relationship, seen from its start and from its end

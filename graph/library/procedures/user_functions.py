@@ -36,7 +36,7 @@ from rayft.graph.values.values import PLAIN_TYPES
 from rayft.graph.values.vector import Chunk
 
 # The number of a procedure's rows in one chunk.
-_ROWS = 1_000  # randomized: 1..16
+_ROWS = 1_000  # tuning only; tests vary it from 1 to 16
 # Limits the nesting of a value, which may be cyclic.
 _DEPTH_MAX = 100
 _INTEGERS = range(-(1 << 63), 1 << 63)

@@ -38,7 +38,7 @@ METADATA: Final = ("transaction", "metadata")
 _ENCODED: Final = (*KINDS, METADATA)
 _IDS_PER_LIST: Final = 1_024
 # The fewest events that are decoded as a run.
-_RUN_MIN: Final = 64  # randomized: 2..4
+_RUN_MIN: Final = 64  # tuning only; tests vary it from 2 to 4
 # The types, besides dates, of which all values with one tag are equally long.
 _FIXED: Final = frozenset((type(None), bool, int, float))
 # For each kind of number: its tag, and the layout of the bytes that follow.

@@ -53,11 +53,11 @@ KINDS: Final = tuple(
 Events = dict[Kind, Any]
 
 # From this many rows on, events are found as columns, and variables are vectors.
-_MANY_ROWS: Final = 128  # randomized: 1..4
+_MANY_ROWS: Final = 128  # tuning only; tests vary it from 1 to 4
 # Reading one more label or property as a column costs as much as reading this many single values.
-_ROWS_PER_NAME: Final = 32  # randomized: 0..1
+_ROWS_PER_NAME: Final = 32  # tuning only; tests vary it from 0 to 1
 # The number of entities that are read between two checks of the budget.
-_PAGE: Final = 1_024  # randomized: 1..16
+_PAGE: Final = 1_024  # tuning only; tests vary it from 1 to 16
 
 
 def is_many(rows: int, names: int = 1) -> bool:

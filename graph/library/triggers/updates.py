@@ -30,7 +30,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, Vec
 # variable such as ``createdVertices``.
 EVENT_BYTES: Final = 256
 # The number of values that are read between two checks of the budget.
-_PAGE_ROWS: Final = 4 * CHUNK_ROWS  # randomized: 1..16
+_PAGE_ROWS: Final = 4 * CHUNK_ROWS  # tuning only; tests vary it from 1 to 16
 
 
 class UpdateColumn(NamedTuple):

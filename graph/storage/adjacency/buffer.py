@@ -21,7 +21,7 @@ from typing import NamedTuple, final
 from rayft.graph.storage.adjacency.groups import AdjacencyGroup
 
 # Limits of the buffer: reading a group visits each batch, and flushing the buffer delays a write.
-_BATCHES_MAX = 64  # randomized: 2..8
+_BATCHES_MAX = 64  # tuning only; tests vary it from 2 to 8
 _BYTES_MAX = 24 * 2**20
 _NO_GROUP = AdjacencyGroup(None)
 

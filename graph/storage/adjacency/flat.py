@@ -26,7 +26,7 @@ from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # The approximate maximum ratio of the groups that a flat copy covers to the groups that exist.
-_SPARSENESS_MAX = 8  # randomized: 1..4
+_SPARSENESS_MAX = 8  # tuning only; tests vary it from 1 to 4
 
 
 class _GroupPositions(NamedTuple):

@@ -47,23 +47,23 @@ from rayft.graph.values.vector import BoolArray, IntArray
 Entry = tuple[int, int, int]
 
 # The maximum number of entries in a group's dictionary ``latest``, and in its tail.
-_LATEST_MAX = 24  # randomized: 2..4
-_TAIL_MAX = 1_024  # randomized: 4..32
+_LATEST_MAX = 24  # tuning only; tests vary it from 2 to 4
+_TAIL_MAX = 1_024  # tuning only; tests vary it from 4 to 32
 # A run is merged with the newer entries if the ratio of its size to theirs is at most this.
-_MERGE_RATIO = 3  # randomized: 1..8
+_MERGE_RATIO = 3  # tuning only; tests vary it from 1 to 8
 # Entries that need no merge yet stay unsorted up to this number. The next checkpoint then sorts
 # them once, and a batch that is spread over thousands of groups sorts nothing.
-_UNSORTED_MAX = 8_192  # randomized: 4..64
+_UNSORTED_MAX = 8_192  # tuning only; tests vary it from 4 to 64
 # A group is compacted when its dead entries outnumber the live ones by more than this.
-_DEAD_SPARE = 256  # randomized: 0..4
+_DEAD_SPARE = 256  # tuning only; tests vary it from 0 to 4
 # A node's list, merged from several runs, is cached only if it is longer than this.
-_JOINED_MIN = 256  # randomized: 0..4
+_JOINED_MIN = 256  # tuning only; tests vary it from 0 to 4
 # The memory for each entry while a list is merged, and its dead entries are removed.
 _MERGING_BYTES = 56
 _COUNT_BYTES = 256  # the memory of a cached count
 # The number of entries that are read at once in order to count them. The hubs among a chunk of
 # nodes may have a tenth of all relationships.
-COUNTED_AT_ONCE = 1 << 16  # randomized: 1..16
+COUNTED_AT_ONCE = 1 << 16  # tuning only; tests vary it from 1 to 16
 ALL_NODES = (1 << CHUNK_IDS) - 1
 
 

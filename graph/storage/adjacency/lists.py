@@ -58,28 +58,28 @@ Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids,
 # A group that gets at most ``_FEW_ENTRIES`` new entries adds them one by one, so its older entries
 # stay shared. Batches of ``_BULK_ENTRIES`` or more never do that: it is too slow when they are
 # spread over the groups of a large graph.
-_FEW_ENTRIES = 6  # randomized: 0..4
-_BULK_ENTRIES = 512  # randomized: 4..16
+_FEW_ENTRIES = 6  # tuning only; tests vary it from 0 to 4
+_BULK_ENTRIES = 512  # tuning only; tests vary it from 4 to 16
 # A bulk batch goes to the write buffer if it touches at least ``_BUFFERED_GROUPS_MIN`` groups, and
 # averages fewer than ``_BUFFERED_ENTRIES_MAX`` entries per group.
-_BUFFERED_GROUPS_MIN = 64  # randomized: 1..4
+_BUFFERED_GROUPS_MIN = 64  # tuning only; tests vary it from 1 to 4
 _BUFFERED_ENTRIES_MAX = 256
 # If a node has more entries than this in a run, reads return memory views instead of copying them
 # into lists, because the caller may stop early.
-LISTED_MAX = 256  # randomized: 0..4
+LISTED_MAX = 256  # tuning only; tests vary it from 0 to 4
 # *Debt* is the read work that a flat copy would have saved. Its unit is the time that an expansion
 # spends on one run. These constants give the work that equals one unit: nodes read one by one,
 # nodes read from runs, and entries copied.
 _NODES_PER_RUN = 6
 _ROWS_PER_RUN = 64
-_ENTRIES_PER_RUN = 1_024  # randomized: 1..16
+_ENTRIES_PER_RUN = 1_024  # tuning only; tests vary it from 1 to 16
 # Up to this many nodes, reading one by one is faster, whichever groups they are in.
-_FEW_NODES = 16  # randomized: 1..4
+_FEW_NODES = 16  # tuning only; tests vary it from 1 to 4
 # The maximum number of flat copies per adjacency. Each write visits them all.
-_COPIES_MAX = 16  # randomized: 1..4
-_DEBTS_MAX = 1_024  # randomized: 1..4
+_COPIES_MAX = 16  # tuning only; tests vary it from 1 to 4
+_DEBTS_MAX = 1_024  # tuning only; tests vary it from 1 to 4
 # An adjacency within both limits takes a few MiB, so reading all of it is cheap.
-_SMALL_GROUPS_MAX = 128  # randomized: 0..4
+_SMALL_GROUPS_MAX = 128  # tuning only; tests vary it from 0 to 4
 _SMALL_ENTRIES_MAX = 1 << 18
 _NOT_INCIDENT: Incident = ((), ())
 

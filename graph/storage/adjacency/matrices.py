@@ -34,7 +34,7 @@ from rayft.graph.values.vector import IntArray
 BUILDING_BYTES = 48
 _KEPT_BYTES = 24
 # The maximum number of changes recorded since a matrix was built. Each write copies that list.
-CHANGES_MAX = 512  # randomized: 2..16
+CHANGES_MAX = 512  # tuning only; tests vary it from 2 to 16
 # The source and the target of a relationship, and 1 if it was created or -1 if it was deleted.
 Change = tuple[int, int, int]
 # Arrays of ones, by length. Matrices without parallel relationships share them as their ``counts``,

@@ -18,7 +18,7 @@ from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.values.vector import IntArray
 
 # Up to this many columns, searching for each is faster than building a lookup table.
-_SEARCHED_MAX = 8  # randomized: 0..2
+_SEARCHED_MAX = 8  # tuning only; tests vary it from 0 to 2
 
 
 def patched(

@@ -42,12 +42,12 @@ ANY_TYPE = -1
 # the filter fits in one digit of a Python integer.
 TYPE_CLASSES = 30
 # The maximum number of types to search for one by one. With more, a node's entries are filtered.
-SEARCHED_TYPES_MAX = 16  # randomized: 1..2
+SEARCHED_TYPES_MAX = 16  # tuning only; tests vary it from 1 to 2
 # The number of entries to sort in one call. Much larger merges proceed one key range at a time.
-_SORTED_AT_ONCE = 1 << 16  # randomized: 4..64
+_SORTED_AT_ONCE = 1 << 16  # tuning only; tests vary it from 4 to 64
 # The maximum size of a run that gets a type filter. A longer run belongs to a hub, whose first
 # reader should not pay for a scan.
-_CLASSIFIED_MAX = 1 << 17  # randomized: 0..16
+_CLASSIFIED_MAX = 1 << 17  # tuning only; tests vary it from 0 to 16
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 _FIRST_KEYS = np.arange(CHUNK_IDS + 1, dtype=np.int32) << TYPE_BITS  # each node's lowest key

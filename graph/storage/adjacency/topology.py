@@ -33,10 +33,10 @@ from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import IntArray
 
 # The maximum number of matrices per topology. Each write visits them all.
-_MATRICES_MAX = 32  # randomized: 1..4
+_MATRICES_MAX = 32  # tuning only; tests vary it from 1 to 4
 # Expanding one relationship takes as long as adding ``_ENTERED`` relationships to a new matrix,
 # scanning ``_PASSED`` cells of the relationship table, or copying ``_PATCHED`` entries for a patch.
-_ENTERED = 8  # randomized: 1_000..1
+_ENTERED = 8  # tuning only; tests vary it from 1_000 to 1
 _PASSED = 256
 _PATCHED = 32
 # The memory for each entry of a list: as three columns of 64 bits, and one that readers derive.

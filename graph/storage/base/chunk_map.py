@@ -10,8 +10,8 @@ from itertools import chain
 from typing import Any
 
 # Up to this many chunks, a plain dictionary is used, which is faster to read.
-_COPIED_MAX = 512  # randomized: 0..4
-_PAGE_BITS = 5  # randomized: 1..3
+_COPIED_MAX = 512  # tuning only; tests vary it from 0 to 4
+_PAGE_BITS = 5  # tuning only; tests vary it from 1 to 3
 _NO_PAGE: dict[int, Any] = {}
 
 

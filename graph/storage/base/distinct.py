@@ -14,7 +14,7 @@ import numpy.typing as npt
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # The number of lookup table cells that can be filled and scanned in the time of sorting one id.
-_CELLS_PER_ID = 16  # randomized: 0..4
+_CELLS_PER_ID = 16  # tuning only; tests vary it from 0 to 4
 
 
 def is_ascending(ids: npt.NDArray[Any]) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import ItemsView, Iterator, MutableMapping, ValuesView
 from typing import Any
 
 # The maximum number of keys that a fork copies. Copying them takes about a microsecond.
-COPIED_MAX = 128  # randomized: 1..4
+COPIED_MAX = 128  # tuning only; tests vary it from 1 to 4
 
 
 def forked[K, V](mapping: MutableMapping[K, V]) -> MutableMapping[K, V]:

@@ -11,12 +11,12 @@ from itertools import islice
 
 # Two thirds of 2^20. With more keys, a dictionary would be resized beyond a million slots, which
 # takes about 15 ms.
-LAYER_KEYS_MAX = 699_050  # randomized: 5..16
+LAYER_KEYS_MAX = 699_050  # tuning only; tests vary it from 5 to 16
 # The batch size of bulk operations. It is small because a request passes through about ten threads,
 # and each of them may have to wait for one batch to release the interpreter lock.
-SLICE_KEYS = 16_384  # randomized: 2..5
+SLICE_KEYS = 16_384  # tuning only; tests vary it from 2 to 5
 # The same for short keys that stay in buffers, which take a fraction of the time.
-SLICE_ARRAY_KEYS = 65_536  # randomized: 2..16
+SLICE_ARRAY_KEYS = 65_536  # tuning only; tests vary it from 2 to 16
 
 
 class Layers[K: Hashable, V]:

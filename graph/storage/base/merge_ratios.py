@@ -2,10 +2,10 @@
 
 # A run stays apart if it has this many times the entries of the newer one. A high ratio leaves few
 # runs to search, but an entry is written about that many times at each level.
-_SIZE_RATIO = 8  # randomized: 2..4
+_SIZE_RATIO = 8  # tuning only; tests vary it from 2 to 4
 # So large runs, whose merges make up most of what a bulk load writes, have a lower ratio.
 _LARGE_SIZE_RATIO = 3
-_LARGE_ENTRIES_MIN = 1 << 20  # randomized: 8..256
+_LARGE_ENTRIES_MIN = 1 << 20  # tuning only; tests vary it from 8 to 256
 
 
 def is_merged(older: int, newer: int) -> bool:

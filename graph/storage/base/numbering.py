@@ -13,10 +13,10 @@ import numpy.typing as npt
 from rayft.graph.values.vector import IntArray
 
 # A direct lookup array may have ``_CELLS_PER_ID`` cells per id, plus ``_SPARE_CELLS``.
-_CELLS_PER_ID = 8  # randomized: 0..4
-_SPARE_CELLS = 16_384  # randomized: 0..16
+_CELLS_PER_ID = 8  # tuning only; tests vary it from 0 to 4
+_SPARE_CELLS = 16_384  # tuning only; tests vary it from 0 to 16
 # The minimum number of hash buckets per id. Rounding up to a power of two may double it.
-_BUCKETS_PER_ID = 4  # randomized: 1..2
+_BUCKETS_PER_ID = 4  # tuning only; tests vary it from 1 to 2
 # Spreads the high bits of an id over the buckets. Consecutive ids stay in consecutive buckets.
 _MULTIPLIER = 0x9E3779B1
 

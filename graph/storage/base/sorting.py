@@ -19,9 +19,9 @@ Key = Callable[[Any], Any] | None
 Check = Callable[[], None]
 
 # The number of items to sort in one call. For short lists of numbers, that takes about 30 ms.
-_RUN_ITEMS = 8_192  # randomized: 4..32
+_RUN_ITEMS = 8_192  # tuning only; tests vary it from 4 to 32
 # The number of keys sampled from each run to choose the partition boundaries of the merge.
-_SAMPLES = 32  # randomized: 2..4
+_SAMPLES = 32  # tuning only; tests vary it from 2 to 4
 
 
 def sorted_in_pieces[Item](items: Sequence[Item], key: Key = None) -> list[Item]:

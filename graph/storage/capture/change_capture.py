@@ -55,7 +55,7 @@ KeyRule = tuple[str, str, tuple[str, ...]]
 _LABEL_STEPS = frozenset((AddLabel, RemoveLabel, LabelAdded, LabelRemoved))
 _RELATIONSHIP_CHANGES = frozenset((NewRelationship, RelationshipValue, RelationshipDeleted))
 # Up to this many changes of single entities, the before-images are read without arrays.
-_FEW_CHANGES = 64  # randomized: 0..4
+_FEW_CHANGES = 64  # tuning only; tests vary it from 0 to 4
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,7 @@ UPDATED = "u"
 DELETED = "d"
 
 # The batch size, in entities, for building events.
-_PAGE = 256  # randomized: 1..16
+_PAGE = 256  # tuning only; tests vary it from 1 to 16
 
 Event = dict[str, Any]
 _Entity = Node | Relationship

@@ -34,7 +34,7 @@ _LAYOUT: Layout = ((np.bool_, False),)
 
 
 # The maximum number of chunks from which ``spread`` samples.
-_SPREAD_CHUNKS = 16  # randomized: 1..4
+_SPREAD_CHUNKS = 16  # tuning only; tests vary it from 1 to 4
 
 
 class Bitmap(Chunked):

@@ -18,13 +18,13 @@ import numpy as np
 from rayft.graph.storage.base.numbering import Numbering
 from rayft.graph.values.vector import IntArray
 
-CHUNK_BITS = 12  # randomized: 3..6
+CHUNK_BITS = 12  # tuning only; tests vary it from 3 to 6
 CHUNK_IDS = 1 << CHUNK_BITS
 CHUNK_MASK = CHUNK_IDS - 1
 
 # Missing chunks also get rows as long as the table then has at most
 # ``sparseness_max * len(numbers) + _SPARE_CHUNKS`` rows.
-_SPARE_CHUNKS = 64  # randomized: 0..4
+_SPARE_CHUNKS = 64  # tuning only; tests vary it from 0 to 4
 
 
 class ChunkIndex:

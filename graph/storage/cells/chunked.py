@@ -73,32 +73,32 @@ from rayft.graph.values.vector import IntArray
 
 # A flat array also covers the gaps between chunks while it spans at most ``_FLAT_SPARSENESS_MAX``
 # times the chunks that exist, plus a fixed allowance.
-_FLAT_SPARSENESS_MAX = 8  # randomized: 1..4
-_FLAT_SPARE_CHUNKS = 64  # randomized: 0..4
+_FLAT_SPARSENESS_MAX = 8  # tuning only; tests vary it from 1 to 4
+_FLAT_SPARE_CHUNKS = 64  # tuning only; tests vary it from 0 to 4
 _DENSE_FRACTION = 0.8
 # The maximum number of cells in a stored patch. A checkpoint writes a new block beyond that.
-PATCH_CELLS_MAX = 256  # randomized: 1..2
+PATCH_CELLS_MAX = 256  # tuning only; tests vary it from 1 to 2
 # The same for a patch over zeros. A small graph thus has plain arrays, which are faster to read.
-ZEROS_PATCH_CELLS_MAX = 32  # randomized: 1..2
+ZEROS_PATCH_CELLS_MAX = 32  # tuning only; tests vary it from 1 to 2
 # The maximum number of cells in a patch in memory. The margin lets a checkpoint rewrite a chunk
 # from its block, before a write has to copy it into the heap.
-_HELD_CELLS_MAX = 768  # randomized: 3..8
+_HELD_CELLS_MAX = 768  # tuning only; tests vary it from 3 to 8
 # Up to this many cells of a chunk are written one by one, which is faster than by NumPy.
-_FEW_CELLS = 8  # randomized: 0..2
+_FEW_CELLS = 8  # tuning only; tests vary it from 0 to 2
 # A write of more cells copies the chunk if the whole array has at most this many, and so takes
 # about a megabyte. That is faster still.
-_COPIED_CHUNKS_MAX = 32  # randomized: 0..1
+_COPIED_CHUNKS_MAX = 32  # tuning only; tests vary it from 0 to 1
 # The maximum number of ids to handle one by one. No deadline is checked during that loop.
-_SCATTERED_MAX = 2_048  # randomized: 0..16
+_SCATTERED_MAX = 2_048  # tuning only; tests vary it from 0 to 16
 # The same for reads of cells, which take far less time each.
-_SINGLE_READS_MAX = 131_072  # randomized: 0..16
+_SINGLE_READS_MAX = 131_072  # tuning only; tests vary it from 0 to 16
 # Fewer ids are sorted by comparison, which has a lower fixed cost.
-_RADIX_ROWS_MIN = 256  # randomized: 1..16
+_RADIX_ROWS_MIN = 256  # tuning only; tests vary it from 1 to 16
 # The number of single reads that take as long as one gather from a chunk.
-_READS_PER_PIECE = 8  # randomized: 1..4
+_READS_PER_PIECE = 8  # tuning only; tests vary it from 1 to 4
 # Building a page table copies each chunk that is in memory rather than in a block. Copying one
 # chunk costs as much as this many gathers from a chunk.
-_PIECES_PER_COPY = 16  # randomized: 0..4
+_PIECES_PER_COPY = 16  # tuning only; tests vary it from 0 to 4
 
 
 # The layout of a narrow block of the relationship table. ``CellChunk.views`` and ``layers`` show
@@ -271,11 +271,11 @@ def worth_reading(unread: int, total: int) -> bool:
 
 _FIRST_ROW = slice(0, 1)
 # Below this many ids, gathering is faster than checking whether they lie close together.
-_NEAR_MIN = 64  # randomized: 2..16
+_NEAR_MIN = 64  # tuning only; tests vary it from 2 to 16
 # The number of cells that can be copied in the time of one page table lookup. The first value is
 # for columns, and the second for bitmaps.
-_SPAN_PER_ID = 8  # randomized: 1..4
-_BITMAP_SPAN_PER_ID = 32  # randomized: 1..4
+_SPAN_PER_ID = 8  # tuning only; tests vary it from 1 to 4
+_BITMAP_SPAN_PER_ID = 32  # tuning only; tests vary it from 1 to 4
 _ALL_FIELDS = slice(None)
 FIRST_FIELD = slice(0, 1)  # of a cell, which is zero if the cell is empty
 

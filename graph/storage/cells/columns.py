@@ -43,9 +43,9 @@ _float_at = Struct("d").unpack_from
 _TAGS = slice(0, 1)
 _CELLS = slice(1, 2)
 # Below this many rows, reading the tags together with the cells is faster.
-_UNTAGGED_ROWS_MIN = 1_024  # randomized: 1..16
+_UNTAGGED_ROWS_MIN = 1_024  # tuning only; tests vary it from 1 to 16
 # All tags are read if the fraction of cells that are 0 exceeds 1 / _ZEROS_PER_PASS.
-_ZEROS_PER_PASS = 8  # randomized: 1..4
+_ZEROS_PER_PASS = 8  # tuning only; tests vary it from 1 to 4
 # The types whose cells are equal if and only if the values are.
 _CODED_TAGS = (BOOLEAN, INTEGER, STRING)
 

@@ -35,12 +35,12 @@ from rayft.graph.values.vector import IntArray
 Entries = npt.NDArray[np.uint64]
 NO_ENTRIES: Entries = np.zeros(0, np.uint64)
 
-BLOCK_ENTRIES = 65_536  # randomized: 2..16
+BLOCK_ENTRIES = 65_536  # tuning only; tests vary it from 2 to 16
 _NUMBER_MASK = 2**32 - 1
 # Up to this many strings, single lookups are faster than a batch.
-_FEW_STRINGS = 16  # randomized: 0..4
+_FEW_STRINGS = 16  # tuning only; tests vary it from 0 to 4
 # From so many strings on, those of up to ``_SHORT_BYTES`` are hashed together, a word at a time.
-_HASHED_TOGETHER_MIN = 512  # randomized: 1..16
+_HASHED_TOGETHER_MIN = 512  # tuning only; tests vary it from 1 to 16
 _SHORT_BYTES = 96
 
 

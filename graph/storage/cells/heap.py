@@ -62,19 +62,19 @@ from rayft.graph.values.vector import BoolArray, IntArray
 # The overhead of a value in a heap, in bytes: its object and its dictionary entry.
 _ENTRY_BYTES = 150
 # Values above this size count as large. A batch of rows with smaller values takes at most 64 MiB.
-_LARGE_BYTES = 8 * 1024  # randomized: 1..256
+_LARGE_BYTES = 8 * 1024  # tuning only; tests vary it from 1 to 256
 # The number of floats to pack at a time, so that each slice of a matrix fits the CPU cache.
-_PACKED_AT_ONCE = 65_536  # randomized: 1..64
+_PACKED_AT_ONCE = 65_536  # tuning only; tests vary it from 1 to 64
 # The interpreter lock is given up between slices of this many objects when a heap grows.
-_COPY_SLICE = 65_536  # randomized: 1..16
+_COPY_SLICE = 65_536  # tuning only; tests vary it from 1 to 16
 # ``adopt`` must reinsert the values added since the blocks were written. It gives up if their count
 # exceeds both this limit (about 50 ms for strings) and a quarter of the values it would free.
-_ENTERED_ANEW_MAX = 100_000  # randomized: 0..16
+_ENTERED_ANEW_MAX = 100_000  # tuning only; tests vary it from 0 to 16
 # The maximum count and size of the objects that a bulk write seals, which takes up to 100 ms.
-_SEALED_MAX = 16_384  # randomized: 16..2
+_SEALED_MAX = 16_384  # tuning only; tests vary it from 16 to 2
 _SEALED_BYTES_MAX = 16 * 1024 * 1024
 # A last page that is smaller than this is built again together with the next values.
-_PAGE_BYTES_MIN = 32 * 1024  # randomized: 0..64
+_PAGE_BYTES_MIN = 32 * 1024  # tuning only; tests vary it from 0 to 64
 # The number of encoded values that are decoded to estimate the size of all.
 _SAMPLE_VALUES = 8
 

@@ -40,9 +40,9 @@ from rayft.graph.values.text_vector import distinct_codes
 from rayft.graph.values.vector import IntArray
 
 # The number of values that can be copied in the time of decoding one.
-_COPIED_PER_DECODED = 16  # randomized: 1_000..1
+_COPIED_PER_DECODED = 16  # tuning only; tests vary it from 1_000 to 1
 # Lists of strings are read position by position, which pays if a step reads this many on average.
-_STRINGS_PER_STEP_MIN = 64  # randomized: 0..2
+_STRINGS_PER_STEP_MIN = 64  # tuning only; tests vary it from 0 to 2
 # A list or a string begins with a tag and a count of four bytes.
 _HEAD_BYTES = 5
 _NUMBERS = {INTS_TAG: "<i8", FLOATS_TAG: "<f8"}

@@ -28,12 +28,12 @@ from rayft.graph.values.vector import IntArray, ObjectArray
 
 _FIRST = attrgetter("first")
 # The objects of one batch stay in the processor's cache while they are checked and copied.
-_JOINED_ROWS = 512  # randomized: 1..16
+_JOINED_ROWS = 512  # tuning only; tests vary it from 1 to 16
 # A heap with more pages (of about 1 MiB) may not fit the page cache, so scattered lists are never
 # read through its mapping. Each page fault would read far ahead, and hold the interpreter lock.
-_MAPPED_PAGES_MAX = 256  # randomized: 0..4
+_MAPPED_PAGES_MAX = 256  # tuning only; tests vary it from 0 to 4
 # Fewer lists than this are decoded at once, because most of them are then returned anyway.
-_UNDECODED_ROWS_MIN = 64  # randomized: 1..4
+_UNDECODED_ROWS_MIN = 64  # tuning only; tests vary it from 1 to 4
 
 
 class _HeapLists(ObjectLists):

@@ -23,14 +23,14 @@ from rayft.graph.storage.cells.stored_values import DECODED, StoredValues
 from rayft.graph.values import arrow_texts
 from rayft.graph.values.vector import IntArray
 
-_SEGMENT_VALUES = 32_768  # randomized: 2..64
+_SEGMENT_VALUES = 32_768  # tuning only; tests vary it from 2 to 64
 # A segment is cached once the reads from it amount to 1 / _CACHED_PER_READ of its values.
-_CACHED_PER_READ = 16  # randomized: 1_000..1
+_CACHED_PER_READ = 16  # tuning only; tests vary it from 1_000 to 1
 # One read adds at most this many segments to the cache, so that it takes only milliseconds.
-_CACHED_AT_ONCE = 8  # randomized: 1..4
+_CACHED_AT_ONCE = 8  # tuning only; tests vary it from 1 to 4
 # Unsorted numbers are taken from a cached column of their whole range, if that range has at most
 # this many values for each number that is read.
-_SPANNED_PER_READ = 4  # randomized: 0..8
+_SPANNED_PER_READ = 4  # tuning only; tests vary it from 0 to 8
 # A segment for which there was no room is tried again after this many scans.
 _SCANS_PER_ATTEMPT = 8
 

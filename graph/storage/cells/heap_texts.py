@@ -44,11 +44,11 @@ _LETTERS = 26
 _CASE_BIT = 32
 _ASCII_MAX = 127
 # The number of strings that can be searched as bytes in the time of decoding and testing one.
-_SEARCHED_PER_DECODED = 32  # randomized: 1_000..1
+_SEARCHED_PER_DECODED = 32  # tuning only; tests vary it from 1_000 to 1
 # A longer search text is not matched as bytes, since each of its bytes may cost a pass over a page.
 _TEXT_CHARS_MAX = 64
 # Once at most 1 / _PLACES_PER_CANDIDATE of the positions can still match, only those are checked.
-_PLACES_PER_CANDIDATE = 256  # randomized: 1..16
+_PLACES_PER_CANDIDATE = 256  # tuning only; tests vary it from 1 to 16
 _UNKNOWN, _FALSE, _TRUE = range(3)
 
 

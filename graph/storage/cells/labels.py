@@ -28,9 +28,9 @@ from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 # This many labels, the first in the catalog, always use bitmaps. Each takes one byte per node.
-_ALWAYS_DENSE = 16  # randomized: 0..2
+_ALWAYS_DENSE = 16  # tuning only; tests vary it from 0 to 2
 # The number of labels that fit into an integer bit mask.
-_LABEL_BITS = 62  # randomized: 1..4
+_LABEL_BITS = 62  # tuning only; tests vary it from 1 to 4
 
 _NO_MEMBERS = Bitmap(Epoch())  # no root has its epoch, so it is never written to
 

@@ -40,7 +40,7 @@ from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # The most elements that are converted at once. That takes some tens of milliseconds.
-_ELEMENTS_MAX = 1 << 20  # randomized: 4_000..16
+_ELEMENTS_MAX = 1 << 20  # tuning only; tests vary it from 4_000 to 16
 # A list of this many short strings is within the limits of a property.
 _LENGTH_MAX = min(LIST_LENGTH_MAX, VALUE_BYTES_MAX // (4 * TEXT_BYTES_MAX))
 # A list or a string begins with a tag and a count of four bytes.

@@ -31,9 +31,9 @@ from rayft.graph.values.vector import IntArray
 # slot.
 NO_SLOT = -1
 # Up to this many ids are translated faster without NumPy.
-_FEW_IDS = 16  # randomized: 0..4
+_FEW_IDS = 16  # tuning only; tests vary it from 0 to 4
 # The fixed cost of searching one pack, expressed as a number of id lookups.
-_IDS_PER_PACK = 128  # randomized: 1..16
+_IDS_PER_PACK = 128  # tuning only; tests vary it from 1 to 16
 # The maximum size of the hash table per id, in bytes.
 _HASHED_BYTES = 48
 

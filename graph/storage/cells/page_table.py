@@ -34,14 +34,14 @@ _Window = list[tuple[Array, dict[int, int]]]
 
 # A table indexed by the low bits of an id quickly rules out ids that are in no patch. It has this
 # many slots for each patched id, or a quarter of them if it would exceed ``_FILTER_BYTES``.
-_FILTER_PLACES = 32  # randomized: 1..4
-_FILTER_BYTES = 1 << 22  # randomized: 1..64
+_FILTER_PLACES = 32  # tuning only; tests vary it from 1 to 4
+_FILTER_BYTES = 1 << 22  # tuning only; tests vary it from 1 to 64
 # The same kind of table has the ids that were patched later. It has this many slots for each chunk.
-_MARKS_PER_CHUNK = 256  # randomized: 1..8
+_MARKS_PER_CHUNK = 256  # tuning only; tests vary it from 1 to 8
 # Above this number, in-memory chunks are copied into one window if memory allows.
-_LOOSE_CHUNKS_MAX = 4  # randomized: 0..2
+_LOOSE_CHUNKS_MAX = 4  # tuning only; tests vary it from 0 to 2
 # The ``sparseness_max`` of page tables. It is high because a missing chunk costs only a few bytes.
-PAGES_SPARSENESS_MAX = 256  # randomized: 1..4
+PAGES_SPARSENESS_MAX = 256  # tuning only; tests vary it from 1 to 4
 
 
 @cache

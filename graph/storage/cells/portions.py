@@ -16,7 +16,7 @@ from rayft.graph.storage.cells.heap import Heap, HeapBlocks
 from rayft.graph.values.vector import IntArray
 
 # A portion ends with the value that makes it larger than this.
-PORTION_BYTES = 2 * 1024 * 1024  # randomized: 16..2_000
+PORTION_BYTES = 2 * 1024 * 1024  # tuning only; tests vary it from 16 to 2_000
 
 _FIRST = attrgetter("first")
 

@@ -41,13 +41,13 @@ from rayft.graph.values.feature_arrays import Array
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # A page of a scan is cut off once the large values of its entities exceed this size.
-_PAGE_BYTES = 8 * 1024 * 1024  # randomized: 16..2_000
+_PAGE_BYTES = 8 * 1024 * 1024  # tuning only; tests vary it from 16 to 2_000
 # The maximum factor by which a packed list grows when it becomes a list of Python floats.
 _UNPACKED_TIMES = 8
 # The minimum batch that ``rows_as_objects`` allows, since average value sizes can mislead.
-_OBJECT_ROWS_MIN = 256  # randomized: 1..16
+_OBJECT_ROWS_MIN = 256  # tuning only; tests vary it from 1 to 16
 # Up to this many columns, visiting all is faster than looking up those of given chunks.
-_FEW_COLUMNS = 256  # randomized: 0..4
+_FEW_COLUMNS = 256  # tuning only; tests vary it from 0 to 4
 
 _NO_VALUES = Column(Epoch())  # no root has its epoch, so it is never written to
 

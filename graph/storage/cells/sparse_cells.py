@@ -35,15 +35,15 @@ from rayft.graph.storage.cells.tagged_cells import NULL, OBJECT, STRING, TAGS, T
 from rayft.graph.values.vector import IntArray
 
 # Counters are kept in pages of ``PAGE_NAMES`` names. The first write in an epoch copies the page.
-_PAGE_BITS = 8  # randomized: 1..3
+_PAGE_BITS = 8  # tuning only; tests vary it from 1 to 3
 PAGE_NAMES = 1 << _PAGE_BITS
 # The maximum number of names with a cached list of cells, and of stale chunks in each list.
-_LISTS_MAX = 64  # randomized: 1..4
-_STALE_CHUNKS_MAX = 32  # randomized: 1..4
+_LISTS_MAX = 64  # tuning only; tests vary it from 1 to 4
+_STALE_CHUNKS_MAX = 32  # tuning only; tests vary it from 1 to 4
 # Up to this many ids, reading one by one is faster.
-_FEW_IDS = 32  # randomized: 0..4
+_FEW_IDS = 32  # tuning only; tests vary it from 0 to 4
 # A read builds a name's list if it touches at least 1 / _LISTED_CHUNKS_DIVISOR of the chunks.
-_LISTED_CHUNKS_DIVISOR = 4  # randomized: 1..16
+_LISTED_CHUNKS_DIVISOR = 4  # tuning only; tests vary it from 1 to 16
 
 
 class CellList(NamedTuple):

@@ -36,7 +36,7 @@ assert CATALOG_NAMES_MAX <= _NAME_MASK
 
 # A chunk keeps up to ``_EDITS_MIN`` edits, plus one per ``_CELLS_PER_EDIT`` cells. Folding the
 # edits in copies all cells, so this bounds the amortized cost of an edit.
-_EDITS_MIN = 64  # randomized: 1..8
+_EDITS_MIN = 64  # tuning only; tests vary it from 1 to 8
 _CELLS_PER_EDIT = 128
 
 Cell = tuple[int, int]  # (type tag, 64-bit payload)

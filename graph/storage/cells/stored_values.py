@@ -43,23 +43,23 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 ObjectArray = npt.NDArray[Any]
 
-PAGE_VALUES_MAX = 4_096  # randomized: 2..16
+PAGE_VALUES_MAX = 4_096  # tuning only; tests vary it from 2 to 16
 # A page ends with the value that makes it larger than this.
-PAGE_BYTES = 1024 * 1024  # randomized: 16..2_000
+PAGE_BYTES = 1024 * 1024  # tuning only; tests vary it from 16 to 2_000
 # A page counts as hot once this many of its values have been read singly.
-_PEEKS_MAX = 256  # randomized: 1..4
+_PEEKS_MAX = 256  # tuning only; tests vary it from 1 to 4
 _STRING, _ENCODED, _FLOATS_32, _FLOATS_64 = range(4)
 STRING_KIND = _STRING
 ENCODED_KIND = _ENCODED
 _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
 # The number of strings that can be decoded in a batch in the time of decoding one separately.
-_STRINGS_PER_SINGLE = 8  # randomized: 1..64
+_STRINGS_PER_SINGLE = 8  # tuning only; tests vary it from 1 to 64
 # Up to this many values, fetching one by one is faster.
-_FEW_VALUES = 64  # randomized: 0..4
+_FEW_VALUES = 64  # tuning only; tests vary it from 0 to 4
 # The maximum number of array slots that a heap's cache allocates per decoded value.
-_PLACES_PER_DECODED = 64  # randomized: 1..16
+_PLACES_PER_DECODED = 64  # tuning only; tests vary it from 1 to 16
 # The cache allocates slots for a *slab* of ``2 ** _SLAB_BITS`` consecutive values at a time.
-_SLAB_BITS = 8  # randomized: 1..3
+_SLAB_BITS = 8  # tuning only; tests vary it from 1 to 3
 _NO_PLACE = 2**62
 # Sizes in bytes: a dictionary entry, a string without its characters, and an object like a date.
 _ITEM_BYTES = 90

@@ -37,22 +37,22 @@ from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, NO_CELL, CellArr
 from rayft.graph.storage.cells.tagged_cells import encode_vector
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-DENSE_CELLS_MIN = CHUNK_IDS // 8  # randomized: 4..16
+DENSE_CELLS_MIN = CHUNK_IDS // 8  # tuning only; tests vary it from 4 to 16
 # While a table has fewer than ``_FREE_CHUNKS`` dense chunks, the first ``_FREE_NAMES`` keys or
 # labels in each chunk are stored densely, however rare they are. That takes up to 2.4 MB, and a
 # typical small graph then needs no sparse storage.
-_FREE_CHUNKS = 64  # randomized: 0..4
-_FREE_NAMES = 32  # randomized: 0..4
+_FREE_CHUNKS = 64  # tuning only; tests vary it from 0 to 4
+_FREE_NAMES = 32  # tuning only; tests vary it from 0 to 4
 # The allowance of ``_FREE_CHUNKS`` ends once the catalog has more keys, or labels, than this.
-MANY_NAMES = 256  # randomized: 0..8
+MANY_NAMES = 256  # tuning only; tests vary it from 0 to 8
 # A key or label that is frequent in the whole graph is stored densely from its first cell in a
 # chunk. If the chunk already has this many dense names, the key or label must also be frequent in
 # the previous chunk.
-_EXPECTED_NAMES = 16  # randomized: 1..4
+_EXPECTED_NAMES = 16  # tuning only; tests vary it from 1 to 4
 # An array is *thin*, and may be made sparse again, if it averages fewer cells per chunk than this.
-_THIN_CELLS = DENSE_CELLS_MIN // 4  # randomized: 2..1
+_THIN_CELLS = DENSE_CELLS_MIN // 4  # tuning only; tests vary it from 2 to 1
 # The maximum number of cells to write without NumPy, for a name that has no array.
-_FEW_CELLS = 32  # randomized: 1..4
+_FEW_CELLS = 32  # tuning only; tests vary it from 1 to 4
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 _OFFSETS = np.arange(CHUNK_IDS)

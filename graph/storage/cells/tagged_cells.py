@@ -73,18 +73,18 @@ TAG_OF_TYPE: dict[type, int] = {
     str: STRING,
 }
 # A write rebuilds a heap whose value count exceeds twice its live references plus this allowance.
-_GARBAGE_SPARE = 4_096  # randomized: 0..16
+_GARBAGE_SPARE = 4_096  # tuning only; tests vary it from 0 to 16
 # A heap is scanned for garbage only if the suspected garbage exceeds this size.
-_GARBAGE_BYTES_MIN = 256 * 1024  # randomized: 0..2_000
+_GARBAGE_BYTES_MIN = 256 * 1024  # tuning only; tests vary it from 0 to 2_000
 # A stored heap with fewer live bytes is rebuilt even if memory is short.
 _SMALL_HEAP_BYTES = 1024 * 1024
 # The maximum number of heap values to sample when estimating their total size.
-_SAMPLE_VALUES = 1_024  # randomized: 1..16
+_SAMPLE_VALUES = 1_024  # tuning only; tests vary it from 1 to 16
 TagArray = npt.NDArray[np.uint8]
 # The number of values that a compaction moves between two pauses. They take a few milliseconds.
-_MOVED_AT_ONCE = 2_048  # randomized: 2..5
+_MOVED_AT_ONCE = 2_048  # tuning only; tests vary it from 2 to 5
 # Fewer dates or lists are added as objects, which is faster than building a page for them.
-_HELD_ROWS_MIN = 64  # randomized: 1..16
+_HELD_ROWS_MIN = 64  # tuning only; tests vary it from 1 to 16
 
 
 class TaggedCells:

@@ -65,8 +65,8 @@ from rayft.graph.values.temporal.zone_offsets import local_offsets
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 # Below these numbers of values, in total or per page, handling them as objects is faster.
-_VALUES_MIN = 32  # randomized: 1..16
-_VALUES_PER_PAGE_MIN = 8  # randomized: 1..4
+_VALUES_MIN = 32  # tuning only; tests vary it from 1 to 16
+_VALUES_PER_PAGE_MIN = 8  # tuning only; tests vary it from 1 to 4
 # The maximum size of an encoded value. It fits a date-time with the longest zone name.
 _RECORD_BYTES = 52
 _OFFSET_BYTES = 4  # the UTC offset, which follows the name of a zone

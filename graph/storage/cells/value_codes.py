@@ -21,12 +21,12 @@ import numpy.typing as npt
 from rayft.graph.values.vector import IntArray
 
 # The maximum number of distinct values in a dictionary. A column of ages or cities has fewer.
-VALUES_MAX = 4_096  # randomized: 16..2
+VALUES_MAX = 4_096  # tuning only; tests vary it from 16 to 2
 # The number of times that a chunk is grouped in the ordinary way before it is dictionary-encoded.
-USES = 3  # randomized: 0..2
+USES = 3  # tuning only; tests vary it from 0 to 2
 
 # The maximum number of labels for which a chunk caches value counts.
-LABELS_MAX = 8  # randomized: 1..2
+LABELS_MAX = 8  # tuning only; tests vary it from 1 to 2
 
 Codes = npt.NDArray[np.uint16]
 Counts = tuple[IntArray, IntArray]

@@ -33,7 +33,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 # A lookup of numeric keys converts the index entries in their range to integers, and searches
 # those. With more entries per key than this, searching the raw bytes is faster.
-_ENTRIES_A_PROBE_MAX = 128  # randomized: 0..16
+_ENTRIES_A_PROBE_MAX = 128  # tuning only; tests vary it from 0 to 16
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 LookupKeys = Sequence[bytes | None] | ByteArray
 

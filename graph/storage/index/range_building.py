@@ -25,9 +25,9 @@ from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values.vector import IntArray
 
 # Entities read at a time while an index is filled.
-_SCAN_ROWS = 16_384  # randomized: 1..16
+_SCAN_ROWS = 16_384  # tuning only; tests vary it from 1 to 16
 # Entities read in one step of ``doubt_steps``.
-_COMPARED_ROWS = 4_096  # randomized: 1..16
+_COMPARED_ROWS = 4_096  # tuning only; tests vary it from 1 to 16
 # The number of duplicate keys that are remembered for each index. A later check finds the others.
 _DUPLICATES_MAX = 100
 # One index is rebuilt at a time, which limits the memory, and lets equal roots share the result.

@@ -42,13 +42,13 @@ _BLOCK_ENTRIES = 1 << _BLOCK_BITS
 # that size, each doubling of the length is another class.
 _NARROW_BITS = 6
 # A ``Liveness`` page has ``2 ** _PAGE_BITS`` marks. A removal copies one page and the page list.
-_PAGE_BITS = 12  # randomized: 2..4
+_PAGE_BITS = 12  # tuning only; tests vary it from 2 to 4
 # The number of liveness marks that can be copied in the time of looking up one.
-_MARK_COST = 2_048  # randomized: 1..16
+_MARK_COST = 2_048  # tuning only; tests vary it from 1 to 16
 # The batch size, in entries, for comparing adjacent entries to find duplicate keys.
-_COMPARED_ENTRIES = 65_536  # randomized: 2..16
+_COMPARED_ENTRIES = 65_536  # tuning only; tests vary it from 2 to 16
 # A search converts the entries to integers if it has this many probes, and one for so many entries.
-_INTEGER_PROBES_MIN = 256  # randomized: 1..4
+_INTEGER_PROBES_MIN = 256  # tuning only; tests vary it from 1 to 4
 _ENTRIES_PER_PROBE_MAX = 64
 
 

@@ -47,21 +47,21 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 # The number of changed entities, or of bytes in their keys, at which a write refreshes the index.
 # Such a refresh takes a few milliseconds.
-_PENDING_MAX = 256  # randomized: 1..16
+_PENDING_MAX = 256  # tuning only; tests vary it from 1 to 16
 _PENDING_BYTES_MAX: Final = 32 * 1024
 # Segments are not merged beyond this size, which limits the time and memory of a merge.
-_SEGMENT_BYTES_MAX = 4 * 2**20  # randomized: 500..5_000
+_SEGMENT_BYTES_MAX = 4 * 2**20  # tuning only; tests vary it from 500 to 5_000
 # A segment below this size is merged with any later one.
-_SEGMENT_BYTES_MIN = 4_096  # randomized: 0..500
+_SEGMENT_BYTES_MIN = 4_096  # tuning only; tests vary it from 0 to 500
 # Merging the newest segments is postponed while there are at most this many, and all but the oldest
 # of them total less than ``_SEGMENT_BYTES_MIN``. Even a tiny merge costs more than a small search.
-_UNMERGED_MAX: Final = 6  # randomized: 1..4
+_UNMERGED_MAX: Final = 6  # tuning only; tests vary it from 1 to 4
 # A merge up to this size takes a millisecond or two.
 _BRIEF_MERGE_BYTES_MAX: Final = 64 * 1024
 # A segment is merged with the later ones unless the ratio of its size to theirs exceeds this.
 _MERGE_RATIO: Final = 4
 # Keys are read in batches and buffered. At about this size in bytes, they become a segment.
-_WAITING_BYTES_MAX: Final = 3 * 2**20  # randomized: 100..2_000
+_WAITING_BYTES_MAX: Final = 3 * 2**20  # tuning only; tests vary it from 100 to 2_000
 _DOCUMENT_BYTES: Final = 24
 _NO_IDS: Final[IntArray] = np.empty(0, np.int64)
 

@@ -40,11 +40,11 @@ FREQUENCY_MAX: Final = (1 << FREQUENCY_BITS) - 1
 SEPARATOR: Final = b"\xff"
 # The target size of a page, which is verified as a whole on first use. A term's postings are never
 # split across pages.
-_PAGE_BYTES = 128 * 1024  # randomized: 32..256
+_PAGE_BYTES = 128 * 1024  # tuning only; tests vary it from 32 to 256
 # The bits for a term's number within its page. 13 suffice, since a term takes at least 17 bytes.
 _NUMBER_MASK: Final = 2**13 - 1
 # The number of documents that are tokenized at a time.
-_ANALYZED_ROWS: Final = 128  # randomized: 1..16
+_ANALYZED_ROWS: Final = 128  # tuning only; tests vary it from 1 to 16
 _TERM_SHIFT: Final = 32  # for sorting, a posting carries its term's number from this bit up
 
 Packed = npt.NDArray[np.uint32]

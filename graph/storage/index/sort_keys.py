@@ -68,7 +68,7 @@ _TEMPORAL_BYTES = {
 }
 _NEVER_STORED = (semantics.NULL, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
 # Below this many rows, encoding values one by one is faster.
-_VECTOR_ROWS_MIN = 32  # randomized: 1..16
+_VECTOR_ROWS_MIN = 32  # tuning only; tests vary it from 1 to 16
 # The longest string whose entry is in the narrowest class of runs (``runs.py``).
 _NARROW_STRING_BYTES = 54
 

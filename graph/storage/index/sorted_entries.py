@@ -43,15 +43,15 @@ from rayft.graph.storage.index.sort_keys import END, equality_keys, key_array, p
 from rayft.graph.values.vector import IntArray, Vector
 
 # The maximum number of recent entries. Each single-entry write copies their list.
-_RECENT_MAX = 256  # randomized: 2..16
+_RECENT_MAX = 256  # tuning only; tests vary it from 2 to 16
 # A batch of keys above this size in bytes becomes a run, since recent entries stay in memory.
-_RECENT_BYTES_MAX = 2**20  # randomized: 16..2_000
+_RECENT_BYTES_MAX = 2**20  # tuning only; tests vary it from 16 to 2_000
 # Up to this many entries, handling them one by one is faster than using arrays.
-_FEW_ENTRIES = 32  # randomized: 1..4
+_FEW_ENTRIES = 32  # tuning only; tests vary it from 1 to 4
 # The same for lookups, whose arrays have a fixed cost for each run.
-_FEW_KEYS = 64  # randomized: 0..4
+_FEW_KEYS = 64  # tuning only; tests vary it from 0 to 4
 # The sample size for estimating the number of distinct keys.
-_SAMPLE_ENTRIES = 64  # randomized: 2..16
+_SAMPLE_ENTRIES = 64  # tuning only; tests vary it from 2 to 16
 
 LiveRun = tuple[IndexRun, Liveness | None]
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)

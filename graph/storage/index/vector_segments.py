@@ -45,7 +45,7 @@ from rayft.graph.values.vector import IntArray
 
 # The limits on the vectors in a segment, and on their total number of coordinates. They bound the
 # size of a block, and the time for which a merge holds up a write.
-_ROWS_MAX = 32_768  # randomized: 4..64
+_ROWS_MAX = 32_768  # tuning only; tests vary it from 4 to 64
 _PLAIN_NUMBERS_MAX: Final = 2**20
 _CODED_NUMBERS_MAX: Final = 2**24
 

@@ -66,7 +66,7 @@ COSINE = "COSINE"
 EUCLIDEAN = "EUCLIDEAN"
 
 # Vectors are read from a root in batches of this size, which bounds the memory of that work.
-BATCH_ROWS: Final = 256  # randomized: 1..16
+BATCH_ROWS: Final = 256  # tuning only; tests vary it from 1 to 16
 # An index with at most this many vectors is not quantized, and its searches are exact.
 _EXACT_ROWS_MAX = 8_192
 # Below this many vectors, or of dimensions, binary codes do not make a search faster.

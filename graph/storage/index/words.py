@@ -63,7 +63,7 @@ _B: Final = 0.75
 # In an index on all properties, this separates a property's name from its text.
 _BEHIND_NAME: Final = "\0"
 # The maximum number of terms whose match result a pattern caches. Terms recur in each segment.
-_VERDICTS_MAX: Final = 65_536  # randomized: 1..16
+_VERDICTS_MAX: Final = 65_536  # tuning only; tests vary it from 1 to 16
 _EMPTY: Final[IntArray] = np.empty(0, np.int64)
 
 

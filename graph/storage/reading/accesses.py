@@ -35,11 +35,11 @@ TYPE = "type"
 # A label that every node has. No real label is empty.
 ALL_NODES = ""
 # The log keeps this many ids of reads without rows. Later reads count as searches, which have none.
-_IDS_MAX = 1 << 21  # randomized: 0..256
+_IDS_MAX = 1 << 21  # tuning only; tests vary it from 0 to 256
 # The memory of an access, in ids.
 _IDS_PER_ACCESS = 64
 # ``AccessLog.compact`` leaves up to this many reads of one name apart.
-_SEPARATE_READS_MAX = 4  # randomized: 1..2
+_SEPARATE_READS_MAX = 4  # tuning only; tests vary it from 1 to 2
 
 
 class OutOfOrderError(Exception):

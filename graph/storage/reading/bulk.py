@@ -23,11 +23,11 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 # The number of column cells that can be compared in the time of checking one node of a label.
-_HOLDERS_PER_MEMBER = 16  # randomized: 1..1_000
+_HOLDERS_PER_MEMBER = 16  # tuning only; tests vary it from 1 to 1_000
 # The maximum average size of values that count as short, including their object overhead.
 _SHORT_BYTES = 512
 # The number of nodes whose degrees are sampled to estimate the relationships of a larger set.
-_SAMPLED_NODES = 128  # randomized: 1..16
+_SAMPLED_NODES = 128  # tuning only; tests vary it from 1 to 16
 
 
 class Reads(RootState):

@@ -50,7 +50,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 # From this many probes on, building their keys column by column is faster.
-_VECTOR_ROWS_MIN = 64  # randomized: 1..16
+_VECTOR_ROWS_MIN = 64  # tuning only; tests vary it from 1 to 16
 
 
 class IndexReads(Reads):

@@ -22,9 +22,9 @@ Connector = Callable[[int, int], tuple[list[int], int]]
 OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 # Up to this degree, a node's relationships are scanned without checking the other node's degree.
-_FEW_RELATIONSHIPS = 32  # randomized: 0..4
-_FIRST_PAGE_ROWS = 64  # randomized: 1..4
-_PAGE_ROWS_MAX = 16_384  # randomized: 4..16
+_FEW_RELATIONSHIPS = 32  # tuning only; tests vary it from 0 to 4
+_FIRST_PAGE_ROWS = 64  # tuning only; tests vary it from 1 to 4
+_PAGE_ROWS_MAX = 16_384  # tuning only; tests vary it from 4 to 16
 
 
 def _no_value(owner: int) -> None:

@@ -43,13 +43,13 @@ _EXPANSIONS_MAX: Final = 50
 # The maximum number of words in a plain-text query. Each costs a search, like a clause.
 _WORDS_MAX: Final = 1_024
 # The size of the first batch of hits. It is small because most callers want only a few.
-_BATCH_ROWS: Final = 32  # randomized: 1..4
-_BATCH_ROWS_MAX: Final = 4_096  # randomized: 4..16
+_BATCH_ROWS: Final = 32  # tuning only; tests vary it from 1 to 4
+_BATCH_ROWS_MAX: Final = 4_096  # tuning only; tests vary it from 4 to 16
 # The batch size, in documents, for phrase matching.
-_PHRASE_ROWS: Final = 256  # randomized: 1..16
+_PHRASE_ROWS: Final = 256  # tuning only; tests vary it from 1 to 16
 # A term is common if it occurs in ``_COMMON`` documents, or in ``_COMMON_PER_SEGMENT`` per segment.
 # Only for common terms does it pay to skip postings that cannot be among the best hits.
-_COMMON: Final = 16_384  # randomized: 1..16
+_COMMON: Final = 16_384  # tuning only; tests vary it from 1 to 16
 _COMMON_PER_SEGMENT: Final = 512
 # A search within these limits takes a millisecond or two. Beyond them, it calls
 # ``before_long_step``. Each search for one term in one segment counts as a lookup.
@@ -58,7 +58,7 @@ _BRIEF_LOOKUPS_MAX: Final = 128
 _BRIEF_POSTINGS_MAX: Final = 65_536
 # To find a threshold for the best k scores without sorting all, ``_border`` cuts the scores into
 # this many slices per hit. At least k scores reach the k-th greatest of the slices' maxima.
-_SLICES_PER_HIT: Final = 4  # randomized: 1..2
+_SLICES_PER_HIT: Final = 4  # tuning only; tests vary it from 1 to 2
 # A tolerance for score thresholds, since scores are rounded to 32 bits before they are compared.
 _MARGIN: Final = 1 + 1e-6
 

@@ -56,9 +56,9 @@ from rayft.graph.storage.stored.chunk_directories import (
 
 # The maximum patch size, in cells, of a one-chunk array that has no block yet. Such an array is
 # small enough to stay in memory.
-_LONE_CELLS_MAX = CHUNK_IDS // 2  # randomized: 2..4
+_LONE_CELLS_MAX = CHUNK_IDS // 2  # tuning only; tests vary it from 2 to 4
 # The maximum number of cells in the patch of a new base block, whose contents forks may share.
-_SHARED_CELLS_MAX = 32  # randomized: 0..1
+_SHARED_CELLS_MAX = 32  # tuning only; tests vary it from 0 to 1
 
 
 def write_chunks(

@@ -74,12 +74,12 @@ from rayft.graph.storage.stored.chunk_directories import (
 Runs = tuple[AdjacencyRun, ...]
 
 # A run is merged with the later ones if the ratio of its size to theirs is at most this.
-_MERGE_RATIO = 16  # randomized: 1..4
+_MERGE_RATIO = 16  # tuning only; tests vary it from 1 to 4
 # While merges are deferred, the later runs must have this many times the entries of the first.
-_TIER_RATIO = 3  # randomized: 1..3
+_TIER_RATIO = 3  # tuning only; tests vary it from 1 to 3
 # The maximum number of entries that a merge produces. A block is written, verified and moved in one
 # piece, so this bounds the memory for a group with hubs.
-_MERGED_MAX = 1 << 20  # randomized: 8..256
+_MERGED_MAX = 1 << 20  # tuning only; tests vary it from 8 to 256
 # The minimum size of a run whose offsets are stored. Shorter runs compute them when they are read.
 _WITH_OFFSETS_MIN = 1_025
 _RUN_HEAD = struct.Struct("<iBB?x")

@@ -51,9 +51,9 @@ from rayft.graph.values.vector import BoolArray
 
 # The maximum count and bytes of the values at the end of a heap that no run of hashes covers. The
 # first lookup decodes them.
-_UNHASHED_MAX = 4_096  # randomized: 1..16
+_UNHASHED_MAX = 4_096  # tuning only; tests vary it from 1 to 16
 _UNHASHED_BYTES_MAX = 2 * 1024 * 1024
-_HASHED_PER_STEP = 16_384  # randomized: 1..16
+_HASHED_PER_STEP = 16_384  # tuning only; tests vary it from 1 to 16
 
 
 def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:

@@ -66,7 +66,7 @@ WITH_NARROW = 512
 WITH_SOURCES = 1024
 _FLAGS = WITH_PACKS | WITH_NARROW | WITH_SOURCES
 # A graph with fewer relationships would gain little from narrow blocks.
-_NARROW_RELATIONSHIPS_MIN = 1 << 18  # randomized: 0..4
+_NARROW_RELATIONSHIPS_MIN = 1 << 18  # tuning only; tests vary it from 0 to 4
 # Change log segments are grouped into directories, each covering this many transaction numbers.
 _TRANSACTIONS_PER_DIRECTORY = 16_384
 

@@ -28,7 +28,7 @@ from rayft.graph.storage.reading.state import RootState
 GARBAGE_FRACTION = 0.25
 STALE_FRACTION = 0.5
 # The number of values above which a heap is large. Compacting this number takes about 25 ms.
-LARGE_HEAP_VALUES = 100_000  # randomized: 0..16
+LARGE_HEAP_VALUES = 100_000  # tuning only; tests vary it from 0 to 16
 _SHARED_HEAP_BYTES_MIN = 2**20
 
 

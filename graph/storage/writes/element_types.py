@@ -28,7 +28,7 @@ from rayft.graph.storage.write_set import CreateConstraint, DropConstraint, Writ
 from rayft.graph.storage.writes.constraints import check_values
 from rayft.graph.storage.writes.graph_type_checks import stored_violations
 
-_SCAN_ROWS: Final = 16_384  # randomized: 1..16
+_SCAN_ROWS: Final = 16_384  # tuning only; tests vary it from 1 to 16
 
 
 def check_compatible(schema: Schema, new: ConstraintInfo) -> None:

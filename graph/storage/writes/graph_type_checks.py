@@ -48,7 +48,7 @@ _SCRIPT_KEY = "rayftExportId"
 TOOL_LABELS: Final = _PROGRESS_LABELS | {_SCRIPT_LABEL, MERGED}
 
 # Up to this many entities, reading one by one is faster than using arrays.
-_FEW_ROWS: Final = 16  # randomized: 0..4
+_FEW_ROWS: Final = 16  # tuning only; tests vary it from 0 to 4
 _NEW_NODES: Final = frozenset({e.NewNode, w.CreateNodes})
 _NEW_RELATIONSHIPS: Final = frozenset({e.NewRelationship, w.CreateRelationships})
 _ADDITIONS: Final = frozenset({e.LabelAdded, w.AddLabel})

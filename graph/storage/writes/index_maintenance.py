@@ -49,7 +49,7 @@ from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # Entities read at a time while an index is filled.
-_SCAN_ROWS = 16_384  # randomized: 1..16
+_SCAN_ROWS = 16_384  # tuning only; tests vary it from 1 to 16
 # How long an index-building thread sleeps when memory is short.
 _NO_MEMORY_SECONDS = 0.1
 # An index over at most this many texts or vectors is built synchronously, at about 20 us for each.

@@ -23,10 +23,10 @@ from rayft.graph.values.vector import IntArray, Vector
 
 # Below ``_STEPS_MIN`` steps, applying them one by one is faster. A step with more than
 # ``_ROWS_MAX`` rows amortizes its own overhead.
-_STEPS_MIN = 24  # randomized: 2..8
-_ROWS_MAX = 512  # randomized: 1..16
+_STEPS_MIN = 24  # tuning only; tests vary it from 2 to 8
+_ROWS_MAX = 512  # tuning only; tests vary it from 1 to 16
 # The maximum number of steps to join into one, so that other threads can run in between.
-_STEPS_MAX = 1_024  # randomized: 2..16
+_STEPS_MAX = 1_024  # tuning only; tests vary it from 2 to 16
 
 
 @dataclass(slots=True)

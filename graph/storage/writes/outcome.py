@@ -51,7 +51,7 @@ from rayft.graph.storage.write_set import (
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # Up to this many entities, reading one by one is faster than using arrays.
-_FEW_ROWS = 32  # randomized: 0..4
+_FEW_ROWS = 32  # tuning only; tests vary it from 0 to 4
 _LABELLINGS = frozenset([LabelAdded, AddLabel, LabelRemoved, RemoveLabel])
 _COLUMNS = {SetNodeProperty: NODE, SetRelationshipProperty: RELATIONSHIP}
 _VALUES = {NodeValue: NODE, RelationshipValue: RELATIONSHIP}

@@ -54,14 +54,14 @@ from rayft.graph.storage.writes.joined import JoinedRelationships, may_join
 from rayft.graph.values.vector import IntArray, Vector
 
 # Below this many changes, applying them in order is faster than regrouping them.
-CHANGES_MIN = 128  # randomized: 1..16
+CHANGES_MIN = 128  # tuning only; tests vary it from 1 to 16
 # From this many changes, one bulk operation on a column is cheaper than single changes. The
 # bulk operation has a fixed cost, because it copies each stored chunk that it touches.
-_ROWS_MIN = 32  # randomized: 1..4
+_ROWS_MIN = 32  # tuning only; tests vary it from 1 to 4
 # The same break-even point for unchecked changes. It is lower because they also need validation.
-_UNCHECKED_ROWS_MIN = 8  # randomized: 1..4
+_UNCHECKED_ROWS_MIN = 8  # tuning only; tests vary it from 1 to 4
 # Absent keys are filled with nulls while that multiplies the cells by at most this.
-_PADDING_MAX = 4  # randomized: 1..16
+_PADDING_MAX = 4  # tuning only; tests vary it from 1 to 16
 _CREATIONS_AND_VALUES = {NewNode, NewRelationship, NodeValue, RelationshipValue}
 
 _ID, _VALUE, _TYPE = map(attrgetter, ("id", "value", "type"))

@@ -32,10 +32,10 @@ from rayft.graph.values.vector import IntArray
 _THIN_ENTITIES_MAX = CHUNK_IDS // 8
 # The minimum number of adjacent chunks that are worth merging. Two are enough if the next chunk
 # would not fit, or if the merge combines existing packs.
-_RUN_CHUNKS_MIN = 4  # randomized: 2..3
+_RUN_CHUNKS_MIN = 4  # tuning only; tests vary it from 2 to 3
 # The work limits of one merge: the chunks that it reads from all arrays together, and the adjacency
 # entries that it reads.
-_STEP_CHUNKS_MAX = 1_024  # randomized: 256..16
+_STEP_CHUNKS_MAX = 1_024  # tuning only; tests vary it from 256 to 16
 _STEP_ENTRIES_MAX = 1 << 18
 # No survey (a scan for chunks to pack) starts while at least this fraction of all slots is in use.
 _FULL_FRACTION = 0.75

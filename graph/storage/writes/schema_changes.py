@@ -98,7 +98,7 @@ _CONSTRAINT_PROPERTIES = {
     **dict.fromkeys((IMPLIED, SOURCE, TARGET, CLOSED), (0, 0)),
 }
 # Entities read at a time while a constraint is checked.
-_SCAN_ROWS = 16_384  # randomized: 1..16
+_SCAN_ROWS = 16_384  # tuning only; tests vary it from 1 to 16
 
 
 def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> None:

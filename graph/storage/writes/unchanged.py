@@ -43,11 +43,11 @@ from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, Vec
 
 _Setting = SetNodeProperty | SetRelationshipProperty
 # Reading a column of fewer rows costs more than writing it again.
-_ROWS_MIN = 32  # randomized: 1..4
+_ROWS_MIN = 32  # tuning only; tests vary it from 1 to 4
 # The old values of a column are read only if at least half of so many rows are unchanged.
-_SAMPLE_ROWS = 16  # randomized: 1..4
+_SAMPLE_ROWS = 16  # tuning only; tests vary it from 1 to 4
 # Up to this many rows, reading all costs little more than reading a sample.
-_UNSAMPLED_ROWS_MAX = 128  # randomized: 16..32
+_UNSAMPLED_ROWS_MAX = 128  # tuning only; tests vary it from 16 to 32
 
 
 def without_unchanged(

@@ -50,7 +50,7 @@ _NODE_DELETIONS = frozenset([DeleteNodes, NodeDeleted])
 _DELETIONS = _NODE_DELETIONS | {DeleteRelationships, RelationshipDeleted}
 # The maximum number of ids to collect for one existence check. Irregular data has a small operation
 # for each name, so the ids of many operations are looked up together.
-_IDS_AT_ONCE_MAX = 1 << 18  # randomized: 1..16
+_IDS_AT_ONCE_MAX = 1 << 18  # tuning only; tests vary it from 1 to 16
 
 
 def check_outcome(root: IndexReads, write_set: WriteSet, partial: bool) -> Claims:

@@ -12,9 +12,9 @@ import numpy as np
 from rayft.graph.values.vector import BoolArray, Kind, ObjectArray, Vector
 
 # Below this many rows, Python objects are faster than nested vectors.
-NESTED_ROWS_MIN = 32  # randomized: 2..16
+NESTED_ROWS_MIN = 32  # tuning only; tests vary it from 2 to 16
 # The approximate limit on the vectors inside a nested vector. Each operation visits them all.
-VECTORS_MAX = 48  # randomized: 16..2
+VECTORS_MAX = 48  # tuning only; tests vary it from 16 to 2
 
 
 class NestedVector(Vector):

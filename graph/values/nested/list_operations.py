@@ -21,9 +21,9 @@ from rayft.graph.values.temporal.vector import as_cells
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # The maximum number of list elements to copy at once. That takes 2 MiB and a few milliseconds.
-COPIED_ELEMENTS_MAX = 1 << 18  # randomized: 256..1
+COPIED_ELEMENTS_MAX = 1 << 18  # tuning only; tests vary it from 256 to 1
 # Below this many elements, converting all lists is faster than first finding the shared ones.
-_FEW_ELEMENTS = 256  # randomized: 0..16
+_FEW_ELEMENTS = 256  # tuning only; tests vary it from 0 to 16
 
 
 def typed_lists(vector: Vector) -> ListVector | None:

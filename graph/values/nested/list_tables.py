@@ -23,11 +23,11 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, ObjectArray, Ve
 
 _TYPECODE = attrgetter("typecode")
 # The number of elements that are converted to objects between two deadline checks.
-_MADE_AT_ONCE = 16_384  # randomized: 1..16
+_MADE_AT_ONCE = 16_384  # tuning only; tests vary it from 1 to 16
 # From this many lists on, it pays to test whether their elements are adjacent.
-_SLICED_LISTS_MIN = 256  # randomized: 1..16
+_SLICED_LISTS_MIN = 256  # tuning only; tests vary it from 1 to 16
 # The minimum length of a vector in which equal entities share one reference object.
-_SHARED_REFERENCES_MIN = 256  # randomized: 1..16
+_SHARED_REFERENCES_MIN = 256  # tuning only; tests vary it from 1 to 16
 
 
 class ListTable:

@@ -21,10 +21,10 @@ from rayft.graph.values.text_vector import distinct_codes
 from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, ObjectArray, Vector
 
 # Lists are copied to a new table only up to this average number of elements per row.
-_COPIED_PER_ROW = 64  # randomized: 0..4
+_COPIED_PER_ROW = 64  # tuning only; tests vary it from 0 to 4
 # ``take`` compacts only tables with at most this many lists. Such a table may have been built for
 # one chunk of rows, without being charged to the memory budget.
-_CHUNK_LISTS_MAX = 4 * CHUNK_ROWS  # randomized: 0..16
+_CHUNK_LISTS_MAX = 4 * CHUNK_ROWS  # tuning only; tests vary it from 0 to 16
 _LIST_TYPES = frozenset((list, tuple, array, NoneType))
 
 

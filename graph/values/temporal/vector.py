@@ -35,7 +35,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 DAY, TICKS, OFFSET, ZONE = range(4)
 MONTHS, DAYS, SECONDS, NANOS = range(4)
-_MADE_AT_ONCE = 8_192  # randomized: 1..16
+_MADE_AT_ONCE = 8_192  # tuning only; tests vary it from 1 to 16
 
 
 class TemporalType(IntEnum):

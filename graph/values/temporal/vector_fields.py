@@ -41,11 +41,11 @@ _DAY_MAX = 2_932_896
 # nanoseconds.
 _PART_MAX = 1 << 33
 # Below this many rows, handling objects one by one is faster than converting them to cells.
-_PACKED_ROWS_MIN = 32  # randomized: 1..16
+_PACKED_ROWS_MIN = 32  # tuning only; tests vary it from 1 to 16
 _SECONDS_PER_MONTH = 2_629_746
 # The days and months of 400 years, after which the calendar repeats.
 _CYCLE = {"D": 146_097, "M": 4_800}
-_TABLED_ROWS_MIN = 4_096  # randomized: 1..16
+_TABLED_ROWS_MIN = 4_096  # tuning only; tests vary it from 1 to 16
 
 _Column = Callable[[IntArray], IntArray]
 

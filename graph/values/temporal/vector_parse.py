@@ -19,7 +19,7 @@ from rayft.graph.values.text_vector import distinct_codes
 from rayft.graph.values.vector import IntArray
 
 # Below this many strings, parsing one by one is faster.
-_TEXTS_MIN = 32  # randomized: 1..16
+_TEXTS_MIN = 32  # tuning only; tests vary it from 1 to 16
 _FORM = re.compile(
     r"(?P<year>\d{4})-(?P<month>\d\d)-(?P<day>\d\d)"
     r"(?:(?P<gap>.)(?P<hour>\d\d):(?P<minute>\d\d)"

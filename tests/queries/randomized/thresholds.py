@@ -2,7 +2,7 @@
 
 A threshold only chooses a method, so no answer may depend on it. A comment declares its range::
 
-    _FEW_ROWS = 1 << 10  # randomized: 0..16
+    _FEW_ROWS = 1 << 10  # tuning only; tests vary it from 0 to 16
 
 The first number is the *extreme*: it lets a small graph take the method of a large one. It may be
 the greater of the two. A change also reaches the modules that import the threshold by name, and the
@@ -24,7 +24,10 @@ from rayft.graph.storage.cells import chunked
 # It is a part of the stored format, so no graph may outlive a change of it.
 CHUNK_BITS = "storage.cells.chunk_index.CHUNK_BITS"
 
-_DECLARATION = re.compile(r"( *)(\w+)(?:: \w+)? = .*  # randomized: (\S+)\.\.(\S+)")
+_MARKER = "# tuning only"
+_DECLARATION = re.compile(
+    rf"( *)(\w+)(?:: \w+)? = .*  {_MARKER}; tests vary it from (\S+) to (\S+)"
+)
 _IMPORT = re.compile(r"\nfrom (rayft\.graph\S*) import (\([^)]*\)|.*)")
 _ASSIGNMENT = re.compile(r"\n([A-Z_]+)(?:: \w+)? = (.*(?:\n[ )\]}].*)*)")
 _CONSTANT = re.compile(r"\b[A-Z_]{3,}\b")
@@ -60,7 +63,7 @@ def declared():
     """All thresholds, by names such as ``storage.schema._FEW_RULES``."""
     found = {}
     for module, text in sources().items():
-        for line in [line for line in text.splitlines() if "# randomized" in line]:
+        for line in [line for line in text.splitlines() if _MARKER in line]:
             match = _DECLARATION.fullmatch(line)
             assert match, f"not a declaration: {line}"
             indent, name, *ends = match.groups()

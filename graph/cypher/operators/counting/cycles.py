@@ -25,12 +25,12 @@ from rayft.graph.values.arrays import pieces, spans
 from rayft.graph.values.vector import IntArray
 
 # The rows of a batch, chosen so that its arrays stay in the second-level cache.
-_PIECE_ROWS = 1 << 15  # randomized: 3..16
+_PIECE_ROWS = 1 << 15  # tuning only; tests vary it from 3 to 16
 # ``_PairLookup`` has a one-byte flag for each possible pair of nodes, if that takes at most
 # ``_EXACT_BYTES`` per matrix entry. Otherwise several pairs share a flag, and the table gets at
 # least ``_SHARED_BYTES`` per matrix entry, but at most ``_TABLE_BYTES_MAX`` in total.
-_EXACT_BYTES = 256  # randomized: 0..16
-_SHARED_BYTES = 16  # randomized: 1..4
+_EXACT_BYTES = 256  # tuning only; tests vary it from 0 to 16
+_SHARED_BYTES = 16  # tuning only; tests vary it from 1 to 4
 _TABLE_BYTES_MAX = 1 << 25
 
 

@@ -25,7 +25,7 @@ from rayft.graph.values.vector import IntArray, Vector
 _SHRINKING = 3
 # The maximum number of pieces. Smaller pieces would still each reach most of the graph.
 _PIECES_MAX = 256
-_PAGE_NODES = 1 << 16  # randomized: 1..16
+_PAGE_NODES = 1 << 16  # tuning only; tests vary it from 1 to 16
 
 
 class Counts(NamedTuple):

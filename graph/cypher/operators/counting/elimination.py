@@ -41,7 +41,7 @@ Axes = Sequence[tuple[int, IntArray]]
 # A matrix product is split if it sums too many two-hop paths. If its result is small, that limit is
 # multiplied by this factor, since adding a path to an existing entry is that much cheaper than
 # creating an entry.
-_PATHS_PER_ENTRY = 8  # randomized: 1..4
+_PATHS_PER_ENTRY = 8  # tuning only; tests vary it from 1 to 4
 
 
 def zero(axes: Axes) -> Any:

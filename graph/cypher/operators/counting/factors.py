@@ -26,7 +26,7 @@ Sparse = Any  # a CSR array of SciPy
 
 EXACT_MAX = 2.0**53
 # The number of lookup table cells that can be filled in the time of one binary search.
-_CELLS_PER_ID = 32  # randomized: 0..4
+_CELLS_PER_ID = 32  # tuning only; tests vary it from 0 to 4
 
 
 def csr(values: Floats, columns: Any, starts: Any, width: int) -> Sparse:

@@ -48,14 +48,14 @@ from rayft.graph.values.references import concat_values
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 # The chunk length for testing candidates. It is large because they have few columns.
-_TESTED_ROWS = 1 << 17  # randomized: 1..16
+_TESTED_ROWS = 1 << 17  # tuning only; tests vary it from 1 to 16
 # The needed rows of a stored matrix are copied if, by a sample, they hold less than
 # 1/``_COPIED_SHARE`` of its entries. Otherwise multiplying the whole matrix is faster. The
 # threshold is 1/``_TESTED_SHARE`` if copying saves predicate tests on the target nodes, or if the
 # pattern is counted in batches of start nodes.
-_COPIED_SHARE = 12  # randomized: 1..16
-_TESTED_SHARE = 2  # randomized: 1..16
-_SAMPLED_NODES = 256  # randomized: 1..16
+_COPIED_SHARE = 12  # tuning only; tests vary it from 1 to 16
+_TESTED_SHARE = 2  # tuning only; tests vary it from 1 to 16
+_SAMPLED_NODES = 256  # tuning only; tests vary it from 1 to 16
 # The bytes per relationship that ``Factors.opened`` needs: its ids, and a row in two matrices.
 _OPENED_BYTES = 64
 # Links that match the same relationship: the number of each, and whether it is reversed.

@@ -13,7 +13,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 _ENTRY_BYTES = 96
 # The maximum number of entries in one matrix product. A product cannot be interrupted, and larger
 # products are no faster per entry.
-_ENTRIES_MAX = 1 << 19  # randomized: 3..64
+_ENTRIES_MAX = 1 << 19  # tuning only; tests vary it from 3 to 64
 
 
 class CannotCountError(Exception):

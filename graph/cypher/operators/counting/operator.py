@@ -57,7 +57,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # An input batch ends at 1 / ``_BATCH_SHARE`` of the remaining memory, or at ``_BATCH_BYTES_MAX``.
 _BATCH_SHARE = 16
-_BATCH_BYTES_MAX = 1 << 26  # randomized: 200..2_000
+_BATCH_BYTES_MAX = 1 << 26  # tuning only; tests vary it from 200 to 2_000
 
 
 class CountMatchesOperator(UnaryOperator):

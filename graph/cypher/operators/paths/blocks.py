@@ -51,26 +51,26 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 _BLOCK_WORK = 256
 # Below a LIMIT, blocks are created lazily until the work (in trails) or the depth (in repetitions)
 # reaches its limit here.
-_LAZY_WORK_MAX = 1 << 18  # randomized: 0..2_000
-_LAZY_DEPTH_MAX = 16  # randomized: 0..4
+_LAZY_WORK_MAX = 1 << 18  # tuning only; tests vary it from 0 to 2_000
+_LAZY_DEPTH_MAX = 16  # tuning only; tests vary it from 0 to 4
 # Finished trails are buffered to fill larger chunks. The buffer is flushed when the total work has
 # doubled, or at the latest after this amount of further work (in trails).
-_WAITED_WORK_MAX = 1 << 16  # randomized: 1..2_000
+_WAITED_WORK_MAX = 1 << 16  # tuning only; tests vary it from 1 to 2_000
 # An enumeration counts as exploding, and tries to prune, after ``_MANY_TRAILS`` trails plus another
 # ``_MANY_TRAILS`` for every ``_MANY_ROWS`` input rows.
-_MANY_TRAILS = 1 << 13  # randomized: 0..16
+_MANY_TRAILS = 1 << 13  # tuning only; tests vary it from 0 to 16
 _MANY_ROWS = 512
 # When an output chunk is sized, this many relationships in a trail count as one extra row.
-_STEPS_PER_ROW = 128  # randomized: 1..4
+_STEPS_PER_ROW = 128  # tuning only; tests vary it from 1 to 4
 # The enumeration switches to plain Python after ``_NARROW_BLOCKS`` consecutive levels with at most
 # ``_NARROW_TRAILS_MAX`` trails each. Switching copies the trails, so it waits one more level for
 # every ``_STEPS_PER_NARROW_BLOCK`` steps of their length.
-_NARROW_BLOCKS = 4  # randomized: 1..4
-_NARROW_TRAILS_MAX = 24  # randomized: 2..64
+_NARROW_BLOCKS = 4  # tuning only; tests vary it from 1 to 4
+_NARROW_TRAILS_MAX = 24  # tuning only; tests vary it from 2 to 64
 _STEPS_PER_NARROW_BLOCK = 256
 # The minimum and maximum size of the growing batches in which plain Python outputs trails.
-_BATCH_TRAILS_MIN = 32  # randomized: 1..2
-_BATCH_TRAILS_MAX = 8_192  # randomized: 2..16
+_BATCH_TRAILS_MIN = 32  # tuning only; tests vary it from 1 to 2
+_BATCH_TRAILS_MAX = 8_192  # tuning only; tests vary it from 2 to 16
 # The work of one trail in plain Python, in the units of ``traversal/limits.py``.
 _TRAIL_WORK = 1_000
 # A trail in plain Python costs as much as ``_PLAIN_TRAIL_COST`` short trails in a block. A trail in

@@ -39,8 +39,8 @@ from rayft.graph.traversal.stored import expand_pieces
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 # A level with more (row, node) pairs is split by input row, and the halves are searched separately.
-_PAIRS_MAX = 1 << 16  # randomized: 1..16
-_BLOCK_ROWS = 8192  # randomized: 1..16
+_PAIRS_MAX = 1 << 16  # tuning only; tests vary it from 1 to 16
+_BLOCK_ROWS = 8192  # tuning only; tests vary it from 1 to 16
 
 
 @dataclass(slots=True)

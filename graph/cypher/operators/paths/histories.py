@@ -18,7 +18,7 @@ import numpy as np
 from rayft.graph.traversal.walks import Matrix
 from rayft.graph.values.vector import BoolArray, IntArray
 
-_RECENT_STEPS_MAX = 16  # randomized: 1..4
+_RECENT_STEPS_MAX = 16  # tuning only; tests vary it from 1 to 4
 
 
 @dataclass(slots=True)

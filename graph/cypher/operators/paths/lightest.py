@@ -36,11 +36,11 @@ from rayft.graph.traversal.walks import Walks
 from rayft.graph.values.references import tighten
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-_BLOCK_ROWS = 8192  # randomized: 1..16
+_BLOCK_ROWS = 8192  # tuning only; tests vary it from 1 to 16
 # The estimated work of SciPy's Dijkstra search, per node and adjacency entry of a subgraph.
-_DIJKSTRA_WORK = 20  # randomized: 0..1e6
+_DIJKSTRA_WORK = 20  # tuning only; tests vary it from 0 to 1e6
 # Below a LIMIT, the cost radii of the first searches, in multiples of the heaviest first step.
-_FIRST_RADIUS = 8.0  # randomized: 0.5..2
+_FIRST_RADIUS = 8.0  # tuning only; tests vary it from 0.5 to 2
 _RADII = (_FIRST_RADIUS, 4 * _FIRST_RADIUS)
 _INTEGER_LIMIT = 2.0**63
 # A search goes beyond a filter's limit on the total by this fraction, which exceeds any rounding.

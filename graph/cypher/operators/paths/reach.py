@@ -60,20 +60,20 @@ from rayft.graph.values.arrays import pieces, spans
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # The target number of (search, node) pairs that one batch of searches reaches. They take 32 MB.
-_PAIRS_MAX = 1 << 22  # randomized: 1..64
+_PAIRS_MAX = 1 << 22  # tuning only; tests vary it from 1 to 64
 # The first batch is small, since nothing is known yet about the size of its searches.
-_FIRST_BATCH_ROWS = 32  # randomized: 1..16
-_REPEATED_ROWS_MAX = 1 << 16  # randomized: 1..16
+_FIRST_BATCH_ROWS = 32  # tuning only; tests vary it from 1 to 16
+_REPEATED_ROWS_MAX = 1 << 16  # tuning only; tests vary it from 1 to 16
 # Up to this number of targets, a bidirectional search for each is cheaper than one search for all.
-_TARGETS_MAX = 4  # randomized: 1..8
+_TARGETS_MAX = 4  # tuning only; tests vary it from 1 to 8
 # Up to ``_FEW_TRAILS`` trails per row, of up to ``_FEW_HOPS`` relationships, can be enumerated in
 # the time of a few searches.
-_FEW_TRAILS = 1 << 15  # randomized: 0..16
+_FEW_TRAILS = 1 << 15  # tuning only; tests vary it from 0 to 16
 _FEW_HOPS = 8
 # From this number of node pairs in a chunk, a search from their common end is considered.
-_SHARED_END_ROWS_MIN = 2  # randomized: 1..16
+_SHARED_END_ROWS_MIN = 2  # tuning only; tests vary it from 1 to 16
 # The levels of many searches are output together, until they have this many rows for each search.
-_JOINED_ROWS = 16  # randomized: 0..16
+_JOINED_ROWS = 16  # tuning only; tests vary it from 0 to 16
 _UNBOUNDED = 1 << 62
 
 Reached = tuple[IntArray, IntArray, IntArray]  # rows of the chunk, nodes, lengths of the trails

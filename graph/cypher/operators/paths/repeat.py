@@ -28,7 +28,7 @@ from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.values.references import NodeRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
-_BLOCK_ROWS = 4096  # randomized: 1..16
+_BLOCK_ROWS = 4096  # tuning only; tests vary it from 1 to 16
 _PAIR_BYTES = 80
 
 

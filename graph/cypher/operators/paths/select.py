@@ -35,13 +35,13 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray
 # Deepening the search gets expensive for an input row once many of its trails reach the depth
 # limit. The row then gets a breadth-first search for its shortest walk (``automaton.py``). "Many"
 # means over ``_ROW_TRAILS_MAX``, or over ``_TRAILS_MAX`` divided by the number of unfinished rows.
-_ROW_TRAILS_MAX = 512  # randomized: 0..16
-_TRAILS_MAX = 1 << 18  # randomized: 1..256
+_ROW_TRAILS_MAX = 512  # tuning only; tests vary it from 0 to 16
+_TRAILS_MAX = 1 << 18  # tuning only; tests vary it from 1 to 256
 # If over ``_ALONE_FACTOR * _ROW_TRAILS_MAX`` of a row's trails reach the depth limit, the row is
 # searched alone (``_near_walks``). That search tries up to ``_LENGTHS_MAX`` path lengths, starting
 # with the length of the row's shortest walk.
 _ALONE_FACTOR = 4
-_LENGTHS_MAX = 6  # randomized: 1..4
+_LENGTHS_MAX = 6  # tuning only; tests vary it from 1 to 4
 
 
 def path_count(count: Compiled, chunk: Chunk, row: int, execution: Execution) -> int:

@@ -28,13 +28,13 @@ from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.values.vector import IntArray
 
 # From this number of pairs, a complete search from their common end pays off.
-_MANY_PAIRS = 2_048  # randomized: 1..16
+_MANY_PAIRS = 2_048  # tuning only; tests vary it from 1 to 16
 # A limited search is tried from this number of pairs, and again whenever that has grown by the
 # factor ``_GROWTH``.
-_FEW_PAIRS = 16  # randomized: 1..16
+_FEW_PAIRS = 16  # tuning only; tests vary it from 1 to 16
 _GROWTH = 4
 # The limit on its work (see ``traversal/gradual.py``): a fixed part, and a part for each pair.
-_BATCH_WORK = 384  # randomized: 0..64
+_BATCH_WORK = 384  # tuning only; tests vary it from 0 to 64
 _PAIR_WORK = 8
 
 

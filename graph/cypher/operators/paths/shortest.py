@@ -49,9 +49,9 @@ _LENGTH = f"{HIDDEN}length of a path"
 # The batch sizes in which rows are searched together. Rows whose search is abandoned are retried
 # with the next smaller size, and finally one by one.
 _TOGETHER = (1 << 16, 256)
-_TOGETHER_MIN = 8  # randomized: 2..16
+_TOGETHER_MIN = 8  # tuning only; tests vary it from 2 to 16
 # A batch's paths are buffered to sort them by row. The batch is abandoned if they exceed this size.
-_HELD_BYTES_MAX = 64 << 20  # randomized: 1e5..100
+_HELD_BYTES_MAX = 64 << 20  # tuning only; tests vary it from 1e5 to 100
 _PATH_BYTES = 200
 _NODE_BYTES = 80
 

@@ -24,10 +24,10 @@ from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.stored import expand_pieces
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-_BLOCK_ROWS = 8192  # randomized: 1..16
+_BLOCK_ROWS = 8192  # tuning only; tests vary it from 1 to 16
 # Pruning by a ``Corridor`` is postponed only while there are fewer than ``_UNPRUNED_TRAILS_MAX``
 # trails in total, and a block has fewer than ``_TRAILS_PER_NODE_MAX`` trails per distinct end node.
-_UNPRUNED_TRAILS_MAX = 1 << 20  # randomized: 0..16
+_UNPRUNED_TRAILS_MAX = 1 << 20  # tuning only; tests vary it from 0 to 16
 _TRAILS_PER_NODE_MAX = 8
 
 

@@ -21,7 +21,7 @@ from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 # The limit on the total steps of the paths in a chunk, and the memory of a step once it is read.
-_CHUNK_STEPS_MAX = 1 << 21  # randomized: 1..64
+_CHUNK_STEPS_MAX = 1 << 21  # tuning only; tests vary it from 1 to 64
 _STEP_BYTES = 256
 
 

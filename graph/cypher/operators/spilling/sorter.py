@@ -26,16 +26,16 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 # The fan-in of a merge, and the target number of blocks in a run. The blocks that a merge holds
 # take less memory than one run did.
-_RUNS_MAX = 32  # randomized: 3..8
+_RUNS_MAX = 32  # tuning only; tests vary it from 3 to 8
 _RUN_BLOCKS = 64
 # The size range of a block. Smaller blocks have too much overhead per call, and larger ones hold
 # the GIL for too long.
-_BLOCK_BYTES_MIN = 4 << 10  # randomized: 64..2_000
+_BLOCK_BYTES_MIN = 4 << 10  # tuning only; tests vary it from 64 to 2_000
 _BLOCK_BYTES_MAX = 4 << 20
 # The number of rows that a merge samples from each block to find how far it can advance.
-_PROBES = 16  # randomized: 2..8
+_PROBES = 16  # tuning only; tests vary it from 2 to 8
 # The default chunk length, for rows that an operator reads back for its own use.
-_INNER_ROWS = 4 * CHUNK_ROWS  # randomized: 2..64
+_INNER_ROWS = 4 * CHUNK_ROWS  # tuning only; tests vary it from 2 to 64
 
 
 class _SortedBlock(NamedTuple):

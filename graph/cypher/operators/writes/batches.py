@@ -41,7 +41,7 @@ SPACES = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
 # With each consecutive conflict, the number of batches that are not tried grows by this factor.
 _BACKOFF = 4
 # The limit of that growth: a job whose rows always conflict tries one batch in about this many.
-_BACKOFF_MAX = 64  # randomized: 1..4
+_BACKOFF_MAX = 64  # tuning only; tests vary it from 1 to 4
 
 
 class BatchHistory:

@@ -25,7 +25,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 # The maximum number of entities in one delete operation of the write set. Every server needs memory
 # for one such operation at a time.
-_STEP_ROWS = 65_536  # randomized: 1..16
+_STEP_ROWS = 65_536  # tuning only; tests vary it from 1 to 16
 # The memory per id for deduplication, and per entity for deletion.
 _JOINED_BYTES = 24
 _DELETED_BYTES = 100

@@ -22,9 +22,9 @@ from rayft.graph.values.vector import Chunk
 
 # Fewer rows do not pay for generating a function. After an abandoned piece, pieces begin again at
 # this size and double, so that the operators get few rows and little work is wasted.
-_ROWS_MIN = 8  # randomized: 1..4
+_ROWS_MIN = 8  # tuning only; tests vary it from 1 to 4
 # The maximum size of a piece. Each one pays for one write of every column that it changes.
-_ROWS_MAX = 1_024  # randomized: 8..16
+_ROWS_MAX = 1_024  # tuning only; tests vary it from 8 to 16
 
 
 class GeneratedRows(Struct, frozen=True):

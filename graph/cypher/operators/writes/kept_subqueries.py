@@ -37,12 +37,12 @@ from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 # The cost of one run of a subquery's operators, in steps of generated code.
-OPERATOR_STEPS = 256  # randomized: 1..16
+OPERATOR_STEPS = 256  # tuning only; tests vary it from 1 to 16
 # Caching has paid off if the results were used more than this many times on average. Otherwise the
 # cost that justifies caching is multiplied by the same factor.
 _BACKOFF = 4
 # The limits for one subquery: its distinct arguments, and its share of the remaining memory.
-_KEYS_MAX = 4_096  # randomized: 1..4
+_KEYS_MAX = 4_096  # tuning only; tests vary it from 1 to 4
 _MEMORY_SHARE = 16
 # The memory of a kept row, as Python objects.
 _ROW_BYTES = 100

@@ -29,9 +29,9 @@ from rayft.graph.values.semantics import equals, group_key
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 # Up to this degree, reading a node's relationships of all types is faster than reading by type.
-_ALL_TYPES_DEGREE_MAX = 512  # randomized: 0..4
+_ALL_TYPES_DEGREE_MAX = 512  # tuning only; tests vary it from 0 to 4
 # Hashing a relationship costs as much as testing it for so many rows.
-_HASH_COST = 32  # randomized: 0..2
+_HASH_COST = 32  # tuning only; tests vary it from 0 to 2
 _MATCH_BYTES = 48  # the memory of three ids, twice
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 

@@ -37,7 +37,7 @@ from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray, Vector
 
 # The maximum number of pending changes and touched relationships before a flush.
-_PENDING_MAX = 20_000  # randomized: 1..16
+_PENDING_MAX = 20_000  # tuning only; tests vary it from 1 to 16
 # The order in which the kinds of pending changes are applied, after the deletions.
 _ORDER = ("node", "relationship", "set", "label", "no label")
 _DELETION = ("delete",)  # such a change has an id, and all nodes and relationships that go with it

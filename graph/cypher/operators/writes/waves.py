@@ -29,7 +29,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 OLD_VALUE = "@old"
 
 # With fewer rows in the average wave, generated code is faster.
-_WAVE_ROWS_MIN = 8  # randomized: 1..2
+_WAVE_ROWS_MIN = 8  # tuning only; tests vary it from 1 to 2
 
 
 class _LastWave:

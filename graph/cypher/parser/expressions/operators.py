@@ -44,7 +44,7 @@ _LEVELS: Final = {
 NORMAL_FORMS: Final = ("NFC", "NFD", "NFKC", "NFKD")
 # A chain of up to this many terms stays a left-deep tree, which is what people expect in a plan.
 # Longer chains are balanced or flattened.
-_LEFT_DEEP_TERMS: Final = 16  # randomized: 2..4
+_LEFT_DEEP_TERMS: Final = 16  # tuning only; tests vary it from 2 to 4
 
 
 class OperatorParser(PatternParser):

@@ -33,7 +33,7 @@ from rayft.graph.storage.base.nested_values import is_path
 
 # The maximum number of alternative labels or types in a union. With more, the union is no better
 # than a scan of all nodes with a filter.
-_ALTERNATIVES_MAX = 16  # randomized: 1..4
+_ALTERNATIVES_MAX = 16  # tuning only; tests vary it from 1 to 4
 _ROWS = attrgetter("rows")
 _BY_LABEL = (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek, p.NodeLabelScan)
 

@@ -17,12 +17,12 @@ from rayft.graph.cypher.syntax import Binary, Expression
 from rayft.graph.cypher.syntax.trees import conjuncts, junction_operands
 
 # The maximum number of lookups in a union. More take longer to plan and start than most scans.
-_BRANCHES_MAX = 256  # randomized: 2..8
+_BRANCHES_MAX = 256  # tuning only; tests vary it from 2 to 8
 # The assumed probability that a guard, such as ``$id IS NULL``, is true.
 _GUARD_SHARE = 0.75
 # A guarded union is used only if its lookups return at most this fraction of the usual path's rows,
 # because a plain scan has other advantages, such as its order.
-_GUARDED_SHARE_MAX = 0.1  # randomized: 1..0
+_GUARDED_SHARE_MAX = 0.1  # tuning only; tests vary it from 1 to 0
 # A union's estimate is capped at this fraction of a scan's rows, since its branches may overlap.
 _UNION_SHARE_MAX = 0.9
 

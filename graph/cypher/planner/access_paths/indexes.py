@@ -51,12 +51,12 @@ _WIDER = 1.01
 _BOUNDED_SHARES = (1.0, 0.3, 0.1)
 # For an index with fewer entries than this, the counted size of a range may raise the default
 # estimate but not lower it, because the statement itself may add many more entries.
-_COUNTED_ENTRIES_MIN = 100  # randomized: 1..16
+_COUNTED_ENTRIES_MIN = 100  # tuning only; tests vary it from 1 to 16
 # The minimum estimate for a range. An empty range may grow while its plan is cached, so it must not
 # look like a unique lookup.
 _RANGE_ROWS_MIN = 2.0
 # The largest fraction of an index that a scan below a LIMIT is expected to read.
-_LIMITED_SHARE = 0.1  # randomized: 1..0
+_LIMITED_SHARE = 0.1  # tuning only; tests vary it from 1 to 0
 _AREA_SHARE = 0.05  # the assumed selectivity of a box or distance
 _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # assumed selectivities
 

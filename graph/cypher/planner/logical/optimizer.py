@@ -27,7 +27,7 @@ from rayft.graph.cypher.planner.logical.pushdown import push_down_predicates
 from rayft.graph.cypher.syntax.variables import Names, has_pattern
 
 # A pipeline with more operators gets only predicate pushdown, so that planning takes linear time.
-_OPERATORS_MAX = 192  # randomized: 32..1
+_OPERATORS_MAX = 192  # tuning only; tests vary it from 32 to 1
 # Most small statements have these operators after a single MATCH, and need no rewrite.
 _PLAIN_RESULTS = ([Projecting], [Grouping], [Mutation], [Mutation, Projecting])
 

@@ -58,10 +58,10 @@ from rayft.graph.cypher.syntax.variables import (
 _Plan = list[LogicalOperator]
 
 # A predicate moves past at most this many operators, so that planning takes linear time.
-_DISTANCE_MAX = 64  # randomized: 8..1
+_DISTANCE_MAX = 64  # tuning only; tests vary it from 8 to 1
 # The maximum number of syntax nodes by which inlining one projection may enlarge a predicate.
 # Without a limit, each projection could double its size.
-_GROWTH_MAX = 100  # randomized: 16..0
+_GROWTH_MAX = 100  # tuning only; tests vary it from 16 to 0
 
 
 class _Stop(NamedTuple):

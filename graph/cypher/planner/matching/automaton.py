@@ -24,7 +24,7 @@ from rayft.graph.cypher.syntax.variables import (
 )
 
 # The maximum number of repetitions of a lower bound that are unrolled into their own states.
-_COPIES_MAX = 4  # randomized: 1..3
+_COPIES_MAX = 4  # tuning only; tests vary it from 1 to 3
 
 
 def automaton_of(pattern: s.PathPattern, scope: Scope) -> tuple[Transition, ...]:

@@ -42,7 +42,7 @@ _SEARCH_HOPS_MAX = 16
 _ROWS_MAX = 1e12
 _SHARE_MIN = 0.001
 # A sample of fewer entities is not trusted, because the statement itself may add many more.
-_SAMPLED_MIN = 100  # randomized: 1..16
+_SAMPLED_MIN = 100  # tuning only; tests vary it from 1 to 16
 
 
 class Estimates(Struct):

@@ -18,7 +18,7 @@ from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
 # With at least this many input rows, one search for all paths is cheaper than a narrower search per
 # row.
-_MANY_ROWS = 10  # randomized: 0..4
+_MANY_ROWS = 10  # tuning only; tests vary it from 0 to 4
 # No further MATCH joins a pattern with this many parts, whose plan can grow with their square.
 _JOINED_PARTS_MAX = 256
 

@@ -13,9 +13,9 @@ from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph
 from rayft.graph.supervision import EXPRESSION_WORK, count_work
 
 # The maximum number of sets of bound nodes to explore. After that, the cheapest prefix is used.
-_STATES_MAX = 128  # randomized: 2..16
+_STATES_MAX = 128  # tuning only; tests vary it from 2 to 16
 # Patterns with more relationships than this are ordered greedily.
-_EDGES_MAX = 12  # randomized: 1..4
+_EDGES_MAX = 12  # tuning only; tests vary it from 1 to 4
 
 
 def best_order(

@@ -93,7 +93,7 @@ from rayft.graph.values.vector import Kind
 
 # A bidirectional search is assumed to cost as much as visiting this many entities in a search
 # from one end.
-_SEARCH_ENTRIES = 10_000  # randomized: 1..16
+_SEARCH_ENTRIES = 10_000  # tuning only; tests vary it from 1 to 16
 # Relative costs for searches that are batched over many rows. Searching between one pair of nodes
 # costs as much as reaching _PAIR_NODES nodes from one end. Reaching one node costs as much as
 # scanning _SCANNED_NODES nodes.
@@ -103,7 +103,7 @@ _SCANNED_NODES = 50
 
 # The planner compares the total costs of up to _STARTS_MAX starting points. It considers those
 # whose estimated rows are within a factor of _ALIKE of the lowest estimate.
-_STARTS_MAX = 4  # randomized: 1..8
+_STARTS_MAX = 4  # tuning only; tests vary it from 1 to 8
 _ALIKE = 10.0
 # With more candidate starts than this, large scans with selective predicates are not considered.
 _COMPARED_MAX = 32
@@ -113,17 +113,17 @@ _SELECTIVE_SHARE = 0.25
 # A lookup with at most this estimated number of rows is treated like one by a unique key.
 _SINGLE_ROWS = 1.5
 # An alternative replaces the default plan only if it is estimated to be cheaper by this factor.
-_CLEARLY = 2.0  # randomized: 0.1..4
+_CLEARLY = 2.0  # tuning only; tests vary it from 0.1 to 4
 # The factor by which a semi-join must beat a scan, which can stop at a LIMIT or give an order.
-_SEMI_JOIN_GAIN = 4.0  # randomized: 0.1..4
+_SEMI_JOIN_GAIN = 4.0  # tuning only; tests vary it from 0.1 to 4
 # The cost of a row in a hash join's table, relative to a row from an index lookup.
-_HASHED = 3.0  # randomized: 0.1..16
+_HASHED = 3.0  # tuning only; tests vary it from 0.1 to 16
 # The assumed number of outer rows that an inner plan receives.
 _OUTER_ROWS = 10.0
 
 _SCANS = (p.AllNodesScan, p.NodeLabelScan, p.AccessUnion)
 # The cost of a relationship in a scan by type, relative to one found by expanding a node.
-_SCANNED = 0.5  # randomized: 0.1..16
+_SCANNED = 0.5  # tuning only; tests vary it from 0.1 to 16
 # Negative costs, so that these edges come first: a relationship that is already bound, a
 # relationship between two bound nodes, and a variable-length path between two bound nodes.
 _BOUND = -3.0

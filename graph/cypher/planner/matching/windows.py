@@ -17,9 +17,9 @@ from rayft.graph.cypher.planner.matching.pattern_graph import PatternGraph
 from rayft.graph.supervision import count_work
 
 # A pattern with up to this many nodes and edges is planned as a whole.
-_WHOLE_MAX = 64  # randomized: 2..8
+_WHOLE_MAX = 64  # tuning only; tests vary it from 2 to 8
 # The number of variables that one window binds.
-_WINDOW_VARIABLES = 24  # randomized: 1..6
+_WINDOW_VARIABLES = 24  # tuning only; tests vary it from 1 to 6
 # A predicate on more variables than this is no reason to plan them together.
 _LINKED_MAX = 4
 

@@ -74,10 +74,10 @@ from rayft.graph.cypher.rules.top import rows_wanted
 from rayft.graph.cypher.syntax.variables import free_variables
 
 # With fewer input rows than this, each row gets its own search, which may then end early.
-_MANY_ROWS = 16  # randomized: 0..4
+_MANY_ROWS = 16  # tuning only; tests vary it from 0 to 4
 # With at least this many pairs of end nodes, all their shortest paths are listed by batched
 # searches, rather than summarised or ranked.
-_FEW_PAIRS = 8  # randomized: 1_000..1
+_FEW_PAIRS = 8  # tuning only; tests vary it from 1_000 to 1
 
 # A plan, and the steps above it (its *readers*), the lowest first.
 _Rewritten = tuple[p.Plan, list[p.Plan]]

@@ -27,7 +27,7 @@ from rayft.graph.cypher.syntax.variables import free_variables
 _FILTERS = (p.Filter, p.SemiApply)
 # The maximum number of source nodes for which to search. Each source needs its own search, which
 # costs as much as listing hundreds of paths in a batch.
-_SOURCES_MAX = 8  # randomized: 64..1
+_SOURCES_MAX = 8  # tuning only; tests vary it from 64 to 1
 
 
 class _PathColumns:

@@ -27,7 +27,7 @@ from rayft.graph.cypher.syntax.variables import free_variables
 
 _FILTERS = (p.Filter, p.SemiApply)
 # Up to this maximum length, a lazy listing soon finds the first paths to a target.
-_LISTED_HOPS_MAX = 8  # randomized: 0..4
+_LISTED_HOPS_MAX = 8  # tuning only; tests vary it from 0 to 4
 
 
 def ranked(

@@ -34,7 +34,7 @@ from rayft.graph.cypher.syntax.trees import substitute
 # An expansion of at most _SHALLOW_HOPS hops has a reliable estimate. If that is below _PATHS_MIN
 # paths per input row, as in a forest, the plain expansion with ``count_matches.py`` is faster.
 _SHALLOW_HOPS = 10
-_PATHS_MIN = 256  # randomized: 0..16
+_PATHS_MIN = 256  # tuning only; tests vary it from 0 to 16
 
 
 def summarised(

@@ -31,7 +31,7 @@ _UNIQUENESS = frozenset(
 ) | {"NONE"}
 # The estimated size of one queued path.
 _PATH_BYTES = 200
-_VERDICTS_MAX = 256  # randomized: 1..4
+_VERDICTS_MAX = 256  # tuning only; tests vary it from 1 to 4
 
 
 class _FilterVerdict(NamedTuple):

@@ -30,10 +30,10 @@ from rayft.graph.values.references import NodeRef, PathRef
 from rayft.graph.values.vector import BoolArray, IntArray
 
 # Paths are converted to Python objects in batches of about this total length.
-_PIECE_STEPS_MAX = 1 << 14  # randomized: 1..16
+_PIECE_STEPS_MAX = 1 << 14  # tuning only; tests vary it from 1 to 16
 # Enumerating paths one by one over this many relationships costs about as much as the smallest
 # vectorized search with filters.
-_LISTED_STEPS_MAX = 320  # randomized: 0..16
+_LISTED_STEPS_MAX = 320  # tuning only; tests vary it from 0 to 16
 
 
 def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[PathRef]:

@@ -58,19 +58,19 @@ from rayft.graph.traversal.ties import shortest_subgraph
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 # Enumerating this number of paths takes as long as one pass over the graph for a small group.
-_FEW_PATHS = 1 << 13  # randomized: 0..2_000
+_FEW_PATHS = 1 << 13  # tuning only; tests vary it from 0 to 2_000
 # An operator first tries to enumerate the paths, and gives up after at most ``MANY_PATHS``. It
 # gives up sooner if memory is short, assuming ``_TRIAL_PATH_BYTES`` for each path.
-MANY_PATHS = 1 << 19  # randomized: 0..2_000
+MANY_PATHS = 1 << 19  # tuning only; tests vary it from 0 to 2_000
 _TRIAL_PATH_BYTES = 512
 # Up to this maximum length, a pattern seldom has far more paths than reachable relationships.
-_SHALLOW_HOPS = 6  # randomized: 0..4
+_SHALLOW_HOPS = 6  # tuning only; tests vary it from 0 to 4
 # With at least ``_FOREST_ROWS_MIN`` input rows, paths are enumerated if there are at most
 # ``_FOREST_PATHS`` per row. With so few paths, as in a forest, a shared pass gains nothing. For a
 # very large input, a sample of ``_SAMPLED_ROWS`` rows is tried first.
-_FOREST_ROWS_MIN = 256  # randomized: 1..16
-_FOREST_PATHS = 8  # randomized: 0..16
-_SAMPLED_ROWS = 1_024  # randomized: 1..16
+_FOREST_ROWS_MIN = 256  # tuning only; tests vary it from 1 to 16
+_FOREST_PATHS = 8  # tuning only; tests vary it from 0 to 16
+_SAMPLED_ROWS = 1_024  # tuning only; tests vary it from 1 to 16
 # What a path of each mode may not repeat. The default is "relationships".
 _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WALK: "nothing"}
 

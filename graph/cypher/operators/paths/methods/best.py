@@ -42,10 +42,10 @@ _NEAR_TIES_MIN = 64
 _LENGTHS = (2, 8, 64)
 # Before it reads the whole graph, a search for cheapest paths tries the cost limits ``_RADII``, in
 # multiples of the mean weight. That mean is estimated from ``_SAMPLED_WEIGHTS`` weights.
-_FIRST_RADIUS = 8.0  # randomized: 0.5..2
+_FIRST_RADIUS = 8.0  # tuning only; tests vary it from 0.5 to 2
 _RADII = (_FIRST_RADIUS, 4 * _FIRST_RADIUS)
 _SAMPLED_WEIGHTS = 64
-_BATCH_PATHS_MAX = 1_024  # randomized: 1..16
+_BATCH_PATHS_MAX = 1_024  # tuning only; tests vary it from 1 to 16
 
 
 class _Wanted(NamedTuple):

@@ -31,8 +31,8 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind
 
 # Limits on the number of backward searches, and on the distances that they store in total. Beyond
 # either limit, several targets share a search.
-_SEARCHES_MAX = 256  # randomized: 1..4
-_DISTANCES_MAX = 1 << 22  # randomized: 16..256
+_SEARCHES_MAX = 256  # tuning only; tests vary it from 1 to 4
+_DISTANCES_MAX = 1 << 22  # tuning only; tests vary it from 16 to 256
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,10 +22,10 @@ from rayft.graph.traversal.subgraph import Subgraph
 from rayft.graph.values.vector import Chunk, IntArray
 
 # With fewer rows, each row gets its own search, which can stop early.
-_ROWS_MIN = 8  # randomized: 2..4
+_ROWS_MIN = 8  # tuning only; tests vary it from 2 to 4
 # ``_ROW_WORK`` is the estimated work of reading the nodes that one row reaches. The components of
 # the whole graph are computed if it has fewer than ``_NODES_PER_ROW`` nodes per input row.
-_ROW_WORK = 500  # randomized: 1e12..0
+_ROW_WORK = 500  # tuning only; tests vary it from 1e12 to 0
 _NODES_PER_ROW = 16
 
 

@@ -32,7 +32,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 ROW = f"{p.HIDDEN}row of common ends"
 _ELEMENT_BYTES = 200
 # Enumerating and testing this many paths takes as long as ``meeting_nodes`` for one row.
-_FEW_PATHS = 64  # randomized: 0..16
+_FEW_PATHS = 64  # tuning only; tests vary it from 0 to 16
 
 
 class CommonEndsOperator(UnaryOperator):

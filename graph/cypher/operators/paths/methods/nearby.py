@@ -27,7 +27,7 @@ from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
 from rayft.graph.values.vector import IntArray
 
 # The work of a path operator per node that it reaches, in the units of ``traversal/limits.py``.
-_NODE_WORK = 1_000  # randomized: 1e12..0
+_NODE_WORK = 1_000  # tuning only; tests vary it from 1e12 to 0
 # A cost that is added up in another order may differ by this fraction.
 _ROUNDING = 1e-9
 

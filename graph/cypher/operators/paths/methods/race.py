@@ -29,9 +29,9 @@ Progress = Generator[tuple[int, list[Chunk]]]
 _TRAIL_WORK = 160
 _READ_WORK = 100
 # Any method may do this much work. It is about the fixed cost of a statement that lists paths.
-_FREE_WORK = 1_500_000  # randomized: 1e12..0
+_FREE_WORK = 1_500_000  # tuning only; tests vary it from 1e12 to 0
 # The rows of the listing are kept while they take less than this, and a quarter of the free memory.
-_KEPT_BYTES_MAX = 64 << 20  # randomized: 0..2_000
+_KEPT_BYTES_MAX = 64 << 20  # tuning only; tests vary it from 0 to 2_000
 
 
 class ListingRace:

@@ -53,15 +53,15 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 # If only reachability matters, a group with fewer rows than this uses a search for each row.
-_SHARING_ROWS_MIN = 16  # randomized: 1..4
+_SHARING_ROWS_MIN = 16  # tuning only; tests vary it from 1 to 4
 # An existence test first searches only ``_NEAR_HOPS`` hops, and then searches fully for the rows
 # without a match. The short search pays only if it finds a match for every row, so it is skipped
 # for ``_NEAR_ROWS_MAX`` rows or more.
-_NEAR_HOPS = 2  # randomized: 1..3
+_NEAR_HOPS = 2  # tuning only; tests vary it from 1 to 3
 _NEAR_ROWS_MAX = 4_096
 # If the subgraph has more than this many nodes per valid path end, the nodes from which
 # no such end is reachable are removed first.
-_NODES_PER_END = 16  # randomized: 1..4
+_NODES_PER_END = 16  # tuning only; tests vary it from 1 to 4
 # The relative cost of an enumerated path if the pattern continues after it. It is high because the
 # next expansion must avoid each path's relationships, and so cannot share work between paths.
 _CONTINUED_ROW_COST = 64
@@ -69,7 +69,7 @@ _CONTINUED_ROW_COST = 64
 # overflow for the total, although it would not for any single path.
 _LARGE_TOTAL = 1 << 40
 # Up to this many paths are enumerated if a summary could round a total of floats differently.
-_EXACT_TOTAL_PATHS = 1 << 13  # randomized: 0..16
+_EXACT_TOTAL_PATHS = 1 << 13  # tuning only; tests vary it from 0 to 16
 
 
 class _Sharing(Enum):
