@@ -20,6 +20,7 @@ blanked unless the schedule saves users.
 import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
+from contextvars import copy_context
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
@@ -145,7 +146,9 @@ class LogArchiver:
                     self._ask(-1, self.archived, self._latest_ms)
                 self._has_finished = True
 
-        self._thread = threading.Thread(target=work, name="log-archive", daemon=True)
+        self._thread = threading.Thread(
+            target=work, name="log-archive", daemon=True, context=copy_context()
+        )
         self._thread.start()
 
     def _show(self, progress: JobProgress | None) -> None:

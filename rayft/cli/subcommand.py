@@ -14,7 +14,7 @@ import click
 
 from rayft.actors.base.errors import RayftError, explain_disk_error
 from rayft.actors.launch.help_page import program_name
-from rayft.option_spelling import command_spelling
+from rayft.option_spelling import Interface, spelling_for
 
 COMMAND_NAMES = ("memgraph_ha", "rayft")  # the two names that pyproject.toml installs
 # The command line that runs ``rayft`` as a subprocess. With -P, Python imports no modules from the
@@ -97,7 +97,7 @@ def _drop_output() -> None:
 def _run(command: click.Command, name: str, arguments: Sequence[str]) -> int:
     try:
         with (
-            command_spelling(),
+            spelling_for(Interface.COMMAND),
             command.make_context(name, list(arguments), **_SETTINGS) as context,
         ):
             return command.invoke(context) or 0

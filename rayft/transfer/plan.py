@@ -16,7 +16,7 @@ import msgspec
 
 from rayft.client.errors import QueryError
 from rayft.client.job_handle import JobHandle
-from rayft.option_spelling import either, option
+from rayft.option_spelling import either, hint, option
 from rayft.transfer.databases import exported_denials
 from rayft.transfer.declared_schema import fitted_to_graph_type, without_undeclared
 from rayft.transfer.entities import FileProblem
@@ -93,9 +93,8 @@ def omissions_of(files: Files, proposal: Proposal, options: MappingOptions) -> d
         used = (*mapping.label_columns, mapping.type_column)
         for name, column in mapping.columns.items():
             if column.role in ("LABEL", "TYPE") and name not in used and table.has_values(name):
-                text = (
-                    f"these rows have no use for the column {name!r}; {option('column')} renames it"
-                )
+                text = f"these rows have no use for the column {name!r}"
+                text += hint(f"; {option('column')} renames it")
                 table.omissions[f"{table.name}.{name}"] = text
     omissions = dict(files.omissions)
     for table in (named.table for named in files.tables if options.kind_of(named.table) != "skip"):
@@ -268,7 +267,9 @@ class ImportPlan:
         exports = exported_denials.noted_denials(paths)
         text = exported_denials.shed_denials(exports, lambda one: database.db.query(one).data())
         if text:
-            raise OpenQuestions(_about({exported_denials.OMISSION: text}, files))
+            flags = (("leave-out", exported_denials.OMISSION),)
+            choice = Choice("import the data without those denials", flags)
+            raise OpenQuestions([Question(text, (choice,))])
 
     def duplicate_questions(self, database: JobHandle) -> list[Question]:
         """Ask before importing files of a whole graph that seem to have been imported before."""

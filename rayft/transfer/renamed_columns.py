@@ -13,6 +13,7 @@ from rayft.transfer.entities import FileProblem
 from rayft.transfer.guarded_names import Guards, Place, read_guards
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.options import MappingOptions, flagged_columns
+from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.target_graph import has_any, pattern_of
 
 _SAMPLE_ROWS: Final = 1_000
@@ -23,15 +24,38 @@ _SHOWN_MAX: Final = 10
 def refuse_renamed(
     database: JobHandle, tables: Sequence[MappedTable], options: MappingOptions
 ) -> None:
-    """Raise ``FileProblem`` if a proposed name may be the successor of one that is denied."""
-    if tables and (guards := read_guards(database)).hide_data:
-        search = _Search(database, guards, tables, options)
-        if found := list(dict.fromkeys(search.problems()))[:_SHOWN_MAX]:
-            remedy = (
-                f"A mapping file settles all names: save one with {option('save-mapping')}, check "
-                f"it, and pass it with {option('mapping')}. Nothing was written"
-            )
-            raise FileProblem("\n".join([*found, remedy]))
+    """Raise ``FileProblem`` if a proposed name may be the successor of one that is denied.
+
+    If options can settle each such name, the error is ``OpenQuestions``.
+    """
+    if not (tables and (guards := read_guards(database)).hide_data):
+        return
+    found = list(dict.fromkeys(_Search(database, guards, tables, options).problems()))
+    if problems := [one for one in found if isinstance(one, str)]:
+        remedy = (
+            f"A mapping file settles all names: save one with {option('save-mapping')}, check "
+            f"it, and pass it with {option('mapping')}. Nothing was written"
+        )
+        raise FileProblem("\n".join([*problems[:_SHOWN_MAX], remedy]))
+    if found:
+        questions = (one for one in found if isinstance(one, Question))
+        raise OpenQuestions(questions, outcome="Nothing was written")
+
+
+def _renamed_question(table: str, column: str, old_places: Sequence[Place]) -> Question:
+    """Ask whether a new column is one of the denied properties that its table now lacks."""
+    lacking = " and ".join(map(str, old_places))
+    text = (
+        f"{table} lacks {lacking}, and has the new column {column!r}. A denial depends on the "
+        "former. Was the column renamed?"
+    )
+    meanings = {old.key: f"yes, store it as {old.key!r}" for old in old_places}
+    meanings[column] = "no, store it under its own name, which that denial does not cover"
+    choices = (
+        Choice(meaning, (("column", f"{table}.{column}={key}"),))
+        for key, meaning in meanings.items()
+    )
+    return Question(text, tuple(choices))
 
 
 class _Search:
@@ -52,7 +76,8 @@ class _Search:
             for place in (_rows(one), *(place for _, place in _columns(one)))
         }
 
-    def problems(self) -> Iterator[str]:
+    def problems(self) -> Iterator[str | Question]:
+        """Yield a question for each doubtful name that an option can settle, or else a text."""
         for table in self._tables:
             rows = _rows(table)
             if self._has(rows):
@@ -65,27 +90,23 @@ class _Search:
                     yield f"{table.table.name} may be {old}, renamed. {_remedy(before, after)}"
                     break
 
-    def _of_columns(self, table: MappedTable, rows: Place) -> Iterator[str]:
+    def _of_columns(self, table: MappedTable, rows: Place) -> Iterator[str | Question]:
         stated = flagged_columns(table.table, self._stated)
         lost = [one for one in self._guarded(rows) if _identity(one) not in self._filled]
         lost = [one for one in lost if self._has(one)]
         for name, new in _columns(table) if lost else ():
             if name in stated or self._has(new):
                 continue
-            for old in lost:
-                if self._guards.test(old) or self._guards.expose(old, new):
+            former = [
+                one for one in lost if self._guards.test(one) or self._guards.expose(one, new)
+            ]
+            properties = [old for old in former if old.key and new.key]
+            if properties:
+                yield _renamed_question(table.table.name, name, properties)
+            for old in former:
+                if old not in properties:
                     text = f"{table.table.name} lacks {old}, and has the new column {name!r}."
-                    if old.key and new.key:
-                        renamed, other = (
-                            option("column", f"{table.table.name}.{name}={key}")
-                            for key in (old.key, name)
-                        )
-                        yield (
-                            f"{text} A denial depends on the former. If it was renamed, add "
-                            f"{renamed}. Otherwise add {other}"
-                        )
-                    else:
-                        yield f"{text} {_remedy(old, new)}"
+                    yield f"{text} {_remedy(old, new)}"
 
     def _guarded(self, rows: Place) -> Iterator[Place]:
         """Yield the properties and the foreign keys of some entities that a denial may name."""

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
+from contextvars import copy_context
 from functools import partial
 from typing import Final
 
@@ -128,7 +129,9 @@ def _run_until_interrupted(job: FollowJob) -> None:
             outcome.set_exception(error)
 
     try:
-        threading.Thread(target=run, name="rayft-follow", daemon=True).start()
+        threading.Thread(
+            target=run, name="rayft-follow", daemon=True, context=copy_context()
+        ).start()
         _print_status(job, outcome)
         outcome.result()
     except KeyboardInterrupt:

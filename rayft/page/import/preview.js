@@ -91,10 +91,24 @@ function changesCard({ changes, unknown_changes: reason }, load) {
   return card(
     isSame ? "The graph has all of these rows already" : "How the files differ from the graph",
     grid("Changes", head, rows),
+    changes.rows.filter((row) => row.removed_sample.length > 0).map(removedSample),
     changes.problems.length > 0 &&
       h("pre", { class: "sideways warning" }, changes.problems.join("\n")),
     offer("Update", update, { class: "primary" }),
     offer("Refresh", refresh),
+  );
+}
+
+/** Some of the nodes or relationships of one label or type whose rows the files no longer have. */
+function removedSample({ name, removed, removed_sample: sample }) {
+  const title = `${name} that the files no longer have`;
+  const more = removed - sample.length;
+  const lines = more > 0 ? [...sample, `and ${more.toLocaleString()} more`] : sample;
+  return h(
+    "div",
+    { role: "group", "aria-label": title },
+    h("p", {}, `${title}:`),
+    h("pre", { class: "sideways" }, lines.join("\n")),
   );
 }
 

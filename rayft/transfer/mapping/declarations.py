@@ -14,7 +14,7 @@ from functools import partial
 from itertools import count
 from typing import Final
 
-from rayft.option_spelling import option
+from rayft.option_spelling import hint, option
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.drafts import MappingDraft
 from rayft.transfer.mapping.earlier_imports import subject_of_label
@@ -164,8 +164,8 @@ class Declarations:
         lacking = f"whose nodes lack {', '.join(foreign.key)}" if referred.label else ""
         draft.profile.notes.append(
             f"{', '.join(foreign.columns)} refers to {referred.name}, "
-            f"{lacking or 'which is not imported'}, and stays a property; {option('table')} adds "
-            "that table"
+            f"{lacking or 'which is not imported'}, and stays a property"
+            + hint(f"; {option('table')} adds that table")
         )
         return None
 

@@ -2,14 +2,12 @@
 
 from collections.abc import Iterator
 from copy import copy
-from itertools import islice
 from typing import Any, Final
 
 from rayft.graph.cypher.syntax.literals import shown
 from rayft.transfer.mapping.mapped_table import MappedTable
 from rayft.transfer.mapping.model import Reference, TableMapping
 
-_FIRST_ROWS: Final = 5
 _ROWS_SHOWN: Final = 2  # at a terminal
 _ROWS_READ: Final = 100  # some may be bad
 _LINE_CHARS: Final = 160
@@ -32,7 +30,7 @@ def describe(mapped: MappedTable, *, shows_values: bool = True) -> Iterator[str]
     yield "  " + ", ".join(f"{column.name}: {column.type}" for column in columns)
     if not shows_values:
         return
-    for values in islice(first_rows(mapped).values(), _ROWS_SHOWN):
+    for values in first_rows(mapped, _ROWS_SHOWN).values():
         text = shown(values)
         yield f"    {text}" if len(text) <= _LINE_CHARS else f"    {text[:_LINE_CHARS]}..."
 
@@ -46,14 +44,14 @@ def headline(mapped: MappedTable) -> str:
     return f"{table.origin}: {count} rows as {_pattern(mapping)}, {key}"
 
 
-def first_rows(mapped: MappedTable) -> dict[int, dict[str, Any]]:
+def first_rows(mapped: MappedTable, rows_max: int) -> dict[int, dict[str, Any]]:
     """Return the properties that a table's first rows would get, by the rows' line numbers."""
     first = copy(mapped)
     first.rows_max = _ROWS_READ
     batch = next(iter(first.relationships() if mapped.mapping.ends else first.nodes()), None)
     if batch is None:
         return {}
-    count = min(len(batch), _FIRST_ROWS)
+    count = min(len(batch), rows_max)
     columns = {name: cells.slice(0, count).to_list() for name, cells in batch.properties.items()}
     rows = {}
     for row in range(count):

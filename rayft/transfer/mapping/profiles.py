@@ -21,7 +21,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.vector import IntArray, Kind
-from rayft.option_spelling import option
+from rayft.option_spelling import hint, option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping.cell_hashes import MISSING, cell_hashes, comparable
 from rayft.transfer.mapping.names import is_amount, measures
@@ -345,11 +345,12 @@ class TableProfile:
             f"{table.origin} seems to have no header: {sign}. If so, add a row with the names of "
             "the columns."
         )
-        remedy = f"Or put a file with them first: {option('nodes', 'LABEL=header.csv,data.csv')}"
+        files = option("nodes", "LABEL=header.csv,data.csv")
+        remedy = hint(f"Or put a file with them first: {files}")
         if not table.header_lines:
-            return FileProblem(f"{text} {remedy}")
+            return FileProblem(f"{text} {remedy}".rstrip())
         choice = header_choice("that row is the header", table, table.header_lines)
-        return OpenQuestions([Question(text, (choice,), (remedy,))])
+        return OpenQuestions([Question(text, (choice,), (remedy,) if remedy else ())])
 
     def _refuse_second_header(self, block: TableBlock) -> None:
         """Refuse a table whose first row of data looks like a second header."""

@@ -24,7 +24,7 @@ import numpy as np
 
 from rayft.client.job_handle import JobHandle
 from rayft.graph.storage.base.distinct import distinct
-from rayft.option_spelling import Option, option
+from rayft.option_spelling import Option, hint, option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.mapping import names
 from rayft.transfer.mapping.declarations import Declarations
@@ -266,10 +266,13 @@ class _Proposer:
         for table, mapping in proposal.tables:
             columns = [name for one in mapping.references for name in one.columns]
             if table.source_table and not all(mapping.column(name).name for name in columns):
-                proposal.notes.append(
-                    "foreign keys become relationships, and are not stored as properties. To "
-                    "store one as well, for example for the condition of a privilege, name it "
+                advice = (
+                    " To store one as well, for example for the condition of a privilege, name it "
                     f"with {option('keep-column')}"
+                )
+                proposal.notes.append(
+                    "foreign keys become relationships, and are not stored as properties."
+                    + hint(advice)
                 )
                 break
         return proposal
@@ -910,8 +913,8 @@ class _Proposer:
                 if self._declared.is_complete(draft):
                     draft.profile.notes.append(
                         f"{column!r} is not declared as a foreign key, but is named like one and "
-                        f"becomes a relationship; {option('reference', f'{column}=none')} "
-                        "prevents that"
+                        "becomes a relationship"
+                        + hint(f"; {option('reference', f'{column}=none')} prevents that")
                     )
             return
         # ``Documents`` looks at the members of lists, and a split comes before all else.
@@ -931,10 +934,10 @@ class _Proposer:
         if decision.doubt and is_open and is_pointer and label and not has_nodes:
             links[f"link it to new nodes :{label}"] = label
         if decision.candidates and self._declared.is_complete(draft):  # its catalog has answered
-            flag = Choice("", (("reference", f"{name}={decision.candidates[0]}"),))
+            flag = option("reference", f"{name}={decision.candidates[0]}")
             draft.profile.notes.append(
-                f"{column!r} is not declared as a foreign key, and stays a property; {flag} "
-                "links it"
+                f"{column!r} is not declared as a foreign key, and stays a property"
+                + hint(f"; {flag} links it")
             )
         elif links and not self._declared.is_complete(draft):
             draft.doubts.add(column)

@@ -102,6 +102,7 @@ class RefreshChanges:
     released: list[RefreshRows] = field(default_factory=list)
     spared: int = 0  # the entities without a row that stay for another source's sake
     retyped: dict[str, tuple[str, str]] = field(default_factory=dict)  # as in the summary
+    removed_sample: tuple[str, ...] = ()  # as in the summary
 
     @property
     def released_count(self) -> int:
@@ -132,6 +133,7 @@ class RefreshChanges:
             kept=self.released_count + self.spared,
             properties={name: n for name, n in cells.items() if n and name not in (PART, ROWS)},
             retyped=self.retyped,
+            removed_sample=self.removed_sample,
         )
 
 

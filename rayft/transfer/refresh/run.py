@@ -24,6 +24,7 @@ from rayft.transfer.plan import ImportPlan, goes_on
 from rayft.transfer.questions import Choice, OpenQuestions, Question
 from rayft.transfer.refresh.comparison import TableComparison
 from rayft.transfer.refresh.difference import NOT_DONE, Difference, RefreshOptions
+from rayft.transfer.refresh.removed_samples import add_removed_samples
 from rayft.transfer.refresh.stored import ids_where, read_pages
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.refresh.writer import DifferenceWriter
@@ -85,6 +86,7 @@ def refresh_tables(
         _note_retyped(database, difference)
     problems = tuple(_problems(difference, options))
     if options.dry_run:
+        add_removed_samples(database, difference, tables)
         problems += tuple(repeated_keys(database, tables))
         return replace(difference.summary(), problems=problems, dry_run=True)
     if questions := _questions(difference, options):

@@ -27,7 +27,8 @@ class RefreshSummary:
 
     ``kept`` counts the entities that have lost a row, but stay for other rows or sources. In the
     summary of a label or type, ``properties`` counts the changed values of each property, and
-    ``retyped`` has the old and the new type of those whose type changes.
+    ``retyped`` has the old and the new type of those whose type changes. After a dry run, its
+    ``removed_sample`` has up to ten of the entities whose rows are gone, as Cypher patterns.
     """
 
     added: int = 0
@@ -46,6 +47,7 @@ class RefreshSummary:
     retyped: Mapping[str, tuple[str, str]] = field(default_factory=dict, repr=False, compare=False)
     before: str | None = field(default=None, repr=False, compare=False)
     after: str | None = field(default=None, repr=False, compare=False)
+    removed_sample: tuple[str, ...] = field(default=(), repr=False, compare=False)
 
     def __str__(self) -> str:
         lines = [line for name, own in self.labels.items() for line in own._lines(f"(:{name}): ")]

@@ -14,7 +14,7 @@ import numpy as np
 
 from rayft.frames.text_cells import Quoted, TextCells, in_utf8
 from rayft.graph.values.spreadsheets import unguarded
-from rayft.option_spelling import option
+from rayft.option_spelling import hint, option
 from rayft.transfer.entities import FileProblem, Origin
 from rayft.transfer.questions import Choice, Question
 from rayft.transfer.sources.spool_file import SpoolFile
@@ -108,7 +108,7 @@ class CsvTable(Table):
         self.truncated = [file.path for file in self.files if self._is_short(file.unended_line)]
         if not dialect:
             notes = dict.fromkeys(found.note for found in self._dialects if found.note)
-            self.notes += [f"{note}; {option('dialect')} says otherwise" for note in notes]
+            self.notes += [note + hint(f"; {option('dialect')} says otherwise") for note in notes]
         if all(found.name == "text" for found in self._dialects):
             self.null_marks = frozenset() if dialect else ZERO_DATES | {NULL_CELL}
         # Spreadsheets write semicolons where the comma is the decimal separator.
@@ -153,8 +153,8 @@ class CsvTable(Table):
         names = zip(self.header, self.raw_header, strict=True)
         self.exported_types = {name: types[raw] for name, raw in names if raw in types}
         self.notes += [
-            f"rayft_types does not list {name!r}, so it is text; {option('column')} gives it "
-            "another type"
+            f"rayft_types does not list {name!r}, so it is text"
+            + hint(f"; {option('column')} gives it another type")
             for name in self.header
             if name not in self.exported_types
         ]

@@ -29,7 +29,7 @@ from rayft.frames.text_cells import TextCells, null_mask
 from rayft.frames.typed_cells import TypedCells, arrow_bits
 from rayft.graph.values.lazy_driver import driver
 from rayft.graph.values.vector import IntArray, Kind
-from rayft.option_spelling import option
+from rayft.option_spelling import hint, option
 from rayft.transfer.tables.cell_forms import (
     PATTERNS,
     TEXT_NAMES,
@@ -294,7 +294,7 @@ class TypeGuess:
         if column.name in self._table.padded_columns and kind in ("long", "double"):
             note = (
                 f"{column.name!r} has the type {kind} in the graph, so it loses the leading zeros "
-                f"of its format; {option('column')} changes the column's type"
+                "of its format" + hint(f"; {option('column')} changes the column's type")
             )
             return Guessed(replace(self._typed(column, kind, ""), keeps_misfits=True), note)
         guessed = self.result(column, settled)
@@ -324,8 +324,8 @@ class TypeGuess:
         return Guessed(
             adopted,
             f"{column.name!r} has the type {kind} in the graph, unlike {cell[:40]!r} in line "
-            f"{line}. Cells that do not fit keep their own type; {option('column')} changes the "
-            "column's",
+            f"{line}. Cells that do not fit keep their own type"
+            + hint(f"; {option('column')} changes the column's"),
         )
 
     def _may_change_text(self, column: ImportColumn) -> bool:
@@ -426,16 +426,13 @@ class TypeGuess:
             return ""
         kept = self._null_marks - nulls - {""}
         if kept and self._table.is_typed_in:
-            return (
-                f"{name!r} has {_listed(kept)}, which stays text; {option('null')} makes it a "
-                "missing value"
-            )
+            advice = hint(f"; {option('null')} makes it a missing value")
+            return f"{name!r} has {_listed(kept)}, which stays text{advice}"
         if nulls - {""}:
             where = " without quotes" if self._table.is_text and column.type == "string" else ""
             listed = _listed(nulls - {""})
-            return (
-                f"in {name!r}, {listed}{where} is a missing value; {option('null')} overrides this"
-            )
+            advice = hint(f"; {option('null')} overrides this")
+            return f"in {name!r}, {listed}{where} is a missing value{advice}"
         return ""
 
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from rayft._lazy_modules import LazyModule
 from rayft.frames.text_cells import Quoted
-from rayft.option_spelling import option
+from rayft.option_spelling import hint, option
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.tables.csv_blocks import TableBlock
 from rayft.transfer.tables.csv_columns import NATIVE
@@ -125,8 +125,8 @@ class JoinedSheets(Table):
             self.omissions |= sheet.omissions
             self.alternatives |= sheet.alternatives
         self.notes.append(
-            f"the sheets of a series are one table, and {self.sheet_column!r} has their names; "
-            f"{option('table')} names sheets that stay apart"
+            f"the sheets of a series are one table, and {self.sheet_column!r} has their names"
+            + hint(f"; {option('table')} names sheets that stay apart")
         )
 
     def blocks(self) -> Iterator[TableBlock]:
@@ -171,9 +171,8 @@ def workbook_tables(
             table.exported_types = exported
         if name in hidden:
             table.is_hidden = True
-            table.notes.append(
-                f"the sheet is hidden; {option('kind', f'{table.name}=skip')} leaves it out"
-            )
+            advice = hint(f"; {option('kind', f'{table.name}=skip')} leaves it out")
+            table.notes.append(f"the sheet is hidden{advice}")
         for kind in unknown[name] | of_empty_sheets:
             table.omissions[f"{path.stem}:{kind.name}"] = kind.value
         tables.append(table)

@@ -28,7 +28,7 @@ from rayft.client.connection_pool import ConnectionPool
 from rayft.client.discovery import place_at
 from rayft.client.errors import NotReachable, QueryError
 from rayft.client.job_handle import JobHandle
-from rayft.option_spelling import Option, OptionValue, command_spelling, keyword_of
+from rayft.option_spelling import Interface, Option, OptionValue, keyword_of, spelling_for
 from rayft.tool_output import ToolOutput
 from rayft.transfer.entities import FileProblem
 from rayft.transfer.file_import import FileImport
@@ -119,6 +119,7 @@ def _serve(given: IO[bytes]) -> None:
         _say(**respond(target, path, request.answers, request.action))
 
 
+@spelling_for(Interface.WEB_UI)
 def respond(
     target: JobHandle, path: Path, answers: Sequence[Option], action: str
 ) -> dict[str, Any]:
@@ -213,8 +214,7 @@ def _main() -> None:
     limit_this_process()
     logging.getLogger("rayft.notifications").addHandler(logging.NullHandler())
     try:
-        with command_spelling():
-            _serve(sys.stdin.buffer)
+        _serve(sys.stdin.buffer)
     except MemoryError:
         _say(error="These files need too much memory here. Import them with: rayft import")
     except msgspec.MsgspecError as error:

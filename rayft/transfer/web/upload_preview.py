@@ -15,6 +15,7 @@ from rayft.transfer.questions import Choice, Question
 from rayft.transfer.refresh.summary import RefreshSummary
 from rayft.transfer.tables.csv_columns import NATIVE
 
+_ROWS_SHOWN: Final = 5
 _CELL_CHARS_MAX: Final = 80
 
 
@@ -57,6 +58,7 @@ def changes_as_json(summary: RefreshSummary) -> dict[str, Any]:
             "removed": counts.removed + counts.kept,
             "unchanged": counts.unchanged,
             "properties": list(counts.properties),
+            "removed_sample": list(counts.removed_sample),
         }
         for name, counts in named.items()
     ]
@@ -88,7 +90,7 @@ def _table(mapped: MappedTable) -> dict[str, Any]:
     block = next(iter(mapped.table.blocks()), None)
     positions = {int(line): position for position, line in enumerate(block.lines)} if block else {}
     rows = []
-    for line, values in first_rows(mapped).items():
+    for line, values in first_rows(mapped, _ROWS_SHOWN).items():
         if block is None or line not in positions:
             continue
         cells = [

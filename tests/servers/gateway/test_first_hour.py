@@ -93,6 +93,8 @@ def test_the_file_of_the_next_day(page: Any, db: rayft.Database) -> None:
     changes = page.get_by_role("table", name="Changes").locator("td")
     changes.first.wait_for()
     assert changes.all_inner_texts() == ["1", "1", "3", "1", "name"]
+    gone = page.get_by_role("group", name="Person nodes that the files no longer have")
+    assert gone.locator("pre").inner_text().splitlines()[0] == '(:Person {id: 3, name: "Cy"})'
     look(page, "next-day")
     press(page, "Refresh")
     page.get_by_text("3 of the 5 nodes :Person would be removed").wait_for()

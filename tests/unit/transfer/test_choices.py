@@ -7,10 +7,13 @@ import ast
 import json
 import re
 import sqlite3
-from collections.abc import Callable
-from contextlib import closing
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
+from contextvars import Context
 from dataclasses import dataclass, field
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pyarrow as pa
@@ -20,8 +23,11 @@ import pytest
 import rayft
 from rayft.cli.terminal import Terminal
 from rayft.handle.bulk import file_import
+from rayft.option_spelling import option
+from rayft.transfer.databases.exported_denials import denials_of
+from rayft.transfer.entities import FileProblem
 from rayft.transfer.web import upload
-from tests.unit.transfer.graph_stand_in import Graph
+from tests.unit.transfer.graph_stand_in import Crash, Graph
 from tests.unit.transfer.import_run import Command, command
 
 __all__ = ["command"]
@@ -33,6 +39,52 @@ GRAPHML = (
 )
 
 
+class DenyingGraph(Graph):
+    """A graph in which a role may not read the salary of people."""
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        if "rayft.import.privileges" in text:
+            return [[0, "properties", True, "Person", "salary", ""]]
+        return super().run(text, parameters, name)
+
+
+def cluster_rows(statement: str, denials: Sequence[dict[str, str]] = ()) -> list[dict[str, str]]:
+    """Answer the statements about a database's name, its cluster's roles, and its denials."""
+    known = {"CALL db.info()": [{"name": "neo4j"}], "SHOW ROLES": [{"role": "clerk"}]}
+    return known.get(statement, [*denials])
+
+
+class GraphWithRoles(Graph):
+    """A graph whose cluster has the role ``clerk``, but no denials."""
+
+    db = SimpleNamespace(query=lambda text: SimpleNamespace(data=lambda: cluster_rows(text)))
+
+
+def export_with_denial() -> str:
+    denial = {
+        "role": "clerk",
+        "action": "read",
+        "resource": "pay",
+        "segment": "Person",
+        "graph": "neo4j",
+    }
+    denials = denials_of(lambda statement: cluster_rows(statement, [denial]))
+    node = {"type": "node", "id": "0", "labels": ["Person"], "properties": {"pay": 1}}
+    return f"{json.dumps(node)}\n{denials.line('jsonl')}"
+
+
+class InterruptedGraph(Graph):
+    """A graph whose first import is killed as soon as it has written some people."""
+
+    has_crashed = False
+
+    def _committed(self, name: str) -> None:
+        super()._committed(name)
+        if not self.has_crashed and self.values("MATCH (p:Person) RETURN p.name"):
+            self.has_crashed = True
+            raise Crash
+
+
 @dataclass
 class Case:
     files: dict[str, str]  # they are written as Latin-1
@@ -40,6 +92,14 @@ class Case:
     earlier: dict[str, str] = field(default_factory=dict)  # the files of an earlier import
     refreshes: bool = False
     earlier_flags: str = ""
+    graph: type[Graph] = Graph
+    nodes: str = ""  # a value of the option ``nodes`` in place of the folder; the web UI has none
+    outcomes: Sequence[list[dict[str, Any]]] = ()  # the nodes after each choice
+
+    @property
+    def arguments(self) -> str:
+        files = f"--nodes {self.nodes}" if self.nodes else "d"
+        return f"{files} --refresh" if self.refreshes else files
 
 
 CASES = {
@@ -76,6 +136,33 @@ CASES = {
     ),
     "graph again": Case({"a.graphml": GRAPHML}, 1, {"a.graphml": GRAPHML}),
     "most removed": Case({"people.csv": "id,name\n1,Ada\n"}, 1, {"people.csv": PEOPLE}, True),
+    "denials of an export": Case(
+        {"a.jsonl": export_with_denial()}, 1, graph=GraphWithRoles, outcomes=[[{"pay": 1}]]
+    ),
+    "denied column renamed": Case(
+        {"people.csv": "id,pay\n1,6\n"},
+        2,
+        {"people.csv": "id,salary\n1,5\n"},
+        True,
+        graph=DenyingGraph,
+        outcomes=[[{"id": 1, "salary": 6}], [{"id": 1, "salary": 5, "pay": 6}]],
+    ),
+    "which table": Case(
+        {"a.json": '{"cats": [{"id": 1}], "dogs": [{"id": 2}]}'},
+        2,
+        nodes="Pet=d/a.json",
+        outcomes=[[{"id": 1}], [{"id": 2}]],
+    ),
+    "interrupted and changed": Case(
+        {"people.csv": "id,name\n1,Ann\n"},
+        2,
+        {"people.csv": "id,name\n1,Ada\n2,Bob\n"},
+        graph=InterruptedGraph,
+        outcomes=[
+            [{"id": 1, "name": "Ann"}],
+            [{"id": 1, "name": "Ann"}, {"id": 2, "name": "Bob"}],
+        ],
+    ),
 }
 
 type Pick = Callable[[int], int]  # takes a question's number of choices, and returns one's index
@@ -88,7 +175,7 @@ def printed_choices(message: str) -> list[list[str]]:
 
 
 def by_flags(command: Command, case: Case, pick: Pick, monkeypatch: pytest.MonkeyPatch) -> None:
-    arguments = "d --refresh" if case.refreshes else "d"
+    arguments = case.arguments
     for _ in range(ROUNDS_MAX):
         command(arguments, status=None)
         if "Error" not in command.said:
@@ -107,16 +194,16 @@ def by_prompts(command: Command, case: Case, pick: Pick, monkeypatch: pytest.Mon
         patch.setattr("rayft.cli.terminal.has_terminal", lambda: True)
         patch.setattr(Terminal, "choose", choose)
         patch.setattr(Terminal, "agrees", lambda *_, **__: True)
-        command("d --refresh" if case.refreshes else "d")
+        command(case.arguments)
 
 
 def by_arguments(command: Command, case: Case, pick: Pick, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(file_import, "JobHandle", lambda *_: command.graph)
     load = file_import.refresh_files if case.refreshes else file_import.import_files
-    given: dict[str, Any] = {}
+    given: dict[str, Any] = {"nodes": case.nodes} if case.nodes else {}
     for _ in range(ROUNDS_MAX):
         try:
-            load(None, ["d"], given)
+            load(None, [] if case.nodes else ["d"], given)
             return
         except rayft.FrameError as error:
             message = str(error)
@@ -138,11 +225,12 @@ def by_buttons(command: Command, case: Case, pick: Pick, monkeypatch: pytest.Mon
     for action in ("preview", "refresh" if case.refreshes else "import"):
         for _ in range(ROUNDS_MAX):
             line = json.loads(json.dumps(upload.respond(command.graph, Path("d"), answers, action)))
+            error = line.get("preview", {}).pop("unknown_changes", "")
+            assert "--" not in json.dumps(line) + error.replace("rayft import --", "")
             if "questions" not in line:
                 break
             for question in line["questions"]:
                 choices = question["choices"]
-                assert "--" not in " ".join([question["text"], *(c["meaning"] for c in choices)])
                 answers += choices[pick(len(choices))]["flags"]
     assert "report" in line
 
@@ -157,13 +245,15 @@ def write(files: dict[str, str]) -> None:
 @pytest.mark.filterwarnings("ignore:.* left out")
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 def test_each_choice_works_in_each_interface(command: Command, case: Case, monkeypatch) -> None:
+    interfaces = [by_flags, by_prompts, by_arguments, *([] if case.nodes else [by_buttons])]
     for number in range(case.choices):
         graphs = []
-        for interface in (by_flags, by_prompts, by_arguments, by_buttons):
-            command.graph = Graph()
+        for interface in interfaces:
+            command.graph = case.graph()
             if case.earlier:
                 write(case.earlier)
-                command(f"d {case.earlier_flags}")
+                with suppress(Crash):
+                    command(f"d {case.earlier_flags}")
             write(case.files)
             counts: list[int] = []
 
@@ -174,7 +264,8 @@ def test_each_choice_works_in_each_interface(command: Command, case: Case, monke
             interface(command, case, pick, monkeypatch)
             assert counts[0] == case.choices
             graphs.append((command.nodes(), command.relationships()))
-        assert graphs[0][0] and graphs == [graphs[0]] * 4
+        assert graphs[0][0] and graphs == [graphs[0]] * len(interfaces)
+        assert not case.outcomes or graphs[0][0] == case.outcomes[number]
 
 
 def test_all_questions_about_the_files_come_at_once(command: Command) -> None:
@@ -248,6 +339,7 @@ def test_the_next_file_shows_its_changes(command: Command, action: str, names: l
     write({"people.csv": "id,name\n1,Ada\n2,Bo\n4,Di\n"})
     (row,) = preview(command)["changes"]["rows"]
     counts = dict.fromkeys(("added", "changed", "removed", "unchanged"), 1)
+    assert row.pop("removed_sample") == ['(:Person {id: 3, name: "Cy"})']
     assert row == {"name": "Person nodes", "properties": ["name"], **counts}
     assert [node["name"] for node in command.nodes()] == ["Ada", "Bob", "Cy"]
     assert "report" in upload.respond(command.graph, Path("d"), [], action)
@@ -261,3 +353,75 @@ def test_the_web_ui_asks_no_question_twice(command: Command) -> None:
     found = preview(command)
     assert found["tables"][0]["rows"][1] == ["2", "2024-03-04"]
     assert "The answers from the last import of these files apply again." in found["notes"]
+
+
+def test_the_preview_lists_a_bounded_sample_of_the_removed_rows(command: Command) -> None:
+    orders = [f"{number},A,{'x' * 500},1,2,3\n" for number in range(100, 130)]
+    header = "id,customer_id,text,p,q,r\n"
+    write({"customers.csv": "id\nA\nB\n", "orders.csv": header + "".join(orders)})
+    command("d")
+    write({"orders.csv": header + "".join(orders[:5])})
+    rows = {row["name"]: row for row in preview(command)["changes"]["rows"]}
+    assert rows["Customer nodes"]["removed_sample"] == []
+    sample = rows["Order nodes"]["removed_sample"]
+    assert rows["Order nodes"]["removed"] == 25 and len(sample) == 10
+    assert re.fullmatch(r'\(:Order \{id: 105, text: "x{30,40}\W+, p: 1, q: 2\}\)', sample[0])
+    assert rows["HAS_CUSTOMER relationships"]["removed_sample"] == [
+        f'(:Order {{id: {number}}})-[:HAS_CUSTOMER]->(:Customer {{id: "A"}})'
+        for number in range(105, 115)
+    ]
+
+
+def test_a_dry_run_says_which_departed_rows_leave_their_nodes(command: Command) -> None:
+    write({"people.csv": PEOPLE})
+    command("d --part crm")
+    command("d --part hr")
+    write({"people.csv": "id,name\n1,Ada\n2,Bob\n"})
+    line = upload.respond(command.graph, Path("d"), [("part", "hr")], "preview")
+    (row,) = line["preview"]["changes"]["rows"]
+    assert row["removed_sample"] == [
+        '(:Person {id: 3, name: "Cy"}), which stays for other rows or sources'
+    ]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "text", "note"),
+    [
+        ("", "id,n\n1,NA\n2,5\n", "is a missing value"),
+        ("id,n\n1,4\n", "id,n\n1,many\n", "Cells that do not fit keep their own type"),
+        ("", 'id,say\n1,"a \\"b\\" c"\n', "backslash"),
+    ],
+)
+def test_only_the_command_advises_flags(command: Command, earlier, text, note) -> None:
+    if earlier:
+        write({"a.csv": earlier})
+        command("d")
+    write({"a.csv": text})
+    (shown,) = (one for one in preview(command)["notes"] if note in one)
+    assert "--" not in shown
+    command("d")
+    assert f"{shown}; --" in command.said
+
+
+def test_an_error_in_the_web_ui_names_the_command_that_has_its_flag(command: Command) -> None:
+    write({"people.csv": PEOPLE})
+    with pytest.raises(FileProblem, match="rayft import --id: there is no column"):
+        upload.respond(command.graph, Path("d"), [("id", "nothing")], "preview")
+
+
+def test_a_command_leaves_the_messages_of_other_threads_alone(command, monkeypatch) -> None:
+    spellings = []
+
+    def spell() -> None:
+        spellings.append(option("append", True))
+
+    def note(*_: Any) -> None:
+        spell()
+        other = threading.Thread(target=spell, context=Context())
+        other.start()
+        other.join()
+
+    monkeypatch.setattr(Terminal, "note", note)
+    write({"people.csv": PEOPLE})
+    command("d")
+    assert spellings[:2] == ["--append", "append=True"]

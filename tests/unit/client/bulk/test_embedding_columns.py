@@ -96,7 +96,7 @@ def test_lists_that_are_no_matrix_keep_their_values(db):
 def test_a_parquet_file_is_read_as_a_matrix(db, unpacked, tmp_path):
     pq.write_table(table(pa.array(ARRAYS)), tmp_path / "chunks.parquet")
     db.import_files(tmp_path / "chunks.parquet")
-    assert max(unpacked) <= 5  # the rows of the preview
+    assert max(unpacked) <= 2  # the rows that the description shows
     assert values(db) == LISTS
 
 
