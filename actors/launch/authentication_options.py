@@ -29,7 +29,7 @@ FILE_FLAG = "--auth_administrator_file"
 NEO4J = "NEO4J_AUTH"
 MEMGRAPH_USER = "MEMGRAPH_USER"
 MEMGRAPH_PASSWORD = "MEMGRAPH_PASSWORD"  # noqa: S105  # the name of a variable
-_RESET_FLAG = "--auth_reset_password"
+RESET_FLAG = "--auth_reset_password"
 _OIDC = "--auth_oidc_"
 _FORM = "name:password, on one line"
 
@@ -50,9 +50,10 @@ authentication_options = flags(
         "MEMGRAPH_USER and MEMGRAPH_PASSWORD are used.",
     ),
     click.option(
-        _RESET_FLAG,
+        RESET_FLAG,
         is_flag=True,
-        help=f"For a lost password: give the user in {FILE_FLAG} the password in that file.",
+        help=f"For a lost password: give the user in {FILE_FLAG} the password in that file. "
+        "A server does that once for each time that the file is written.",
     ),
     click.option(
         "--auth_oidc_issuer",
@@ -129,13 +130,15 @@ def read_authentication_options(
         refuse_flag(_OIDC + next(iter(given)), message, f"add {ENABLED_FLAG}")
     if auth_reset_password and not auth_administrator_file:
         remedy = f"add {FILE_FLAG}, with a file that has {_FORM}"
-        refuse_flag(_RESET_FLAG, "no user and no new password are given", remedy)
+        refuse_flag(RESET_FLAG, "no user and no new password are given", remedy)
     oidc = asdict(_oidc_settings(given)) if given else None
-    return replace(
-        _with_passwords(auth_enabled, auth_administrator_file, environment),
-        oidc=oidc,
-        resets_password=auth_reset_password,
+    settings = replace(
+        _with_passwords(auth_enabled, auth_administrator_file, environment), oidc=oidc
     )
+    if auth_reset_password and auth_administrator_file:
+        written_ns = os.stat(os.path.expanduser(auth_administrator_file)).st_mtime_ns
+        return replace(settings, resets_password=True, password_written_ns=written_ns)
+    return settings
 
 
 def _oidc_settings(given: dict[str, str]) -> OidcSettings:

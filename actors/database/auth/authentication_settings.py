@@ -53,6 +53,8 @@ class AuthenticationSettings:
     oidc: Mapping[str, Any] | None = None
     # Whether ``administrator`` names an existing user, who is given that password.
     resets_password: bool = False
+    # For a reset: when the file with that password was written, as its modification time.
+    password_written_ns: int = 0
 
 
 NO_AUTHENTICATION = AuthenticationSettings()

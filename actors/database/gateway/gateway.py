@@ -540,7 +540,7 @@ class Gateway:
         if not self._bolt.authentication.enabled:
             self.notice = _STILL_REQUIRED if self._frontend.authenticator.requires_login else ""
             return
-        notice = await self._frontend.authenticator.make_administrator()
+        notice = await self._frontend.authenticator.make_administrator(Path(self._directory))
         if await self._frontend.authenticator.has_administrator():
             await self._store_required_logins()  # before the command says that it is ready
         self.notice = notice

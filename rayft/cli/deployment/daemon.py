@@ -170,13 +170,15 @@ def start(always: bool, given: Sequence[str]) -> int:
     Without --server_id, it is the one that the coordination file lists with an address of this
     host. Its output is in server_N.log in the durability directory. Without flags, this repeats the
     host's last start, with its variables unless the shell sets them. Only those of Rayft, Ray and
-    Python are saved, and those listed in RAYFT_SAVE_VARIABLES.
+    Python are saved, and those listed in RAYFT_SAVE_VARIABLES. The flag --auth_reset_password is
+    never saved; given alone, it is added to the flags of the last start.
 
     Exit status: 0 if the server has started or was already running, 1 if it has failed or is still
     starting. A start that fails does not change what the host starts later. If the host's data is
     refused, a process stays that only reports it to the other hosts, until the next start or stop.
     """
-    arguments = _with_last_flags(given)
+    lasting = last_start.without_reset(given)
+    arguments = _with_last_flags(lasting) + [word for word in given if word not in lasting]
     always = always or at_boot.FLAG in arguments
     arguments = _with_own_id([word for word in arguments if word != at_boot.FLAG])
     plan = check(parse(arguments))
@@ -371,7 +373,7 @@ def _with_last_flags(arguments: Sequence[str]) -> list[str]:
     if last is None:
         return list(arguments)
     last.restore_environment()
-    repeated = list(last.arguments)
+    repeated = last_start.without_reset(last.arguments)  # releases up to 0.13.0 saved that flag
     recorded = parse([word for word in repeated if word != at_boot.FLAG]).durability_directory
     if recorded != root:  # the directory was moved; of two equal flags, the last one counts
         repeated.append(f"--durability_directory={root}")

@@ -3,7 +3,7 @@
 The record is a shell script beside the data, with the working directory, the flags, and the
 variables that a server reads or the operator names. The shell's other variables may be passwords of
 other programs. A link in the user's home leads to the directory, so that ``start`` and ``stop``
-find it from anywhere.
+find it from anywhere. The flag that resets a lost password is not recorded.
 """
 
 import os
@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from rayft.actors.base.private_files import replace_file
+from rayft.actors.launch.authentication_options import RESET_FLAG
 from rayft.cli.subcommand import PROGRAM
 
 BOOT_SCRIPT = "at_boot.sh"  # the last start with --at-boot; releases up to 0.9.0 write only this
@@ -64,6 +65,12 @@ class LastStart:
         return replace(self, variables=saved)
 
 
+def without_reset(arguments: Sequence[str]) -> list[str]:
+    """Return a server's flags without the one that resets a password, in either spelling."""
+    wanted = RESET_FLAG.replace("-", "_")
+    return [word for word in arguments if word.partition("=")[0].replace("-", "_") != wanted]
+
+
 def remember(arguments: Sequence[str], directory: Path) -> list[str]:
     """Record this start in its durability directory, if that can be written.
 
@@ -84,7 +91,7 @@ def remember(arguments: Sequence[str], directory: Path) -> list[str]:
 
 def save_start(script: Path, arguments: Sequence[str]) -> None:
     """Write a script, for this user only, that repeats this start. Raises ``OSError``."""
-    start = LastStart(os.getcwd(), dict(os.environ), list(arguments))
+    start = LastStart(os.getcwd(), dict(os.environ), without_reset(arguments))
     _write(script, start.without_foreign_variables())
 
 

@@ -34,6 +34,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass
 from math import ceil, inf
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from cachetools import FIFOCache, LRUCache
@@ -60,9 +61,11 @@ from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.connections.admission import address_key
 from rayft.actors.database.gateway.connections.load_balancing import answer_siblings, ask_first
+from rayft.actors.database.gateway.security.password_resets import is_reset_done, store_reset
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.requests import ChangeUsers, Identify, ShowUsers, StateRequest
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.platform.peer_accounts import Account
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
@@ -109,8 +112,12 @@ NOT_NEEDED = (
     "user or password was changed"
 )
 _WAS_RESET = (
-    "the user {} has the password of --auth_administrator_file now. Restart this command without "
-    "--auth_reset_password, which would set that password again"
+    "the user {} has the password of --auth_administrator_file now. Keep that file until this "
+    "server has been started without --auth_reset_password"
+)
+_WAS_RESET_BEFORE = (
+    "no password was reset, because this server has used --auth_administrator_file for that "
+    "already. Remove --auth_reset_password, or write the file again for another reset"
 )
 
 
@@ -497,18 +504,18 @@ class Authenticator:
 
     # ----------------------------------------------------------------- the first administrator
 
-    async def make_administrator(self) -> str:
+    async def make_administrator(self, directory: Path | None = None) -> str:
         """Create the configured first administrator, unless the cluster already has one.
 
         Every gateway tries this at each start, and the leader accepts only the first attempt.
         Waits for the outcome, and returns a notice for the operator, or "" if there is nothing to
-        report.
+        report. ``directory`` is the server's, which records the reset of a lost password.
         """
         if not self._settings.enabled:
             return ""
         configured = self._settings.administrator  # the name and the password's hash
         if configured is not None and self._settings.resets_password:
-            return await self._reset_password(*configured)
+            return await self._reset_password(*configured, directory)
         if configured is not None and (
             refusal := await self._offer(FirstAdministrator(*configured))
         ):
@@ -525,12 +532,22 @@ class Authenticator:
         stored = await self._ask_until_answered(Identify(name=configured[0]))
         return "" if stored["password"] == configured[1] else NOT_NEEDED
 
-    async def _reset_password(self, name: str, password: str) -> str:
-        """Give a user the hashed ``password``, and return a notice for the operator."""
+    async def _reset_password(self, name: str, password: str, directory: Path | None) -> str:
+        """Give a user the hashed ``password`` once, and return a notice for the operator."""
+        written_ns = self._settings.password_written_ns
+        if directory and is_reset_done(directory, written_ns):
+            return _WAS_RESET_BEFORE
         stored = await self._ask_until_answered(Identify(name=name))
         change = AlterUser(name, password, change_required=False)
         if stored["password"] != password and (refusal := await self._offer(change)):
             return f"no password was reset: {refusal}"
+        if directory:
+            while not DataDirectory.holds_identity(directory):  # a new server's must stay empty
+                await asyncio.sleep(RETRY_SECONDS)
+            try:
+                store_reset(directory, written_ns)
+            except OSError as error:
+                log.error("cannot store that a password was reset", reason=str(error))
         return _WAS_RESET.format(name)
 
     async def _offer(self, change: Change) -> str:

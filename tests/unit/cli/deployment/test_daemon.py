@@ -122,6 +122,26 @@ def test_no_start_takes_the_port_of_a_refused_directory(refused, tmp_path, monke
     daemon._check_ports(plan)
 
 
+@pytest.mark.parametrize("flag", ["--auth_reset_password", "--auth-reset-password"])
+def test_the_reset_of_a_password_holds_for_one_start(refused, tmp_path, monkeypatch, flag):
+    started = []
+
+    def start_daemon(request, files):
+        started.append(request.arguments)
+        request.record()
+        return 0
+
+    monkeypatch.setattr(daemon, "_start_daemon", start_daemon)
+    monkeypatch.setattr(DaemonFiles, "is_running", lambda _: False)
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "login").write_text("ada:her password")
+    usual = [*refused[0].arguments, "--auth_enabled", "--auth_administrator_file=login"]
+    for arguments in ([*usual, flag], [], [flag], []):
+        assert daemon.start(arguments) == 0
+        assert "reset" not in (tmp_path / "data/last_start.sh").read_text().rpartition("--")[2]
+    assert started == [[*usual, flag], usual, [*usual, flag], usual]
+
+
 def test_a_joining_host_finds_its_id_among_any(tmp_path: Path) -> None:
     (tmp_path / "c.json").write_text('[[2, "203.0.113.1", 1], [4, "127.0.0.1", 1]]')
     flags = [f"--coordination-config-file={tmp_path}/c.json", "--join", "--channel_port=9"]

@@ -28,6 +28,7 @@ from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.gateway.security.handle_access import HandleAuthenticator
 from rayft.actors.database.gateway.security.required_logins import store_required_logins
 from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.authentication_options import read_authentication_options
 from rayft.actors.launch.in_process import gateway as in_process
 from rayft.actors.launch.options import parse
@@ -170,6 +171,31 @@ def test_a_lost_password_is_reset_by_its_flag(tmp_path):
         read_authentication_options(
             auth_enabled=True, auth_administrator_file=None, auth_reset_password=True
         )
+
+
+def test_a_restart_with_the_flag_of_a_reset_undoes_no_later_password(tmp_path, monkeypatch):
+    monkeypatch.setattr(DataDirectory, "holds_identity", lambda _: True)
+    file = tmp_path / "login"
+    file.write_text("ada:temporary")
+    first = AuthenticationSettings(True, ("ada", passwords.hash_password("lost")))
+    with BoltCluster(authentication=first) as cluster:
+
+        def start():
+            settings = read_authentication_options(
+                auth_enabled=True, auth_administrator_file=str(file), auth_reset_password=True
+            )
+            authenticator = Authenticator(cluster.routers[2], settings)
+            return cluster.wait(authenticator.make_administrator(tmp_path))
+
+        address = f"bolt://127.0.0.1:{cluster.ports[2]}"
+        assert "has the password" in start()
+        change = "ALTER CURRENT USER SET PASSWORD FROM 'temporary' TO 'her own password'"
+        run(address, ("ada", "temporary"), change)
+        assert "write the file again" in start()
+        assert run(address, ("ada", "her own password")) == [[1]]
+        os.utime(file, ns=(0, file.stat().st_mtime_ns + 10**10))  # as if it was written again
+        assert "has the password" in start()
+        assert run(address, ("ada", "temporary")) == [[1]]
 
 
 @contextmanager
