@@ -14,10 +14,10 @@ again.
 from __future__ import annotations
 
 import asyncio
+import threading
 import warnings
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager
 from itertools import islice
 from math import inf
 from types import FrameType
@@ -67,6 +67,10 @@ BULK_ROWS = 65_536
 BATCH_ROWS_MAX = 5_000
 # The most rows that are fetched to show a profile, which arrives only after the last row.
 PROFILED_ROWS_MAX = 100_000
+# An event loop decodes the rest of a complete result itself if it is within both of these limits.
+# Handing so few rows to a thread would cost more than decoding them.
+IN_LOOP_ROWS_MAX = 100
+IN_LOOP_BYTES_MAX = 8 * 1024
 
 
 class Record(Sequence[Any]):
@@ -176,6 +180,13 @@ class RowStream:
     def has_arrived(self) -> bool:
         """Whether ``next`` can return buffered rows without waiting for the server."""
         return bool(self._buffered)
+
+    @property
+    def is_small_and_complete(self) -> bool:
+        """Whether ``next`` never waits again, and has so few rows that an event loop may read."""
+        buffered = self._buffered
+        has_few_messages = self.done and len(buffered) <= IN_LOOP_ROWS_MAX
+        return has_few_messages and sum(map(len, buffered)) <= IN_LOOP_BYTES_MAX
 
     def _set_pull_outstanding(self, is_outstanding: bool) -> None:
         """Record whether the server has yet to finish its answer to the last PULL."""
@@ -298,7 +309,7 @@ class Result:
     _rows: RowStream
     _runner: ThreadRunner
     _failure: Callable[[Exception], Exception]  # translates an error of the connection
-    _lock: AbstractContextManager[Any]  # held while a thread uses the connection
+    _lock: threading.RLock  # held while a thread uses the connection
     _index: dict[str, int]
     _hook: StructureHook
     _unread: deque[Record]  # records that are decoded but not yet read by the program
@@ -317,7 +328,7 @@ class Result:
         rows: RowStream,
         runner: ThreadRunner,
         failure: Callable[[Exception], Exception],
-        lock: AbstractContextManager[Any],
+        lock: threading.RLock,
     ) -> Result:
         self = cls()
         self.fields = fields
@@ -622,7 +633,35 @@ class Result:
             yield unread.popleft()
 
     async def _afetch(self) -> bool:
-        return bool(self._unread) or await self._runner.in_thread(self._fetch)
+        if self._unread:
+            return True
+        if not self._lock_if_small():
+            return await self._runner.in_thread(self._fetch)
+        try:
+            return self._fetch()
+        finally:
+            self._lock.release()
+
+    def _lock_if_small(self) -> bool:
+        """Take the lock if it is free and the unread rows are few and here. Return whether taken.
+
+        The results of a transaction share their lock, which another statement may hold for long.
+        """
+        if not self._lock.acquire(blocking=False):
+            return False
+        if self._rows.is_small_and_complete and len(self._unread) <= IN_LOOP_ROWS_MAX:
+            return True
+        self._lock.release()
+        return False
+
+    async def _read_records[T](self, read: Callable[[], T]) -> T:
+        """Like ``_read_rest``, but without a thread if the result is small and has arrived."""
+        if not self._lock_if_small():
+            return await self._read_rest(read)
+        try:
+            return read()
+        finally:
+            self._lock.release()
 
     async def _read_rest[T](self, read: Callable[[], T]) -> T:
         """Run ``read`` in a thread. If that is cancelled, the rows that it has taken are lost."""
@@ -632,10 +671,10 @@ class Result:
             self._abandon()
             raise
 
-    aall = awaitable(all, _read_rest)
-    adata = awaitable(data, _read_rest)
-    ajson_data = awaitable(json_data, _read_rest)
-    asingle = awaitable(single, _read_rest)
+    aall = awaitable(all, _read_records)
+    adata = awaitable(data, _read_records)
+    ajson_data = awaitable(json_data, _read_records)
+    asingle = awaitable(single, _read_records)
     ato_arrow = awaitable(to_arrow, _read_rest)
     ato_pandas = awaitable(to_pandas, _read_rest)
     ato_df = ato_pandas
@@ -643,4 +682,4 @@ class Result:
     ato_numpy = awaitable(to_numpy, _read_rest)
     ato_subgraph = awaitable(to_subgraph, _read_rest)
     ato_networkx = awaitable(to_networkx, _read_rest)
-    aconsume = awaitable(consume, _read_rest)
+    aconsume = awaitable(consume, _read_records)

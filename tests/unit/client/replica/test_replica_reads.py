@@ -3,6 +3,7 @@
 import asyncio
 import os
 import pickle
+import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -13,6 +14,7 @@ from neo4j.time import DateTime
 
 import rayft
 from rayft.actors.database.rpc.replica_messages import engine_versions
+from rayft.client.asynchronous import WorkerThreads
 from rayft.client.replica import admission, follower, local_reads
 from rayft.client.replica.source import Source
 
@@ -269,6 +271,47 @@ def test_reads_that_wait_together_share_a_request(replica, monkeypatch) -> None:
     assert len(asked) <= 1  # the following thread asks so after a stall of the process
     assert asyncio.run(read_all(read=True)) == expected
     assert 1 <= len(asked) < 25
+
+
+@pytest.mark.parametrize(
+    ("text", "is_locked", "needs_thread"),
+    [
+        ("RETURN 1", False, False),
+        ("RETURN 1", True, True),
+        ("UNWIND range(1, 200) AS i RETURN i", False, True),
+        ("RETURN range(1, 10000)", False, True),
+    ],
+)
+def test_a_small_result_is_read_without_a_thread(
+    replica, monkeypatch, text: str, is_locked: bool, needs_thread: bool
+) -> None:
+    in_thread = WorkerThreads.in_thread
+    calls = []
+
+    def counted(threads: WorkerThreads, work):
+        calls.append(work)
+        may_unlock.set()
+        return in_thread(threads, work)
+
+    def hold(result: rayft.Result) -> None:
+        with result._lock:  # as another statement of a transaction does
+            has_locked.set()
+            may_unlock.wait(30)
+
+    async def iterate(result: rayft.Result) -> list[rayft.Record]:
+        return [record async for record in result]
+
+    monkeypatch.setattr(WorkerThreads, "in_thread", counted)
+    for read in (iterate, rayft.Result.aall):
+        calls.clear()
+        has_locked = threading.Event()
+        may_unlock = threading.Event()
+        result = replica.query(text)
+        if is_locked:
+            threading.Thread(target=hold, args=(result,)).start()
+            assert has_locked.wait(30)
+        assert asyncio.run(read(result)) == replica.query(text).all()
+        assert bool(calls) == needs_thread
 
 
 def test_threads_read_their_own_writes(db: rayft.Database) -> None:
