@@ -1,8 +1,8 @@
 """Classifies a statement's text as a command or an ordinary query.
 
 Queries are cached, so a repeated one costs one lookup. Other text is parsed in full only if its
-first words begin a command, or if that is needed to find its USE clauses. Commands are never
-cached, since they may contain passwords.
+first words begin a command, or if that is needed to find its USE clauses. Commands may contain
+passwords, so only one kind is cached: a single procedure call whose arguments are all parameters.
 
 A *command* is an administrative statement that the gateway executes, such as SHOW SERVERS.
 """
@@ -39,9 +39,13 @@ COMMAND_CHARS_MAX: Final = 256 * 1024
 # The limits of the cache of classified queries, which keep it within 16 MiB.
 QUERIES_MAX: Final = 4_096
 QUERY_CHARS_MAX: Final = 2_048
+# The limit of the cache of procedure calls. Programs repeat only a few, but those very often.
+_CALLS_MAX: Final = 64
 
 # The cache: texts that are known to be ordinary queries, with their USE clauses.
 _queries: dict[str, UseClauses | None] = {}
+# The cache of commands such as ``CALL rayft.changes.wait($since, $seconds)``, by their text.
+_calls: dict[str, Command] = {}
 # A prefilter: lowercased text without a match has no SHOW TRANSACTIONS or SHOW DATABASES.
 _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
 # A prefilter: a lowercased query without a match neither changes the schema nor commits by itself.
@@ -91,13 +95,32 @@ def classify(text: str) -> Command | None:
     """Parse ``text`` if it is a command; return None for a query that a server runs as it is."""
     if text in _queries:
         return None
+    if (command := _calls.get(text)) is not None:
+        return command
     use = find_use_clauses(text)
     command = _classify(text if use is None else use.text)
-    if command is None and len(text) <= QUERY_CHARS_MAX:
+    if len(text) > QUERY_CHARS_MAX:
+        return command
+    if command is None:
         if len(_queries) >= QUERIES_MAX:
             _queries.clear()  # cachetools takes five times as long for a hit
         _queries[text] = use
+    elif _is_call_without_literals(command):
+        if len(_calls) >= _CALLS_MAX:
+            _calls.clear()
+        _calls[text] = command
     return command
+
+
+def _is_call_without_literals(command: Command) -> bool:
+    """Whether a command is nothing but one procedure call, whose arguments are all parameters."""
+    action = command.action
+    if not isinstance(action, ProcedureCalls):
+        return False
+    call, *others = (clause for part in action.query.parts for clause in part.clauses)
+    if others or not isinstance(call, s.CallProcedure) or call.yields is not None:
+        return False
+    return all(isinstance(argument, s.Parameter) for argument in call.arguments or ())
 
 
 def use_clauses(text: str) -> UseClauses | None:

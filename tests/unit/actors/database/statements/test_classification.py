@@ -62,6 +62,20 @@ def test_a_long_command_is_refused_unread(begin: str) -> None:
     assert "at most" in command.action.error.message
 
 
+@pytest.mark.parametrize(
+    ("text", "is_cached"),
+    [
+        ("CALL rayft.changes.wait($since, $seconds)", True),
+        ("CALL rayft.changes.wait('a secret', $seconds)", False),
+        ("CALL rayft.changes.wait($since, $seconds) YIELD newest WHERE newest = 'a secret'", False),
+        ("CALL rayft.cluster.replicas() YIELD id RETURN id, 'a secret'", False),
+        ("ALTER USER ada SET PASSWORD $password", False),
+    ],
+)
+def test_only_a_call_without_literals_is_a_cached_command(text: str, is_cached: bool) -> None:
+    assert (classify(text) is classify(text)) == is_cached
+
+
 def test_what_is_remembered_is_bounded_and_has_no_password(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(classification, "QUERIES_MAX", 10)
     for number in range(25):
