@@ -8,10 +8,13 @@ is measured. Every answer is compared with a model.
 
 All figures are CPU time of the client and of all processes of its database together. Another
 process writes 50 times a second meanwhile. Before each round of reads, the same processes are
-measured with those writes alone, and that much is subtracted for each write. A replica follows the
-writes during both, so its cost for each write is in a table of its own. The clients take turns, and
-the median of the rounds counts. The peer's driver uses one session for each task and autocommit
-queries, which is its cheapest way.
+measured with those writes alone, and that much is subtracted for each write. No replica exists
+during that measurement, so the cost of following the writes counts as a cost of the replica's
+reads. The figures without any subtraction are shown, too. The clients take turns, and the median of
+the rounds counts. The peer's driver uses one session for each task and autocommit queries, which is
+its cheapest way.
+
+``--only reads --nodes 20000`` gives the comparison with the peer in about five minutes.
 """
 
 import argparse
@@ -24,8 +27,8 @@ import random
 import statistics
 import sys
 import time
-from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
@@ -43,6 +46,10 @@ import rayft
 WRITES_PER_SECOND = 50
 TASKS = 32
 IDLE_REPLICAS = 10
+PARTS = ("reads", "spellings", "costs")
+WAYS = ("`max_staleness=1`", f"linearizable, {TASKS} tasks")
+WARM_UP_SECONDS = 2.0  # before each round; the peer's first warm-up is an option
+WRITER_START_SECONDS_MAX = 120.0
 CASES = 20_000  # of each small question
 SPELLING_CASES = 24
 SPELLING_WARM_UPS = 12  # a statement gets generated code after ten runs
@@ -137,7 +144,10 @@ def writing(server: Server, tenant: Tenant) -> Iterator[Any]:
     writer = PROCESSES.Process(target=_write, args=arguments, daemon=True)
     writer.start()
     try:
-        while count.value < WRITES_PER_SECOND and writer.is_alive():
+        deadline = time.monotonic() + WRITER_START_SECONDS_MAX
+        while count.value < WRITES_PER_SECOND / 2 and writer.is_alive():
+            if time.monotonic() > deadline:
+                sys.exit("the database does not take the writes")
             time.sleep(0.05)
         yield count
         if not writer.is_alive():
@@ -185,13 +195,28 @@ def from_tasks(
     return loop.run(together())
 
 
-def readings_of_rayft(db: rayft.Database, loop: asyncio.Runner) -> dict[str, Reading]:
-    return {
-        "`max_staleness=1`": partial(one_by_one, partial(db.query, max_staleness=1)),
-        f"linearizable, {TASKS} tasks": partial(
-            from_tasks, loop, [partial(db.aquery, read=True)] * TASKS
-        ),
-    }
+# Each of the next three functions opens a client in ``stack``, and returns a reading for each way.
+
+
+def readings_of_handle(db: rayft.Database, loop: asyncio.Runner, stack: ExitStack) -> list[Reading]:
+    return [
+        partial(one_by_one, partial(db.query, max_staleness=1)),
+        partial(from_tasks, loop, [partial(db.aquery, read=True)] * TASKS),
+    ]
+
+
+def readings_of_replica(
+    db: rayft.Database, counts: Counter[str], loop: asyncio.Runner, stack: ExitStack
+) -> list[Reading]:
+    """``counts`` gets the numbers of local and forwarded reads when the replica is closed."""
+    replica = stack.enter_context(db.embedded_replica())
+
+    @stack.callback
+    def count_reads() -> None:
+        status = replica.replica_status()
+        counts.update(local=status.local_reads, forwarded=status.forwarded_reads)
+
+    return readings_of_handle(replica, loop, stack)
 
 
 def readings_of_peer(server: Server, loop: asyncio.Runner, stack: ExitStack) -> list[Reading]:
@@ -222,51 +247,96 @@ def small_questions(tenant: Tenant) -> dict[str, list[Case]]:
     return {"lookup": lookups, "check": checks}
 
 
+class ReadCost(NamedTuple):
+    """The outcome of one round for one question, asked in one way."""
+
+    net_ms: float  # the CPU time of a read, without the writes' own cost
+    gross_ms: float  # the same, with nothing subtracted
+    writes_per_second: float
+
+
+def measure_round(
+    server: Server,
+    open_client: Callable[[ExitStack], list[Reading]],
+    questions: Mapping[str, Iterator[Case]],
+    writes: Any,
+    warm_up_seconds: float,
+    seconds: float,
+) -> dict[str, ReadCost]:
+    """Measure the writes alone, and then one client's reads beside them."""
+    first = writes.value
+    writes_alone = at_rest(server, seconds)
+    count_alone = max(writes.value - first, 1)
+    costs = {}
+    with ExitStack() as stack:
+        work = {
+            f"{question}, {way}": partial(reading, cases)
+            for way, reading in zip(WAYS, open_client(stack), strict=True)
+            for question, cases in questions.items()
+        }
+        # The kinds of reads alternate, so that a just-in-time compiler sees all of them early.
+        warm_at = time.monotonic() + warm_up_seconds
+        while time.monotonic() < warm_at:
+            for read in work.values():
+                read(WARM_UP_SECONDS / len(work))
+        for name, read in work.items():
+            first = writes.value
+            usage = measured(server, partial(read, seconds))
+            # Reads may slow the writer down, so only the writes that were made count.
+            count = writes.value - first
+            net_ms = usage.ms_each(writes_alone, count / count_alone)
+            costs[name] = ReadCost(net_ms, usage.ms_each(writes_alone, 0), count / usage.elapsed)
+    return costs
+
+
 def compare_small_reads(
     cluster: Server, peers: dict[str, Server], tenant: Tenant, options: argparse.Namespace
 ) -> None:
     questions = {name: itertools.cycle(cases) for name, cases in small_questions(tenant).items()}
-    times: dict[tuple[str, str], dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
-    write_rates = []
-    with ExitStack() as stack:
-        loop = stack.enter_context(asyncio.Runner())
-        db = stack.enter_context(rayft.connect(f"neo4j://{cluster.address}"))
-        replica = stack.enter_context(db.embedded_replica())
-        ways = readings_of_rayft(replica, loop)
+    costs: dict[str, dict[str, list[ReadCost]]] = defaultdict(lambda: defaultdict(list))
+    counts: Counter[str] = Counter()
+    with asyncio.Runner() as loop, rayft.connect(f"neo4j://{cluster.address}") as db:
         clients = {
-            "replica": (cluster, list(ways.values())),
-            "handle": (cluster, list(readings_of_rayft(db, loop).values())),
-            **{name: (peer, readings_of_peer(peer, loop, stack)) for name, peer in peers.items()},
+            "replica": (cluster, partial(readings_of_replica, db, counts, loop)),
+            "handle": (cluster, partial(readings_of_handle, db, loop)),
+            **{name: (peer, partial(readings_of_peer, peer, loop)) for name, peer in peers.items()},
         }
-        for round_number, client in itertools.product(range(options.rounds), clients):
-            server, readings = clients[client]
-            work = list(itertools.product(zip(ways, readings, strict=True), questions))
+        # Round 0 only warms the peer up, so that its cost of a write is also measured warm.
+        turns = [*itertools.product([0], peers)]
+        turns += itertools.product(range(1, options.rounds + 1), clients)
+        for round_number, client in turns:
+            server, open_client = clients[client]
+            warm_up = WARM_UP_SECONDS if round_number else options.warm_up
+            seconds = options.seconds if round_number else 0.1
             with writing(server, tenant) as writes:
-                warm_up = options.warm_up if client in peers and not round_number else 2.0
-                for (_, read), question in work:
-                    read(questions[question], warm_up / len(work))
-                began = time.monotonic(), writes.value
-                for (way, read), question in work:
-                    first = writes.value
-                    without = at_rest(server, options.seconds / 2)
-                    second = writes.value
-                    usage = measured(server, partial(read, questions[question], options.seconds))
-                    # Reads may slow the writer down, so only the writes that were made count.
-                    write_ratio = (writes.value - second) / max(second - first, 1)
-                    times[way, question][client].append(usage.ms_each(without, write_ratio))
-                write_rates.append((writes.value - began[1]) / (time.monotonic() - began[0]))
-        status = replica.replica_status()
-    ratios = [f"replica / {name}" for name in peers]
-    rows = []
-    for (way, question), rounds in times.items():
-        ms = {client: statistics.median(each) for client, each in rounds.items()}
-        shown = [*ms.values(), *(ms["replica"] / ms[name] for name in peers)]
-        rows.append([f"{question}, {way}", *(f"{one:.2f}" for one in shown)])
-    print_table(["CPU ms of a read", *clients, *ratios], rows)
+                found = measure_round(server, open_client, questions, writes, warm_up, seconds)
+            for name, cost in found.items():
+                if round_number:
+                    costs[name][client].append(cost)
+    print_read_costs("CPU ms of a read", costs, "net_ms", list(peers))
+    print_read_costs("the same, with the writes' cost", costs, "gross_ms", list(peers))
+    rounds = (each for of_clients in costs.values() for each in of_clients.values())
+    write_rates = [cost.writes_per_second for each in rounds for cost in each]
     print(f"Writes a second: {min(write_rates):.0f} to {max(write_rates):.0f}.", end=" ")
     if min(write_rates) < 0.9 * WRITES_PER_SECOND:
         print("The machine is too busy for a steady rate, so these figures are rough.", end=" ")
-    print(f"The replica ran {status.local_reads} reads, and forwarded {status.forwarded_reads}.")
+    print(f"The replica ran {counts['local']} reads, and forwarded {counts['forwarded']}.")
+
+
+def print_read_costs(
+    title: str, costs: Mapping[str, Mapping[str, list[ReadCost]]], field: str, peers: list[str]
+) -> None:
+    """Print the median of one field of ``ReadCost``, for each kind of read and each client."""
+    rows = []
+    for name, of_clients in costs.items():
+        ms = {
+            client: statistics.median(getattr(cost, field) for cost in rounds)
+            for client, rounds in of_clients.items()
+        }
+        shown = [*ms.values(), *(ms["replica"] / ms[peer] for peer in peers)]
+        rows.append([name, *(f"{one:.2f}" for one in shown)])
+    ratios = [f"replica / {peer}" for peer in peers]
+    print_table([title, "replica", "handle", *peers, *ratios], rows)
 
 
 # --- Batches and pages ---
@@ -335,7 +405,7 @@ def measure_costs(cluster: Server, tenant: Tenant, options: argparse.Namespace) 
     case = Case(CHECK, {"user": user, "doc": doc}, [bool(tenant.readable(user, [doc]))])
     with ProcessPoolExecutor(1, PROCESSES) as fresh:
         seconds, cpu, before, after = fresh.submit(_start_replica, cluster.address, case).result()
-    seconds_each = 2 * options.seconds
+    seconds_each = 3 * options.seconds
     in_replica = []
     in_cluster = []
     idle_shares = []
@@ -393,9 +463,10 @@ def parsed_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--peer", metavar="NAME=COMMAND", help="a command that starts Neo4j")
     parser.add_argument("--nodes", type=int, default=1_000_000, help="the size of the graph")
-    parser.add_argument("--seconds", type=float, default=3.0, help="the length of a round")
+    parser.add_argument("--seconds", type=float, default=2.0, help="the length of a round")
     parser.add_argument("--rounds", type=int, default=3, help="rounds of which the median counts")
     parser.add_argument("--warm-up", type=float, default=120.0, help="seconds, for the peer")
+    parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="the tables")
     options = parser.parse_args()
     if options.nodes < 1_000 or options.rounds < 1 or options.seconds <= 0:
         parser.error("give at least 1,000 nodes, one round, and a positive length of a round")
@@ -414,16 +485,19 @@ def main() -> None:
         servers = stack.enter_context(LocalCluster())
         cluster = Server(servers.addresses[0], psutil.Process(servers.process_id))
         load(cluster, tenant)
-        with ExitStack() as of_peer:
-            peers = {}
-            if options.peer is not None:
-                name, command = options.peer.split("=", 1)
-                address = of_peer.enter_context(running(command))
-                peers[name] = Server(address, started_at(address))
-                load(peers[name], tenant)
-            compare_small_reads(cluster, peers, tenant, options)
-        compare_spellings(cluster, tenant)
-        measure_costs(cluster, tenant, options)
+        if "reads" in options.only:
+            with ExitStack() as of_peer:
+                peers = {}
+                if options.peer is not None:
+                    name, command = options.peer.split("=", 1)
+                    address = of_peer.enter_context(running(command))
+                    peers[name] = Server(address, started_at(address))
+                    load(peers[name], tenant)
+                compare_small_reads(cluster, peers, tenant, options)
+        if "spellings" in options.only:
+            compare_spellings(cluster, tenant)
+        if "costs" in options.only:
+            measure_costs(cluster, tenant, options)
 
 
 if __name__ == "__main__":
