@@ -25,6 +25,8 @@ class LogPosition(Struct, frozen=True):
     # The index after which the log is searched for later commits. It is less than ``index`` while
     # the parts of a large write are in the log ahead of their commit.
     search_after: int
+    # For a user with a token: until when the leader accepts this position, in ms since 1970.
+    expires_ms: int = 0
     signature: bytes = b""  # proves that a leader has given this position to this user
 
 
@@ -45,6 +47,7 @@ class CommitsWanted(Struct, frozen=True):
     # The age of the copy when the request was sent, or else the time since the copy was wanted.
     staleness_seconds: Annotated[float, Meta(ge=0)]
     is_closing: bool = False  # the replica's last request, which only removes it from the reports
+    is_copying: bool = False  # the copy that will get these commits is still being loaded
 
 
 class Commit(Struct, frozen=True, array_like=True):

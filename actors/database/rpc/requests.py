@@ -369,6 +369,7 @@ class AwaitChanges(StateRequest, kw_only=True, tag=51):
     # An embedded replica sends a ``CommitsWanted`` in place of ``since`` and ``bytes_max``, and
     # gets a ``CommitsFound`` (``replica_messages.py``).
     replica: bytes = b""
+    token_ms_left: int = 0  # with ``replica`` and ``token_user``: the time until the token expires
 
     @property
     def size(self) -> int:

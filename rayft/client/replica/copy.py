@@ -65,6 +65,8 @@ class Copy(Struct, frozen=True, eq=False):
         copy = self
         if answer.position.index > self.position.index:
             copy = structs.replace(self, root=self._applied(answer), position=answer.position)
+        elif _is_renewal(answer.position, self.position):
+            copy = structs.replace(self, position=answer.position)
         if not answer.is_complete:
             return copy
         counts = copy.root.node_count, copy.root.relationship_count
@@ -93,4 +95,10 @@ class Copy(Struct, frozen=True, eq=False):
         except GraphError as error:
             raise CopyOutdated(f"a commit cannot be applied: {error.message}") from error
         drop_search_indexes(root)
-        return root
+        # The engine caches a graph's rough size only for a root that has changed nothing itself.
+        return root.fork()
+
+
+def _is_renewal(new: LogPosition, old: LogPosition) -> bool:
+    """Whether the leader has signed the same position again, for a token that lasts longer."""
+    return new.index == old.index and new.expires_ms > old.expires_ms

@@ -1,8 +1,9 @@
 """Keeps one process's copy up to date, in two threads.
 
 The *following thread* makes the copy, and then always has one request at the leader, which answers
-at the next commit or with a heartbeat. The *asking thread* serves the reads that need a newer proof
-than that: it sends one request for all reads that wait together.
+at the next commit or with a heartbeat. Each complete answer is a *proof* that the copy has all
+commits up to a certain time (``copy.py``). The *asking thread* serves the reads that need a newer
+proof than that: it sends one request, a *round*, for all reads that wait together (``rounds.py``).
 
 Either thread applies its answer under a lock, and publishes a new immutable ``Copy`` by a single
 assignment. So a read takes no lock, and no caller's thread ever changes the graph.
@@ -21,13 +22,13 @@ from rayft.actors.base.clock import server_clock
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.execution.replica_copies import copy_bytes
 from rayft.actors.database.rpc.replica_messages import CommitsFound
-from rayft.bolt import status as codes
-from rayft.client.errors import NotReachable, QueryError, timed_out
+from rayft.client.errors import QueryError, timed_out
 from rayft.client.replica.admission import available_bytes, check_fit, check_installation
+from rayft.client.replica.backlog import Backlog
 from rayft.client.replica.copy import Copy, CopyOutdated
 from rayft.client.replica.holders import Holders
-from rayft.client.replica.rounds import Round, Rounds
-from rayft.client.replica.source import Source
+from rayft.client.replica.rounds import Rounds
+from rayft.client.replica.source import Source, is_transient
 from rayft.graph.storage.writes.compaction import compact
 
 # The longest time for which the leader holds a request. An idle copy's proof is at most this old,
@@ -43,8 +44,6 @@ PAUSE_SECONDS_MAX: Final = 0.5
 REFUSED_SECONDS_MAX: Final = 30.0
 # The interval at which the memory of deleted values is released, and the copy's size is checked.
 COMPACTION_SECONDS: Final = 10.0
-# The interval at which a replica that is being copied tells the leader that it still exists.
-_REPORT_SECONDS: Final = 10.0
 # A worker process keeps its copy for this long after its last task, so that the next finds it.
 WORKER_KEPT_SECONDS: Final = 300.0
 _STOP_SECONDS_MAX: Final = 1.0
@@ -71,6 +70,7 @@ class Follower:
         self.bytes_max = bytes_max
         self.process = os.getpid()
         self.holders = Holders(WORKER_KEPT_SECONDS if is_in_worker else 0.0)
+        self.rounds = Rounds()  # a round may end without a new proof
         self.copy: Copy | None = None
         self.copies = 0  # how many copies have been made
         self.problem: Exception | None = None  # why the last attempt to follow has failed
@@ -80,9 +80,10 @@ class Follower:
         self._problem_at = -inf  # when the attempt began that has caused ``problem``
         self._copied_at = -inf
         self._copy_pause = 0.0  # the time from the loss of a copy until the next is begun
+        self._next_copy_at = -inf  # when that time is over
         self._compacted_at = -inf
+        self._round_ended_at = -inf  # when the asking thread has last got an answer
         self._wanted_at = server_clock()  # since when a copy has been wanted, if there is none
-        self._rounds = Rounds()
         self._changed = threading.Condition()  # guards each change of the fields above
         self._stopped = threading.Event()
         self._is_needed = threading.Event()  # a read has found no copy
@@ -105,10 +106,6 @@ class Follower:
                 for thread in self._threads:
                     thread.start()
 
-    def next_round(self) -> Round:
-        """A request to the leader that has not been sent yet. It may end without a new proof."""
-        return self._rounds.join()
-
     def check_source(self) -> None:
         """Raise the error that would keep a copy from being made, without making one."""
         self._admit(self.source.commits(None, 0.0, 0.0))
@@ -118,7 +115,7 @@ class Follower:
         began = server_clock()
         self.need_copy()
         self._is_urgent.set()
-        self.next_round()
+        self.rounds.join()
 
         def is_decided() -> bool:
             is_refused = self.has_ended and self._problem_at > began
@@ -168,7 +165,7 @@ class Follower:
             self._changed.notify_all()
         self._is_urgent.set()
         self._is_needed.set()
-        self._rounds.close()
+        self.rounds.close()
 
     def _say_goodbye(self) -> None:
         with suppress(RayftError):
@@ -200,7 +197,7 @@ class Follower:
                     self._fail(error, began)
                 except Exception as error:
                     self._fail(error, began)
-                    limit = PAUSE_SECONDS_MAX if _is_transient(error) else REFUSED_SECONDS_MAX
+                    limit = PAUSE_SECONDS_MAX if is_transient(error) else REFUSED_SECONDS_MAX
                     pause = min(2 * pause, limit)
                     self._pause(pause)
                 else:
@@ -229,39 +226,44 @@ class Follower:
             return
         began = server_clock()
         is_proven = began - copy.proven_at < 2 * HEARTBEAT_SECONDS and self.problem is None
-        if self._exchange(HEARTBEAT_SECONDS if is_proven else 0.0):
+        # While rounds follow each other closely, they bring all commits.
+        are_rounds_enough = is_proven and began - self._round_ended_at < BATCH_SECONDS
+        if are_rounds_enough or self._exchange(HEARTBEAT_SECONDS if is_proven else 0.0):
             if began - self._compacted_at >= COMPACTION_SECONDS:
                 self._compact()
             self._stopped.wait(began + BATCH_SECONDS - server_clock())
 
     def _make_copy(self) -> None:
-        self._pause(self._wanted_at + self._copy_pause - server_clock())
+        self._pause(self._next_copy_at - server_clock())
         self._is_needed.clear()
         if self._stopped.is_set():
             raise _Stopped
-        state = self._report_copying()
+        state = self.source.commits(None, 0.0, server_clock() - self._wanted_at)
         self._admit(state)
-        reported_at = server_clock()
-
-        def on_progress() -> None:
-            nonlocal reported_at
-            if self._stopped.is_set():
-                raise _Stopped
-            if server_clock() - reported_at >= _REPORT_SECONDS:
-                reported_at = server_clock()
-                self._report_copying()
-
         with self._changed:
             self.has_ended = False
-        copy = self.source.copy(state, on_progress)
+        try:
+            copy = self._load_copy(state)
+        except CopyOutdated:
+            with self._changed:
+                self._postpone_next_copy()
+            raise
         with self._changed:
             if not self._stopped.is_set():
                 self.copy = copy
                 self.copies += 1
                 self._copied_at = self._compacted_at = server_clock()
 
-    def _report_copying(self) -> CommitsFound:
-        return self.source.commits(None, 0.0, server_clock() - self._wanted_at)
+    def _load_copy(self, state: CommitsFound) -> Copy:
+        """Load the graph, and apply the commits that are made meanwhile."""
+        with Backlog(self.source, state, self._wanted_at) as backlog:
+
+            def on_progress() -> None:
+                if self._stopped.is_set():
+                    raise _Stopped
+                backlog.check()
+
+            return backlog.applied_to(self.source.copy(state, on_progress))
 
     def _admit(self, state: CommitsFound) -> None:
         # The memory of an earlier copy can be used again, but may not show as available.
@@ -286,11 +288,12 @@ class Follower:
     # ----------------------------------------------------------------- the asking thread
 
     def _ask(self) -> None:
-        while (waiting := self._rounds.take()) is not None:
+        while (waiting := self.rounds.take()) is not None:
             began = server_clock()
             try:
                 while not self._exchange(0.0):
                     pass
+                self._round_ended_at = server_clock()
             except Exception as error:
                 self._fail(error, began)
             finally:
@@ -329,12 +332,12 @@ class Follower:
             is_news = str(error) != str(self.problem)
             self.problem = error
             self._problem_at = began
-            if not _is_transient(error):
+            if not is_transient(error):
                 self._drop_copy()
                 self.has_ended = not isinstance(error, CopyOutdated)
                 self._is_needed.clear()
             self._changed.notify_all()
-        if isinstance(error, QueryError) and _is_transient(error):
+        if isinstance(error, QueryError) and is_transient(error):
             self.source.prefer_other_gateways()
         error.__traceback__ = error.__context__ = error.__cause__ = None  # they hold the graph
         if is_news:
@@ -345,17 +348,12 @@ class Follower:
         if self.copy is not None:
             self.copy = None
             self._wanted_at = server_clock()
-            # Copies that are outdated at once, as during a large import, only burden the cluster.
-            was_brief = self._wanted_at - self._copied_at < REFUSED_SECONDS_MAX
-            longer = min(2 * self._copy_pause or PAUSE_SECONDS_MIN, REFUSED_SECONDS_MAX)
-            self._copy_pause = longer if was_brief else 0.0
+            if self._wanted_at - self._copied_at < REFUSED_SECONDS_MAX:
+                self._postpone_next_copy()
+            else:
+                self._copy_pause = 0.0
 
-
-def _is_transient(error: Exception) -> bool:
-    """Whether an error says only that the cluster cannot answer at present."""
-    if not isinstance(error, QueryError):
-        return isinstance(error, NotReachable)
-    if error.code == codes.AUTHORIZATION_EXPIRED:
-        return False
-    passing = ("Neo.TransientError.", "Neo.ClientError.Transaction.", "Neo.ClientError.Cluster.")
-    return error.retryable or error.outcome == "unknown" or error.code.startswith(passing)
+    def _postpone_next_copy(self) -> None:
+        """Double the pause between copies that are outdated at once, as during a large import."""
+        self._copy_pause = min(2 * self._copy_pause or PAUSE_SECONDS_MIN, REFUSED_SECONDS_MAX)
+        self._next_copy_at = server_clock() + self._copy_pause

@@ -170,7 +170,7 @@ class ReplicaRunner(QueryRunner):
         """Like ``_fresh_copy``, but ask the leader for a new proof if that is needed."""
         copy = self._fresh_copy(shared, options, began)
         if copy is None:
-            shared.follower.next_round().wait(_proof_seconds(options))
+            shared.follower.rounds.join().wait(_proof_seconds(options))
             copy = self._fresh_copy(shared, options, began)
         return copy
 
@@ -246,7 +246,7 @@ class ReplicaRunner(QueryRunner):
         if prepared is None:
             return None
         if self._fresh_copy(shared, options, began) is None:
-            await shared.follower.next_round().await_end(_proof_seconds(options))
+            await shared.follower.rounds.await_next(_proof_seconds(options))
         else:
             await asyncio.sleep(0)  # a task that reads in a loop must let the others run
         copy = self._fresh_copy(shared, options, began)

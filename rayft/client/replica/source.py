@@ -24,7 +24,7 @@ from rayft.bolt import status as codes
 from rayft.client.asynchronous import WorkerThreads
 from rayft.client.commit_feed import ANSWER_SECONDS_MAX
 from rayft.client.connection_pool import ConnectionPool
-from rayft.client.errors import QueryError
+from rayft.client.errors import NotReachable, QueryError
 from rayft.client.query_runner import QueryOptions, QueryRunner
 from rayft.client.replica.borrowed_pool import BorrowedPool
 from rayft.client.replica.copy import Copy, CopyOutdated
@@ -62,10 +62,20 @@ class Source:
         return QueryRunner(pool, WorkerThreads(), self.database, self.impersonated)
 
     def commits(
-        self, position: LogPosition | None, wait_seconds: float, staleness_seconds: float
+        self,
+        position: LogPosition | None,
+        wait_seconds: float,
+        staleness_seconds: float,
+        *,
+        is_copying: bool = False,
     ) -> CommitsFound:
-        """Fetch the commits after a position. Without any, the leader waits up to the seconds."""
-        wanted = CommitsWanted(position, self.replica_id, self._process, staleness_seconds)
+        """Fetch the commits after a position. Without any, the leader waits up to the seconds.
+
+        ``staleness_seconds`` and ``is_copying`` are only for the leader's list of replicas.
+        """
+        wanted = CommitsWanted(
+            position, self.replica_id, self._process, staleness_seconds, is_copying=is_copying
+        )
         return self._ask(wanted, wait_seconds, wait_seconds + ANSWER_SECONDS_MAX)
 
     def prefer_other_gateways(self) -> None:
@@ -117,7 +127,18 @@ class Source:
         root = read_snapshot(pieces(), fills_indexes=False)
         root.database = head.uuid
         drop_search_indexes(root)
+        root = root.fork()  # as in ``Copy._applied``
         return Copy(root, start, state.database, head.group, state.settings, head.position.index)
+
+
+def is_transient(error: Exception) -> bool:
+    """Whether an error says only that the cluster cannot answer at present."""
+    if not isinstance(error, QueryError):
+        return isinstance(error, NotReachable)
+    if error.code == codes.AUTHORIZATION_EXPIRED:
+        return False
+    passing = ("Neo.TransientError.", "Neo.ClientError.Transaction.", "Neo.ClientError.Cluster.")
+    return error.retryable or error.outcome == "unknown" or error.code.startswith(passing)
 
 
 def _is_same_database(first: LogPosition, second: LogPosition) -> bool:

@@ -35,7 +35,10 @@ async def commits_for_replica(
     request = AwaitChanges(
         replica=bytes(wanted), wait_ms=wait_ms_of(seconds), timeout_ms=context.step.timeout_ms
     )
-    return [[value_of(await context.caller.await_changes(request))]]
+    caller = context.caller
+    if (login := caller.client.login).token_user is not None:
+        request.token_ms_left = int(1000 * (login.expires - caller.view.clock()))
+    return [[value_of(await caller.await_changes(request))]]
 
 
 async def list_replicas(context: CommandContext) -> list[list[Any]]:

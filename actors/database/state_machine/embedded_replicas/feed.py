@@ -134,11 +134,12 @@ class ReplicaFeed:
         record = context.database.record
         self._check_can_be_followed(record)
         wanted = _wanted(context)
-        signer = PositionSigner(self._guard, context.request, self._secret)
+        time_of_day_ns = epoch_nanos(self._runtime.now())
+        arrived_ms = time_of_day_ns // 1_000_000 - int(1000 * waited)
+        request = context.request_as(AwaitChanges)
+        signer = PositionSigner(self._guard, request, self._secret, arrived_ms)
         position = wanted.position
-        if position and not (
-            signer.has_signed(position) and self._is_in_this_log(position, record)
-        ):
+        if position and not (signer.accepts(position) and self._is_in_this_log(position, record)):
             position = None
         is_newest = position is not None and self._is_newest(position, context)
         lag_entries = log.command_index - position.index if position and not is_newest else 0
@@ -150,7 +151,7 @@ class ReplicaFeed:
             log.command_index,
             root.node_count,
             root.relationship_count,
-            epoch_nanos(self._runtime.now()),
+            time_of_day_ns,
             waited,
             self._settings(record),
         )

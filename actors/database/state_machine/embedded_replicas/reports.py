@@ -76,7 +76,7 @@ def _report(last: _LastRequest, now: float) -> ReplicaReport:
         last.database.name,
         last.user,
         wanted.process,
-        "copying" if wanted.position is None else "following",
+        "copying" if wanted.position is None or wanted.is_copying else "following",
         wanted.staleness_seconds + now - last.received,
         last.lag_entries,
     )

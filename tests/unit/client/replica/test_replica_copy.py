@@ -1,5 +1,6 @@
 """How answers advance a replica's copy and its proof, and which age a read accepts."""
 
+import asyncio
 from math import inf, nan
 
 import pytest
@@ -83,6 +84,27 @@ def test_a_read_never_joins_a_round_whose_request_may_have_been_sent() -> None:
     first = rounds.join()
     assert rounds.join() is first and rounds.take() is first
     assert rounds.join() is not first
+
+
+def test_a_round_is_due_only_when_all_ready_tasks_have_joined() -> None:
+    rounds = Rounds()
+    was_due = []
+
+    async def read() -> None:
+        was_due.append(rounds._is_due)
+        await rounds.await_next(60.0)
+
+    async def read_together() -> None:
+        cancelled, *others = (asyncio.create_task(read()) for _ in range(5))
+        taken = await asyncio.to_thread(rounds.take)
+        cancelled.cancel()
+        taken.end()
+        async with asyncio.timeout(30):
+            await asyncio.gather(*others)
+        await rounds.await_next(0.0)  # a round that nobody takes is left after the time
+
+    asyncio.run(read_together())
+    assert was_due == [False] * 5
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import queue
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,7 +19,7 @@ from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.gateway.security.authentication import AuthenticationSettings
 from rayft.actors.database.state_machine.embedded_replicas import log_search
 from rayft.bolt import status as codes
-from rayft.client.replica import follower, local_reads, runner
+from rayft.client.replica import backlog, follower, local_reads, runner
 from rayft.client.replica import source as sources
 from rayft.client.replica.source import Source
 from rayft.client.transaction_session import TransactionSession
@@ -308,6 +309,59 @@ def test_the_cluster_keeps_no_log_for_a_replica() -> None:
         while log.base_index <= copy.position.index:
             db.query("CREATE (:N)")
         assert source.commits(copy.position, 0, 0).position is None
+
+
+def test_a_copy_survives_a_compaction_and_an_election_during_its_load(monkeypatch) -> None:
+    fetched: queue.Queue[int] = queue.Queue()  # the positions of the backlog's answers
+    failures = [rayft.QueryError(codes.DATABASE_UNAVAILABLE, "There is no leader.")]
+    commits = Source.commits
+    read_snapshot = sources.read_snapshot
+    loads = 0
+    writes = 0
+
+    def watched_commits(*arguments, is_copying: bool = False):
+        if is_copying and failures:
+            raise failures.pop()
+        answer = commits(*arguments, is_copying=is_copying)
+        if is_copying:
+            fetched.put(answer.index)
+        return answer
+
+    def load_during_writes(*arguments, **options):
+        nonlocal loads, writes
+        loads += 1
+        log = servers.cluster.servers[1].core.log
+        began_at = log.commit_index
+        while log.base_index <= began_at:
+            writes += 1
+            db.query("CREATE (:N)")
+            while fetched.get(timeout=30) < log.commit_index:
+                pass
+        listed = db.query("CALL rayft.cluster.replicas()").data()
+        assert [row["state"] for row in listed] == ["copying"]
+        return read_snapshot(*arguments, **options)
+
+    monkeypatch.setattr(backlog, "POLL_SECONDS", 0.005)
+    monkeypatch.setattr(Source, "commits", watched_commits)
+    monkeypatch.setattr(sources, "read_snapshot", load_during_writes)
+    with BoltCluster(1, log_size_snapshot_threshold=20) as servers, servers.handle() as db:
+        servers.leader()
+        with db.embedded_replica(timeout=60) as replica:
+            assert (local_value(replica, COUNT), loads) == (writes, 1)
+
+
+def test_copies_that_are_outdated_while_they_load_get_growing_pauses(admin, monkeypatch) -> None:
+    pauses = []
+    is_same = iter([False, False, False, True])
+    monkeypatch.setattr(sources, "_is_same_database", lambda *_: next(is_same))
+    monkeypatch.setattr(follower, "server_clock", lambda: 0.0)
+    monkeypatch.setattr(follower.Follower, "_pause", lambda _, seconds: pauses.append(seconds))
+    own = follower.Follower(source_of(admin), None)
+    for _ in range(3):
+        with pytest.raises(follower.CopyOutdated):
+            own._step()
+    own._step()
+    assert own.copies == 1 and pauses == [-math.inf, 0.05, 0.1, 0.2]
 
 
 def test_it_follows_a_database_to_another_group() -> None:

@@ -5,6 +5,7 @@ import hmac
 import time
 import uuid
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import asdict, replace
 from typing import Any
 from unittest import mock
@@ -28,6 +29,8 @@ from rayft.actors.database.gateway.http.query_api import _token
 from rayft.actors.database.gateway.security import issuer_keys
 from rayft.actors.database.gateway.security.tokens import TokenVerifier
 from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.rpc.requests import TokenUser
+from rayft.actors.database.state_machine.embedded_replicas import feed
 from rayft.actors.launch.authentication_options import read_authentication_options
 from rayft.bolt import status as codes
 from rayft.client.replica.source import Source
@@ -302,11 +305,34 @@ def test_a_token_cannot_rewind_a_replicas_commits_without_stored_users(issuer: I
             source = Source(db._pool, None, "")
             own = source.copy(source.commits(None, 0, 0), lambda: None).position
             earlier = structs.replace(own, index=before, search_after=before, signature=b"")
-            by_name_alone = hmac.digest(b"kay ", msgpack.encode(earlier), "sha256")
+            key = msgpack.encode(("kay", TokenUser("kay", ("publisher",)), ""))
+            by_name_alone = hmac.digest(key, msgpack.encode(earlier), "sha256")
             answer = source.commits(structs.replace(earlier, signature=by_name_alone), 0, 0)
             assert answer.position is None and not answer.commits
             db.query("CREATE (:N)")
             assert len(source.commits(own, 0, 0).commits) == 1
+
+
+def test_a_replica_gets_no_commits_from_a_gap_between_its_tokens(
+    cluster: BoltCluster, issuer: Issuer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def source(stack: ExitStack, seconds: int, *roles: str) -> Source:
+        token = issuer.token(groups=roles, exp=time.time() + seconds)
+        db = stack.enter_context(rayft.connect(f"bolt://{cluster.address()}", auth=lambda: token))
+        return Source(db._pool, None, "")
+
+    with ExitStack() as stack:
+        first = source(stack, 1_000, "reader")
+        second = source(stack, 5_000, "reader")
+        copy = first.copy(first.commits(None, 0, 0), lambda: None)
+        renewed = copy.advanced(second.commits(copy.position, 0, 0), 0.0)
+        assert source(stack, 1_000, "editor").commits(copy.position, 0, 0).position is None
+        # The leader's time of day passes the end of the first token.
+        monkeypatch.setattr(feed, "epoch_nanos", lambda _: time.time_ns() + 2_000 * 10**9)
+        assert second.commits(copy.position, 0, 0).position is None
+        prolonged = structs.replace(copy.position, expires_ms=renewed.position.expires_ms + 1)
+        assert second.commits(prolonged, 0, 0).position is None
+        assert second.commits(renewed.position, 0, 0).is_complete
 
 
 def test_a_token_may_have_as_many_groups_as_entra_sends(
