@@ -15,7 +15,9 @@ weeks on Sunday.
 ``date_pattern`` is the entry point. A pattern is split into elements: ``dd.MM`` has the letter
 ``d`` with a count of 2, a literal dot, and ``M`` with a count of 2. ``DatePattern.write`` formats
 each element (``_field_text``). ``DatePattern.read`` matches a regular expression with one group for
-each letter (``_expression``), and converts the groups to fields (``_take``).
+each letter (``_expression``), and converts the groups to fields (``_take``). The functions
+``_resolve_*`` then derive what the text gives only indirectly, and refuse fields that contradict
+each other.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ from rayft.graph.values.temporal.values import (
     zone_name,
     zoned,
 )
-from rayft.graph.values.temporal.wide_dates import date_of_ordinal, make_date, week_of
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal, make_date, week_of, week_start
 
 Fields = dict[str, Any]
 MONTHS: Final = [
@@ -159,9 +161,12 @@ _COUNTS: Final = {
 }
 # Letters that a strict pattern can format, but not parse.
 _ONLY_WRITTEN: Final = frozenset("FgvW")
-# Letters of strict patterns whose parsed values determine other fields, as a week and a weekday
-# determine the date.
-_INDIRECT: Final = frozenset("ABceNQqwY")
+# Letters whose parsed values determine other fields, as a week and a weekday determine the date.
+_INDIRECT: Final = frozenset("ABceGNQqwY")
+# The names of the eras before and since the year 1, by the count of the letter G.
+_ERAS: Final = {4: ("Before Christ", "Anno Domini"), 5: ("B", "A")}
+_SHORT_ERAS: Final = ("BC", "AD")
+_HOURS_MAX: Final = {"h": 12, "K": 11, "k": 24}
 _PARTS_OF_DAY: Final = (
     "midnight",
     "in the morning",
@@ -265,7 +270,11 @@ class DatePattern:
                 except _MissingField:
                     continue
             elif not part.width and (name := _PLAIN.get((part.text, part.count))):
-                texts.append(str(_field(fields, name)).zfill(part.count))
+                number = _field(fields, name)
+                if number > 0:
+                    texts.append(str(number).zfill(part.count))
+                else:  # a year before 1 has a sign, or counts within its era
+                    texts.append(_field_text(part.text, part.count, fields))
             elif part.count:
                 text = _strict_text(part.text, part.count, fields) if self.strict else None
                 text = text or _field_text(part.text, part.count, fields)
@@ -296,23 +305,18 @@ class DatePattern:
         for (letter, count), value in zip(self._letters, matched.groups(), strict=True):
             if value is None:
                 continue
-            if self.strict and letter in _INDIRECT:
-                _take_indirect(fields, letter, count, value)
+            parsed: Fields = {}
+            if letter in _INDIRECT:
+                _take_indirect(parsed, letter, count, value, is_iso=not self.strict)
             elif name := _PLAIN.get((letter, count)):
-                fields[name] = int(value)
+                parsed[name] = int(value)
             else:
-                _take(fields, letter, count, value)
-        # Derive the date and the hour from fields that give them only indirectly.
-        _resolve(fields)
-        half = fields.pop("half", None)
-        if fields.get("hour of half", 0) > 12:
-            raise ValueError("The pattern letters h and K take an hour up to 12: use H.")
-        if "hour of half" in fields and half is not None:
-            fields["hour"] = fields.pop("hour of half") % 12 + 12 * half
-        if "dayOfYear" in fields and "year" in fields:
-            first = make_date(fields["year"], 1, 1)
-            day = driver.Date.from_ordinal(first.to_ordinal() + fields.pop("dayOfYear") - 1)
-            fields.update(month=day.month, day=day.day)
+                _take(parsed, letter, count, value)
+            _add_fields(fields, parsed)
+        if "G" in fields and "year" in fields:
+            _resolve_era(fields, counts_in_era=any(letter == "y" for letter, _ in self._letters))
+        _resolve_date(fields, is_iso=not self.strict)
+        _resolve_hour(fields)
         return fields
 
     def _read(self, parts: tuple[_PatternElement, ...]) -> str:
@@ -339,6 +343,8 @@ def _words(letter: str, count: int) -> list[str]:
     """List the words that a letter of a strict pattern can produce; empty for a numeric field."""
     if letter == "B":
         return list(_PARTS_OF_DAY)
+    if letter == "G":
+        return list(_ERAS.get(count, _SHORT_ERAS))
     if letter in "Qq" and count in (3, 4):
         return [str(_strict_text(letter, count, {"month": month})) for month in (3, 6, 9, 12)]
     if letter in "MLEec" and count > 2:
@@ -346,17 +352,22 @@ def _words(letter: str, count: int) -> list[str]:
     return []
 
 
-def _take_indirect(fields: Fields, letter: str, count: int, value: str) -> None:
-    """Store a parsed value that determines other fields or must match them; see ``_resolve``."""
+def _take_indirect(fields: Fields, letter: str, count: int, value: str, *, is_iso: bool) -> None:
+    """Store a parsed value that determines other fields, or must match them.
+
+    ``is_iso`` says that weeks follow ISO 8601, and not the rules of the United States.
+    """
     words = _words(letter, count)
     number = words.index(value) + 1 if words else int(value)
     if letter == "B":
         fields["part of day"] = value
+    elif letter == "G":
+        fields["G"] = _SHORT_ERAS[number - 1]
     elif letter in "ec":
         if not 1 <= number <= len(DAYS):
             raise ValueError(f"Days of the week are numbered 1 to 7. A week has no day {number}.")
         # The field counts from Monday = 1, but a number in a strict pattern from Sunday = 1.
-        fields["weekday"] = number if words else (number + 5) % 7 + 1
+        fields["weekday"] = number if words or is_iso else (number + 5) % 7 + 1
     elif letter in "AN":
         seconds, fields["nano"] = divmod(number * (10**6 if letter == "A" else 1), 10**9)
         fields.update(hour=seconds // 3600, minute=seconds // 60 % 60, second=seconds % 60)
@@ -364,19 +375,58 @@ def _take_indirect(fields: Fields, letter: str, count: int, value: str) -> None:
         fields[letter.replace("q", "Q")] = number + 2000 * (letter == "Y" and count == 2)
 
 
-def _resolve(fields: Fields) -> None:
-    """Derive the date from week and weekday, and the hour from a phrase like "in the evening"."""
-    if fields.keys() >= {"Y", "w", "weekday"} and "day" not in fields:
-        first = make_date(fields["Y"], 1, 1).to_ordinal()
-        day = date_of_ordinal(first - first % 7 + 7 * (fields["w"] - 1) + fields["weekday"] % 7)
-        fields.update(year=day.year, month=day.month, day=day.day)
+def _add_fields(fields: Fields, more: Fields) -> None:
+    """Add fields. Raises ``ValueError`` if the text has given one of them another value."""
+    for name, value in more.items():
+        if fields.setdefault(name, value) != value:
+            raise ValueError(f"The text gives both {fields[name]} and {value} as its {name}.")
+
+
+def _resolve_era(fields: Fields, *, counts_in_era: bool) -> None:
+    """Apply a parsed era. The letter y counts within it, so 44 BC is the year -43 of letter u."""
+    is_before = fields["G"] == "BC"
+    if counts_in_era:
+        if fields["year"] < 1:
+            raise ValueError("The years of an era begin at 1.")
+        if is_before:
+            fields["year"] = 1 - fields["year"]
+    elif is_before != (fields["year"] < 1):
+        raise ValueError(f"The year {fields['year']} conflicts with the era {fields['G']}.")
+
+
+def _resolve_date(fields: Fields, *, is_iso: bool) -> None:
+    """Derive the date from a day of the year, or from a week and a weekday, and check it."""
+    ordinal = None
+    if "dayOfYear" in fields and "year" in fields:
+        number = fields.pop("dayOfYear")
+        ordinal = make_date(fields["year"], 1, 1).to_ordinal() + number - 1
+        if number < 1 or ordinal > make_date(fields["year"], 12, 31).to_ordinal():
+            raise ValueError(f"The year {fields['year']} has no day {number}.")
+    elif fields.keys() >= {"Y", "w", "weekday"} and "day" not in fields:
+        if is_iso:
+            ordinal = week_start(fields["Y"], fields["w"], fields["weekday"])
+        else:
+            first = make_date(fields["Y"], 1, 1).to_ordinal()
+            ordinal = first - first % 7 + 7 * (fields["w"] - 1) + fields["weekday"] % 7
+    if ordinal is not None:
+        _add_fields(fields, fields_of(date_of_ordinal(ordinal)))
     if fields.keys() >= {"year", "month", "day"}:
         for letter in fields.keys() & {"Y", "w", "Q"}:
-            if fields[letter] != (_number if letter == "Q" else week_number)(letter, fields):
+            number_of = _number if letter == "Q" or is_iso else week_number
+            if fields[letter] != number_of(letter, fields):
                 raise ValueError(
                     f"The date conflicts with the value {fields[letter]} of the pattern letter "
                     f"{letter}."
                 )
+
+
+def _resolve_hour(fields: Fields) -> None:
+    """Derive the hour from AM or PM, or from a phrase like "in the evening", and check it."""
+    half = fields.pop("half", None)
+    if half is not None and "hour of half" in fields:
+        _add_fields(fields, {"hour": fields.pop("hour of half") % 12 + 12 * half})
+    elif half is not None and "hour" in fields and half != fields["hour"] % 24 // 12:
+        raise ValueError(f"The hour {fields['hour']} conflicts with {_HALVES[half]}.")
     if "part of day" in fields and fields.keys() & {"hour", "hour of half"}:
         early = fields.pop("hour of half", 0) % 12
         hours = [fields["hour"]] if "hour" in fields else [early, early + 12]
@@ -404,8 +454,6 @@ def _expression(letter: str, count: int, tight: bool) -> str:
         return "|".join([*DAYS, *(name[:3] for name in DAYS)])
     if letter == "a":
         return "AM|PM"
-    if letter == "G":
-        return "AD|BC"
     if letter == "R":
         return r"\[[\w/+-]+\]"
     if letter in "Vvz":
@@ -413,7 +461,7 @@ def _expression(letter: str, count: int, tight: bool) -> str:
     if letter in _ZONE_LETTERS:
         return r"Z|(?:GMT|UTC)?[+-]\d\d?(?::?\d\d)?(?::?\d\d)?|GMT|UTC"
     if letter in "uy" and count != 2:
-        return rf"\d{{{count}}}" if tight else r"[+-]?\d{4,9}"
+        return rf"\d{{{count}}}" if tight else rf"[+-]?\d{{{min(count, 4)},9}}"
     if tight or count > 1 or letter == "S":
         return rf"\d{{{count}}}"
     return r"\d{1,9}"
@@ -434,6 +482,11 @@ def _take(fields: Fields, letter: str, count: int, value: str) -> None:
         fields["offset"] = _offset_of(value)
     elif letter in "uy" and count == 2:
         fields["year"] = 2000 + int(value)
+    elif letter in _HOURS_MAX and int(value) > _HOURS_MAX[letter]:
+        raise ValueError(
+            f"The pattern letter {letter} takes an hour up to {_HOURS_MAX[letter]}. H takes the "
+            "hours from 0 to 23."
+        )
     elif letter in "hK":
         fields["hour of half"] = int(value)
     elif letter == "k":
@@ -484,11 +537,11 @@ def _field_text(letter: str, count: int, fields: Fields) -> str:
     if letter == "B":
         return _part_of_day(_field(fields, "hour"), fields)
     if letter == "G":
-        return "AD" if _field(fields, "year") > 0 else "BC"
+        return _ERAS.get(count, _SHORT_ERAS)[_field(fields, "year") > 0]
     value = _number(letter, fields)
     if letter in "uyY" and count == 2:
-        return f"{value % 100:02d}"
-    return f"{value:0{count}d}"
+        return f"{abs(value) % 100:02d}"
+    return f"{'-' * (value < 0)}{abs(value):0{count}d}"
 
 
 def _strict_text(letter: str, count: int, fields: Fields) -> str | None:
@@ -508,9 +561,6 @@ def _strict_text(letter: str, count: int, fields: Fields) -> str | None:
         quarter = _number("Q", fields)
         long = ("1st", "2nd", "3rd", "4th")[quarter - 1] + " quarter"
         return {3: f"Q{quarter}", 4: long}.get(count, str(quarter))
-    if letter == "G" and count > 3:
-        before = _field(fields, "year") <= 0
-        return (("Anno Domini", "Before Christ") if count == 4 else ("A", "B"))[before]
     if letter not in "ecwYWFgN":
         return None
     value = week_number(letter, fields) if letter != "N" else _nano_of_day(fields)
@@ -558,6 +608,9 @@ def _number(letter: str, fields: Fields) -> int:
     if letter in "hkK":
         hour = _field(fields, "hour")
         return hour % 12 if letter == "K" else (hour % 12 or 12) if letter == "h" else hour or 24
+    if letter == "y":  # the year of the era: the year 0 is 1 BC
+        year = _field(fields, "year")
+        return year if year > 0 else 1 - year
     if letter == "D":
         date = _date(fields)
         return int(date.to_ordinal() - make_date(date.year, 1, 1).to_ordinal() + 1)
