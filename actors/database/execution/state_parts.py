@@ -81,10 +81,18 @@ def _none(state: DatabaseState) -> tuple[()]:
 
 
 def _captured_changes(state: DatabaseState) -> Iterator[Holder]:
+    if state.root.changes.mode == OFF:
+        return
     name = state.record.name
-    if state.root.changes.mode != OFF:
-        remedy = f"ALTER DATABASE `{name}` REMOVE OPTION txLogEnrichment discards them."
-        yield Holder("captured changes", name, remedy)
+    remedy = f"ALTER DATABASE `{name}` REMOVE OPTION txLogEnrichment discards them."
+    if source := state.root.changes.following:  # a standby refuses that statement
+        remedy = (
+            "A standby keeps the changes that it has copied. To discard them, stop rayft follow, "
+            f"remove the option txLogEnrichment and erase at {source}, start rayft follow again, "
+            "and erase here when it is up to date. This row stays as long as the database is a "
+            "standby."
+        )
+    yield Holder("captured changes", name, remedy)
 
 
 def _projections(state: DatabaseState) -> Iterator[Holder]:
@@ -93,18 +101,21 @@ def _projections(state: DatabaseState) -> Iterator[Holder]:
 
 
 def _trigger_holders(state: DatabaseState) -> Iterator[Holder]:
+    source = state.root.changes.following
+    where = f" at {source}, which this standby follows" if source else ""  # it refuses writes
     for trigger in state.root.triggers.by_name.values():
         name = f"{state.record.name}: {trigger.name}"
         alter = _alter(trigger)
         if trigger.backlog:
             remedy = (
                 "Its backlog may contain deleted values. Let the trigger catch up, or use "
-                f"{alter} DISCARD BACKLOG."
+                f"{alter} DISCARD BACKLOG{where}."
             )
             yield Holder("trigger", name, remedy, partial(_has_backlog_of, trigger))
         if trigger.last_error or trigger.backlog:  # a run may fail during the erasure
             remedy = (
-                f"Its last error message may quote a deleted value. Use {alter} DISCARD ERRORS."
+                "Its last error message may quote a deleted value. Use "
+                f"{alter} DISCARD ERRORS{where}."
             )
             yield Holder("trigger", name, remedy, partial(_has_error_of, trigger))
 

@@ -6,6 +6,7 @@ A new field fails here until it is in ``PARTS``, or in a table below with the re
 from dataclasses import fields
 
 import pytest
+from msgspec import structs
 
 from rayft.actors.database.databases.directory import FIRST
 from rayft.actors.database.execution.state_parts import PARTS, DatabaseState
@@ -87,3 +88,13 @@ def test_a_run_that_fails_during_an_erasure_is_named_by_its_error() -> None:
         (state(waits, Fail("t", "a secret"), ran), ["ERRORS."]),
     ):
         assert [one.remedy.split()[-1] for one in holders if one.remains(later)] == expected
+
+
+def test_a_standby_advises_its_writes_for_the_source() -> None:
+    root = Root.empty()
+    root.changes = structs.replace(root.changes, mode="DIFF", following="main:7687")
+    changes = [Define("t", TriggerDefinition("RETURN 1")), Enqueue("t", Firing(b"a secret"))]
+    root.triggers = root.triggers.changed(changes)
+    remedies = [one.remedy for part in PARTS for one in part.holders(DatabaseState(FIRST, root))]
+    assert len(remedies) == 3 and all(" at main:7687" in remedy for remedy in remedies)
+    assert "ALTER DATABASE" not in " ".join(remedies)
