@@ -58,7 +58,8 @@ def blank_intermediate_values(write_sets: Sequence[bulk.WriteSet]) -> set[int]:
     changed = set()
     for (of_nodes, key), steps in writes.items():
         ids, numbers = _rows(steps)
-        is_final = _is_last(ids)
+        is_final = np.zeros(len(ids), np.bool_)
+        is_final[_last_places(ids)] = True
         if of_nodes in deleted:
             # A write after the deletion has no effect. Only a later write set can restore the id.
             deleted_ids, deleted_in = deleted[of_nodes]
@@ -76,8 +77,8 @@ def blank_intermediate_values(write_sets: Sequence[bulk.WriteSet]) -> set[int]:
 def _last_deletions(steps: Sequence[_NumberedStep]) -> tuple[IntArray, IntArray]:
     """The sorted deleted ids, and the number of the last write set that deletes each."""
     ids, numbers = _rows(steps)
-    deleted_ids, from_end = np.unique(ids[::-1], return_index=True)
-    return deleted_ids, numbers[::-1][from_end]
+    places = _last_places(ids)
+    return ids[places], numbers[places]
 
 
 def _ids_of(step: Any) -> Sequence[int] | IntArray:
@@ -91,14 +92,12 @@ def _rows(steps: Sequence[_NumberedStep]) -> tuple[IntArray, IntArray]:
     return np.concatenate(ids, dtype=np.int64), numbers.repeat([*map(len, ids)])
 
 
-def _is_last(ids: IntArray) -> BoolArray:
-    """Whether each element is the last occurrence of its id."""
+def _last_places(ids: IntArray) -> IntArray:
+    """The place of each id's last occurrence, in the order of the ids."""
     if is_ascending(ids):
-        return np.ones(len(ids), np.bool_)
-    is_last = np.zeros(len(ids), np.bool_)
+        return np.arange(len(ids))
     _, from_end = np.unique(ids[::-1], return_index=True)
-    is_last[len(ids) - 1 - from_end] = True
-    return is_last
+    return len(ids) - 1 - from_end
 
 
 def _blank(step: Any, key: str, is_final: BoolArray) -> bool:
@@ -127,5 +126,9 @@ def _blanked(written: Any, is_final: BoolArray) -> Any:
     has_masked = written.typed and written.valid is not None and written.data[~written.valid].any()
     if is_final.all() and not has_masked:
         return written
-    pairs = zip(written.to_list(), is_final.tolist(), strict=True)
-    return Vector.from_values([value if stays else None for value, stays in pairs])
+    blanked = written.with_nulls(is_final)
+    if not blanked.typed:  # the codec writes only the rows of such a column that are not null
+        return blanked
+    data = blanked.data.copy()
+    data[blanked.null_mask()] = 0
+    return Vector(blanked.kind, data, blanked.valid)
