@@ -39,7 +39,7 @@ FAULTS = [
     (Visibility, "_is_granted", "not rule.denials", "True"),
     (Visibility, "_is_granted", "label in rule.granted", "True"),
     (Visibility, "shows_all", "self.hides_among(types)", "False"),
-    (Visibility, "shows_all", "hidden.counts.keys()", "set()"),
+    (Visibility, "shows_all", "self.root.type_id(name) in hidden.counts", "False"),
     (Visibility, "hides_among", "rule.allows((name,))", "rule.may_allow(name)"),
     (Visibility, "nodes", "mask | own.mask(ids)", "mask"),
     (RestrictedReads, "_known_type_counts", "visible.splits_types()", "False"),

@@ -176,7 +176,9 @@ def promise_not_kept(patch: Patch) -> None:
 
 
 def lost_appends_never_sent_again(patch: Patch) -> None:
-    patch.setattr(Progress, "nudge", property(lambda self: False, lambda self, value: None))
+    assert "nudge" in Progress.__static_attributes__  # only the instances have it
+    never = property(lambda self: False, lambda self, value: None)
+    patch.setattr(Progress, "nudge", never, raising=False)
 
 
 def lost_chunks_never_sent_again(patch: Patch) -> None:
