@@ -77,13 +77,13 @@ def _navigation() -> list[dict[str, Any]]:
     ]
     for part in INDEX.read_text("utf-8").split("\n## ")[1:]:
         title, _, text = part.partition("\n")
-        if title == "Find a task":  # its links lead into pages that the other sections list
-            continue
         tables = {}
         for table in (block for block in text.strip().split("\n\n") if block.startswith("|")):
             head, _, *rows = table.strip().splitlines()
             heading = head.split("|")[1].strip().capitalize()
             tables[heading] = [entry for row in rows for entry in _entries(INDEX, row)]
+        if tables and not any(tables.values()):
+            continue  # no row begins with a page, as in the index of tasks
         if not tables:
             tabs.append({title: _links(INDEX, text)[0][1].relative_to(ROOT).as_posix()})
         elif len(tables) == 1:

@@ -98,7 +98,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: The subscriber {{ $labels.id }} has set aside {{ $value }} rows, references or tables, which the graph lacks.
+          summary: The subscriber {{ $labels.id }} has {{ $value }} dead letters, which are rows, references or tables that the graph lacks.
           description: The subscriber's own output names them.
       - alert: RayftWorkIsStuck
         expr: max by (job, namespace, cluster) (rayft_stuck) > 0

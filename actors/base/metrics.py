@@ -300,7 +300,7 @@ JOB_LAG_SECONDS = Metric(
 JOB_SET_ASIDE = Metric(
     "rayft_job_set_aside",
     GAUGE,
-    "Rows, references and tables that the job has set aside",
+    "Dead letters: rows, references and tables that the job could not apply",
     labels=_JOB_LABELS,
 )
 JOB_LAST_SUCCESS = Metric(

@@ -43,13 +43,13 @@ class Follower:
         return self
 
     def status(self) -> FollowStatus:
-        """Return the subscriber's state, lag, and what it has set aside. This sends no request."""
+        """Return the subscriber's state, lag, and dead letters. This sends no request."""
         return self._thread.job.progress.status()
 
     def catch_up(self, timeout: float = 60.0) -> int:
         """Wait until the graph has everything that the source had committed before this call.
 
-        Returns how many rows, references and tables are set aside, and so are missing all the same.
+        Returns the number of dead letters: rows, references and tables that could not be applied.
         If there are any, it also warns of them, unless ``skip_missing_nodes`` was given. The call
         writes one small marker to the source's log.
 
@@ -115,7 +115,7 @@ class FollowMethods:
             slot: the name of the replication slot and its publication. By default, ``rayft_`` and
                 the names of the two databases.
             max_removed: as for ``refresh_nodes``. It limits only the first import from a source.
-            skip_missing_nodes: ``catch_up`` does not warn of what is set aside.
+            skip_missing_nodes: ``catch_up`` does not warn of dead letters.
             connect_timeout: how many seconds to wait for a source that is not running yet.
             options: as for ``refresh_files``.
 
@@ -150,7 +150,7 @@ class FollowMethods:
     def wait_for_lsn(self, lsn: str, *, slot: str = "", timeout: float = 60.0) -> int:
         """Wait until a subscriber, in any process, has applied the source's commits up to ``lsn``.
 
-        Returns how many rows, references and tables are set aside, and warns if there are any.
+        Returns the number of dead letters (what could not be applied), and warns if there are any.
 
         Args:
             lsn: the result of ``SELECT pg_current_wal_lsn()::text`` after your commit.

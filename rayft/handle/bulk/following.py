@@ -98,7 +98,7 @@ def _warn_of_dead_letters(stored: StoredPosition) -> int:
     """Warn of the rows that the subscriber could not apply, and return their number."""
     if stored.dead_letter_count:
         count = stored.dead_letter_count
-        heading = f"the graph lacks {count:,} rows, references or tables that are set aside:"
+        heading = f"the graph lacks {count:,} rows, references or tables (dead letters):"
         warnings.warn("\n  ".join([heading, *stored.dead_letter_names]), stacklevel=4)
     return stored.dead_letter_count
 

@@ -46,7 +46,7 @@ function detailsOf(job) {
   const error = job.last_error && `Last error, ${timeOf(job.last_error_time)}: ${job.last_error}`;
   return [
     job.set_aside > 0 &&
-      h("p", { class: "warning" }, `Set aside: ${job.set_aside.toLocaleString()}`),
+      h("p", { class: "warning" }, `Dead letters: ${job.set_aside.toLocaleString()}`),
     job.detail && h("p", {}, job.detail),
     error && h("p", { class: job.healthy ? "faint" : "error" }, error),
     !job.healthy && h("p", { class: "faint" }, `Last report: ${timeOf(job.last_report)}`),

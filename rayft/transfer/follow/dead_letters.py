@@ -2,8 +2,8 @@
 
 The subscriber copies PostgreSQL tables into a graph. It starts with a *refresh*, which compares
 whole tables with the graph, and then applies the replication *stream* in batches of transactions. A
-refresh finds all dead letters, and the stream keeps them up to date. Messages and the public API
-call them "set aside". There are two kinds:
+refresh finds all dead letters, and the stream keeps them up to date. The public API counts them
+as ``set_aside``. There are two kinds:
 
 A ``Refusal`` is a row that does not fit, such as a customer whose email another node has already,
 against a uniqueness constraint. An ``Unlinked`` is a relationship that lacks a node, such as that

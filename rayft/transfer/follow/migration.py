@@ -216,7 +216,7 @@ def _property_steps(
 def _still_required(table: AppliedTable, name: str) -> str:
     return (
         f"{table.name} has no column for {name!r} now, but a constraint of :{table.scope.name} "
-        "requires that property. New rows are set aside until you change the constraint"
+        "requires that property. New rows become dead letters until you change the constraint"
     )
 
 

@@ -76,9 +76,9 @@ class FollowProgress:
         self._status = replace(before, set_aside=count, set_aside_names=names)
         for name in names:
             if name not in before.set_aside_names:
-                self.report(f"warning: set aside: {name}")
+                self.report(f"warning: dead letter: {name}")
         if before.set_aside and not count:
-            self.report("note: nothing is set aside any more")
+            self.report("note: there are no dead letters any more")
 
     def count_refresh(self) -> None:
         self._status = replace(self._status, refreshes=self._status.refreshes + 1)

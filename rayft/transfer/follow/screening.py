@@ -147,7 +147,7 @@ class RowScreen:
             # The entry may be that of another row with this key.
             is_unclear = names.has_key and rows.table.may_repeat_keys and None not in name
             if any(is_unclear or (isinstance(e, Refusal) and e.needs_refresh) for e in entries):
-                raise RefreshNeeded(f"{names.shown(name)} was set aside, and has changed")
+                raise RefreshNeeded(f"{names.shown(name)} is a dead letter, and has changed")
         # Remove the old rows' dead letters. A row that is still bad gets a new one below.
         old_entries = {
             number: dead_letters.take(Place(names, name), only_one=self._may_repeat(name))

@@ -214,7 +214,7 @@ class Session:
         stream = self._stream(stored.position)
         stream.start(slot_position, stored.last_commit)
         if not memory.followed.applier.dead_letters.reach(stored.position, stored.dead_letter_rows):
-            stream.drain("rows are set aside")
+            stream.drain("there are dead letters")
         elif self._identity() != {"history": stored.history, "address": stored.address}:
             with self._graph.writing():
                 self._graph.store(**self._identity())

@@ -42,6 +42,6 @@ class FollowStatus:
         return (
             f"{state}: lag {self.lag_seconds:.2f} s, at {self.lsn}, {self.transactions:,} "
             "transactions applied"
-            + (f", {self.set_aside:,} set aside" if self.set_aside else "")
+            + (f", dead letters: {self.set_aside:,}" if self.set_aside else "")
             + (f", waits for {self.waits_for}" if self.waits_for else "")
         )

@@ -193,7 +193,7 @@ class ChangeStream:
     def _check_conflicts(self, difference: Difference | None) -> None:
         """Begin to drain if a row that was refused as a duplicate could be written now."""
         if self._plan.applier.dead_letters.has_free_values(self._graph, difference):
-            self.drain("a unique value is free for a row that was set aside")
+            self.drain("a unique value is free for a row that is a dead letter")
 
     def _write(self, batch: TransactionBatch) -> None:
         """Commit a batch with its position, and then let the source discard it."""

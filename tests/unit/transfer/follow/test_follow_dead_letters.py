@@ -1,4 +1,4 @@
-"""One row never stops a follower: it is set aside, counted and named until it is resolved."""
+"""One row never stops a follower: it is a dead letter, counted and named until it is resolved."""
 
 import pytest
 
@@ -67,7 +67,7 @@ def test_waiting_warns_and_a_new_follower_knows_what_is_set_aside(db, source, ca
     name = "orders (id = 9): it refers to no node :Customer with id = 3"
     with db.follow(source.address) as follower:
         assert follower.status().set_aside_names == (name,) and name in caplog.text
-        assert "1 set aside" in str(follower.status())
+        assert "dead letters: 1" in str(follower.status())
         ((lsn,),) = source.rows("SELECT pg_current_wal_lsn()::text")
         for wait in (follower.catch_up, lambda: db.wait_for_lsn(lsn)):
             with pytest.warns(UserWarning, match="no node :Customer"):
