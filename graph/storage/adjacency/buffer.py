@@ -43,15 +43,17 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         self.size_bytes = 0
         self._batches: tuple[_BufferedBatch, ...] = ()
         # For each group, the number of buffered batches that are already merged into ``base``.
-        self._included: dict[int, int] = {}
+        self._merged_batch_counts: dict[int, int] = {}
 
     def fork(self) -> BufferedGroups:
+        """Return an independent copy, which shares the groups and the buffered batches."""
         twin = BufferedGroups(self.base.copy())
         twin.size_bytes, twin._batches = self.size_bytes, self._batches
-        twin._included = self._included.copy()
+        twin._merged_batch_counts = self._merged_batch_counts.copy()
         return twin
 
     def add(self, pieces: dict[int, bytes], size_bytes: int) -> None:
+        """Buffer one batch. ``pieces`` maps a group's number to its new, encoded entries."""
         self._batches += (_BufferedBatch(pieces, {}),)
         self.size_bytes += size_bytes
         # A group that exists only in the buffer gets an empty placeholder, so that it is listed.
@@ -72,8 +74,10 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
 
     def made(self) -> list[AdjacencyGroup]:
         """Return all group objects: those in ``base``, and the versions cached by batches."""
-        later = [group for batch in self._batches for group in batch.groups.copy().values()]
-        return [*self.base.values(), *later]
+        cached_versions = [
+            group for batch in self._batches for group in batch.groups.copy().values()
+        ]
+        return [*self.base.values(), *cached_versions]
 
     def copy(self) -> dict[int, AdjacencyGroup]:
         """Return all groups in a plain dictionary, with their buffered entries merged in."""
@@ -86,7 +90,7 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         The batch is None if the version comes from ``base``.
         """
         pieces: list[bytes] = []
-        for batch in reversed(self._batches[self._included.get(number, 0) :]):
+        for batch in reversed(self._batches[self._merged_batch_counts.get(number, 0) :]):
             if (cached := batch.groups.get(number)) is not None:
                 return cached, pieces, batch
             if (piece := batch.pieces.get(number)) is not None:
@@ -106,11 +110,11 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         return self._batches[-1].groups.setdefault(number, group)
 
     def __setitem__(self, number: int, group: AdjacencyGroup) -> None:
-        self.base[number], self._included[number] = group, len(self._batches)
+        self.base[number], self._merged_batch_counts[number] = group, len(self._batches)
 
     def __delitem__(self, number: int) -> None:
         del self.base[number]
-        self._included[number] = len(self._batches)
+        self._merged_batch_counts[number] = len(self._batches)
 
     def __iter__(self) -> Iterator[int]:
         return iter(self.base)

@@ -9,6 +9,10 @@ group that it touches. A flat copy has the compressed sparse row (CSR) form inst
 relationship ids, one of neighbour ids, and each node's start and stop in them. A *fork* is a
 copy-on-write copy of the graph. The *packing* maps a node's id to its storage slot
 (``cells/packing.py``).
+
+For example, if node 0 has the relationships 10 and 11, node 1 has none, and node 2 has 12, then the
+relationship ids are ``[10, 11, 12]``, and the nodes have the ranges 0 to 2, 2 to 2, and 2 to 3.
+``lists.py`` calls ``flat_copy`` once reads without a copy have cost enough.
 """
 
 from collections.abc import Callable, Mapping
@@ -49,7 +53,7 @@ class FlatAdjacency:
     """
 
     __slots__ = (
-        "_marks",
+        "_is_stale",
         "_neighbours",
         "_positions",
         "_relationships",
@@ -72,14 +76,14 @@ class FlatAdjacency:
         self._stops = bounds[1:]
         self._relationships = relationships
         self._neighbours = neighbours
-        self._marks = np.zeros(len(counts), dtype=np.bool_)
+        self._is_stale = np.zeros(len(counts), dtype=np.bool_)
         self.longest = int(counts.max())  # the maximum degree
 
     def of(self, ids: IntArray) -> tuple[IntArray, IntArray]:
         """Return the start position and the number of entries of each node."""
-        places = self._positions(ids)
-        starts = self._starts.take(places, mode="clip").astype(np.int64, copy=False)
-        return starts, self._stops.take(places, mode="clip") - starts
+        positions = self._positions(ids)
+        starts = self._starts.take(positions, mode="clip").astype(np.int64, copy=False)
+        return starts, self._stops.take(positions, mode="clip") - starts
 
     def relationships_at(self, index: IntArray) -> IntArray:
         return self._relationships.take(index).astype(np.int64, copy=False)
@@ -98,15 +102,15 @@ class FlatAdjacency:
 
     def mark(self, positions: IntArray | int) -> None:
         """Mark the nodes at ``positions`` as stale: their lists have changed since the copy."""
-        self._marks.put(positions, True, mode="clip")
+        self._is_stale.put(positions, True, mode="clip")
 
     def marked(self, ids: IntArray) -> BoolArray:
         """Return a mask of the nodes ``ids`` that are marked as stale."""
-        return self._marks.take(self._positions(ids), mode="clip")
+        return self._is_stale.take(self._positions(ids), mode="clip")
 
     @property
     def size_bytes(self) -> int:
-        arrays = self._starts, self._marks, self._relationships, self._neighbours
+        arrays = self._starts, self._is_stale, self._relationships, self._neighbours
         return sum([array.nbytes for array in arrays])
 
 
@@ -134,8 +138,12 @@ class GroupsCopy(FlatCopy):
 
     def mark(self, nodes: IntArray | int) -> None:
         if (lists := self.lists) is not None:
-            find = self._positions
-            lists.mark(find.of_many(nodes) if isinstance(nodes, np.ndarray) else find.of_one(nodes))
+            positions = self._positions
+            lists.mark(
+                positions.of_many(nodes)
+                if isinstance(nodes, np.ndarray)
+                else positions.of_one(nodes)
+            )
 
 
 def flat_copy(

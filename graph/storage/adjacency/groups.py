@@ -13,6 +13,15 @@ An *entry* is (key, relationship id, neighbour id). Its key is ``local << TYPE_B
 ``local`` is the node's offset in the group. A *run* is an immutable, sorted array of entries
 (``runs.py``). An entry is *dead* if its relationship was deleted. A *hub* is a node with very many
 relationships.
+
+A group's entries thus lie in up to three kinds of places, the oldest first::
+
+    runs[:-1]   long sorted runs, such as one of 50,000 entries and one of 4,000
+    runs[-1]    the tail, with up to 1,024 entries
+    latest      up to 24 entries, as in {3: ((3 << 16 | type, relationship, neighbour),)}
+
+``lists.py`` owns the groups. It writes by ``append_one`` and ``append``, and reads a node's entries
+from all three places.
 """
 
 from bisect import bisect_left
@@ -57,7 +66,7 @@ _UNSORTED_MAX = 8_192  # tuning only; tests vary it from 4 to 64
 # A group is compacted when its dead entries outnumber the live ones by more than this.
 _DEAD_SPARE = 256  # tuning only; tests vary it from 0 to 4
 # A node's list, merged from several runs, is cached only if it is longer than this.
-_JOINED_MIN = 256  # tuning only; tests vary it from 0 to 4
+_CACHED_LIST_MIN = 256  # tuning only; tests vary it from 0 to 4
 # The memory for each entry while a list is merged, and its dead entries are removed.
 _MERGING_BYTES = 56
 _COUNT_BYTES = 256  # the memory of a cached count
@@ -79,7 +88,7 @@ def is_tail(size: int) -> bool:
     return size <= _TAIL_MAX
 
 
-def _absorbs(size: int, older: AdjacencyRun) -> bool:
+def _merges_on_write(size: int, older: AdjacencyRun) -> bool:
     """Whether a write merges ``size`` new entries with the run before them.
 
     Stored runs are left for the checkpoint to merge, one group at a time. A write would load them
@@ -88,7 +97,7 @@ def _absorbs(size: int, older: AdjacencyRun) -> bool:
     return not older.is_settled and size * _MERGE_RATIO >= older.size
 
 
-class _Joined:
+class _HubCache:
     """Caches the merged adjacency lists of a group's high-degree nodes, by node and types.
 
     ``counts`` has the results of ``count_of``.
@@ -117,8 +126,8 @@ class AdjacencyGroup:
 
     __slots__ = (
         "__weakref__",
-        "_joined",
-        "_newest",
+        "_hub_cache",
+        "_sorted_latest",
         "dead",
         "epoch",
         "latest",
@@ -136,17 +145,17 @@ class AdjacencyGroup:
         self.size = sum([run.size for run in runs])
         self.latest_count = self.dead = self.nodes_with_dead = 0
         self.patch: bytes | None = None
-        self._newest: Entries | None = None  # cache for ``latest_entries``
-        self._joined: _Joined | None = None
+        self._sorted_latest: Entries | None = None  # cache for ``latest_entries``
+        self._hub_cache: _HubCache | None = None
 
     def copy(self, epoch: Epoch | None) -> AdjacencyGroup:
-        twin = AdjacencyGroup.__new__(AdjacencyGroup)
-        twin.epoch, twin.runs, twin.size = epoch, self.runs, self.size
-        twin.dead, twin.nodes_with_dead = self.dead, self.nodes_with_dead
-        twin.latest_count = count = self.latest_count
-        twin.latest = (self.latest or self.decode()).copy() if count else {}
-        twin.patch = twin._newest = twin._joined = None
-        return twin
+        duplicate = AdjacencyGroup.__new__(AdjacencyGroup)
+        duplicate.epoch, duplicate.runs, duplicate.size = epoch, self.runs, self.size
+        duplicate.dead, duplicate.nodes_with_dead = self.dead, self.nodes_with_dead
+        duplicate.latest_count = count = self.latest_count
+        duplicate.latest = (self.latest or self.decode()).copy() if count else {}
+        duplicate.patch = duplicate._sorted_latest = duplicate._hub_cache = None
+        return duplicate
 
     def decode(self) -> dict[int, tuple[Entry, ...]]:
         """Decode the latest entries from the stored patch into ``latest``, and return it."""
@@ -166,21 +175,22 @@ class AdjacencyGroup:
 
     def latest_entries(self) -> Entries:
         """Return the entries that are in no run yet, sorted by key and relationship."""
-        entries = self._newest
+        entries = self._sorted_latest
         if entries is None:
             table = self.latest_table()
             table = table.take(np.lexsort((table[1], table[0])), axis=1)
-            entries = self._newest = table[0], table[1], table[2]
+            entries = self._sorted_latest = table[0], table[1], table[2]
         return entries
 
     # Writes. The caller has already applied the change to the relationship ``table``.
 
     def append_one(self, entry: Entry, table: RelationshipTable) -> None:
+        """Add one entry to ``latest``, after flushing that dictionary if it is full."""
         if self.latest_count >= _LATEST_MAX:
-            self._fold(b"", table)
+            self._flush_into_runs(b"", table)
         local = entry[0] >> TYPE_BITS
         self.latest[local] = (*self.latest.get(local, ()), entry)
-        self._newest = self._joined = None
+        self._sorted_latest = self._hub_cache = None
         self.latest_count += 1
         self.size += 1
 
@@ -189,10 +199,10 @@ class AdjacencyGroup:
 
         Without a ``table``, a merge keeps the dead entries.
         """
-        self._fold(entries, table)
+        self._flush_into_runs(entries, table)
         self.size += len(entries) // ENTRY_BYTES
 
-    def _fold(self, added: bytes, table: RelationshipTable | None) -> None:
+    def _flush_into_runs(self, added: bytes, table: RelationshipTable | None) -> None:
         """Flush ``latest`` and ``added`` into the short last run (the *tail*).
 
         If the tail overflows, it is merged with older runs of similar size.
@@ -207,20 +217,20 @@ class AdjacencyGroup:
             size += runs[-1].size
             tail = runs.pop().unsorted()
         # If no merge is due, the entries become a new last run, which its first reader sorts.
-        may_wait = size <= _UNSORTED_MAX and runs and not _absorbs(size, runs[-1])
+        may_wait = size <= _UNSORTED_MAX and runs and not _merges_on_write(size, runs[-1])
         if size <= _TAIL_MAX or may_wait:
             self._set_runs((*runs, AdjacencyRun(size, (added, tail))), 0)
             return
         # Otherwise, sort them, and merge them with each older run that is not much larger.
         parts = [RunArrays.of(sorted_entries((added, tail)))]
-        while runs and _absorbs(size, runs[-1]):
+        while runs and _merges_on_write(size, runs[-1]):
             size += runs[-1].size
             parts.insert(0, runs.pop().arrays())
         if not self.dead or table is None:
             self._set_runs((*runs, AdjacencyRun.with_arrays(merged_runs(parts))), 0)
             return
         # The merge also drops the dead entries of these runs.
-        entries = self._live(merged([part.entries for part in parts]), table)
+        entries = self._without_dead(merged([part.entries for part in parts]), table)
         if len(entries[0]):
             runs.append(AdjacencyRun.of(entries))
         self._set_runs(tuple(runs), size - len(entries[0]))
@@ -230,7 +240,7 @@ class AdjacencyGroup:
         self.runs = runs
         self.latest = {}
         self.latest_count = 0
-        self._newest = self._joined = None
+        self._sorted_latest = self._hub_cache = None
         self.size -= removed
         self.dead -= removed
         if not self.dead:
@@ -243,7 +253,7 @@ class AdjacencyGroup:
         """
         self.nodes_with_dead |= nodes
         self.dead += count
-        self._joined = None
+        self._hub_cache = None
         if self.dead == self.size:
             self._set_runs((), self.dead)
         elif 2 * self.dead > self.size + _DEAD_SPARE:
@@ -254,16 +264,16 @@ class AdjacencyGroup:
 
         ``keys`` has the key of each entry. An id always stands for the same type and ends.
         """
-        found = np.zeros(len(relationships), dtype=np.bool_)
+        had_entry = np.zeros(len(relationships), dtype=np.bool_)
         if self.latest_count:
-            found |= among(relationships, distinct(self.latest_entries()[1]))
+            had_entry |= among(relationships, distinct(self.latest_entries()[1]))
         for run in self.runs:
-            found |= run.arrays().contains(keys, relationships)
-        self._joined = None
-        self.dead -= int(np.count_nonzero(found))
+            had_entry |= run.arrays().contains(keys, relationships)
+        self._hub_cache = None
+        self.dead -= int(np.count_nonzero(had_entry))
         if not self.dead:
             self.nodes_with_dead = 0
-        return found
+        return had_entry
 
     # reads
 
@@ -272,15 +282,15 @@ class AdjacencyGroup:
         bits = np.frombuffer(self.nodes_with_dead.to_bytes(CHUNK_IDS // 8, "little"), np.uint8)
         return np.unpackbits(bits, bitorder="little").view(np.bool_)
 
-    def _live(self, entries: Entries, table: RelationshipTable | None) -> Entries:
+    def _without_dead(self, entries: Entries, table: RelationshipTable | None) -> Entries:
         """Return ``entries`` without the dead ones; unchanged if there is no ``table``."""
         if not self.dead or table is None:
             return entries
-        suspects = self.marked_nodes().take(entries[0] >> TYPE_BITS)
-        if not suspects.any():
+        may_be_dead = self.marked_nodes().take(entries[0] >> TYPE_BITS)
+        if not may_be_dead.any():
             return entries
-        kept = ~suspects
-        kept[suspects] = table.mask(entries[1][suspects].astype(np.int64))
+        kept = ~may_be_dead
+        kept[may_be_dead] = table.mask(entries[1][may_be_dead].astype(np.int64))
         return taken(entries, kept)
 
     def entries(self, types: Selection, table: RelationshipTable) -> Entries:
@@ -290,39 +300,41 @@ class AdjacencyGroup:
             parts.append(self.latest_entries())
         if types is not None:
             parts = [taken(part, of_types(part[0], types).nonzero()[0]) for part in parts]
-        return self._live(merged(parts), table)
+        return self._without_dead(merged(parts), table)
 
     def list_of(
         self, local: int, types: Selection, table: RelationshipTable
     ) -> tuple[Array, Array]:
         """The relationships and neighbours of one node, as views of a run where possible."""
-        joined = self._joined
-        if joined is not None and (cached := joined.lists.get((local, types))) is not None:
+        hub_cache = self._hub_cache
+        if hub_cache is not None and (cached := hub_cache.lists.get((local, types))) is not None:
             return cached
         parts = list(self._parts(local, types))
         is_marked = self.nodes_with_dead >> local & 1
         # A single part without dead entries is returned as a view, and nothing is copied.
-        copied = sum([len(part[0]) for part in parts]) if is_marked or len(parts) > 1 else 0
-        release = charge_copy(copied, _MERGING_BYTES)
+        copied_entries = sum([len(part[0]) for part in parts]) if is_marked or len(parts) > 1 else 0
+        release = charge_copy(copied_entries, _MERGING_BYTES)
         try:
             entries = merged(parts)
-            found = (self._live(entries, table) if is_marked else entries)[1:]
+            relationships_and_neighbours = (
+                self._without_dead(entries, table) if is_marked else entries
+            )[1:]
         finally:
             release()
-        if copied > _JOINED_MIN:
+        if copied_entries > _CACHED_LIST_MIN:
             size_bytes = 16 * len(entries[0])
             if COPIES.has_room(size_bytes):
-                joined = self._joined = joined or _Joined()
-                COPIES.add(joined, size_bytes)
-                joined.lists[local, types] = found
-        return found
+                hub_cache = self._hub_cache = hub_cache or _HubCache()
+                COPIES.add(hub_cache, size_bytes)
+                hub_cache.lists[local, types] = relationships_and_neighbours
+        return relationships_and_neighbours
 
     def count_of(
         self, local: int, types: Selection, table: RelationshipTable, neighbour: int | None = None
     ) -> int:
         """Count a hub's relationships, or those to one ``neighbour``, without a merged list."""
-        joined = self._joined = self._joined or _Joined()
-        if (cached := joined.counts.get((local, types, neighbour))) is not None:
+        hub_cache = self._hub_cache = self._hub_cache or _HubCache()
+        if (cached := hub_cache.counts.get((local, types, neighbour))) is not None:
             return cached
         is_marked = self.nodes_with_dead >> local & 1
         total = 0
@@ -333,21 +345,21 @@ class AdjacencyGroup:
                 if neighbour is not None:
                     ids = ids[neighbours[rows] == neighbour]
                 total += int(table.mask(ids.astype(np.int64)).sum()) if is_marked else len(ids)
-        COPIES.add(joined, _COUNT_BYTES)
-        joined.counts[local, types, neighbour] = total
+        COPIES.add(hub_cache, _COUNT_BYTES)
+        hub_cache.counts[local, types, neighbour] = total
         return total
 
     def _parts(self, local: int, types: Selection) -> Iterator[Entries]:
         """Yield one node's entries, dead ones included, in sorted parts."""
         for run in self.runs:
-            yield from _parts_of(run, local, types)
+            yield from _entries_in_run(run, local, types)
         if self.latest_count and (latest := (self.latest or self.decode()).get(local)):
             keys, relationships, neighbours = np.array(sorted(latest), np.int64).T.copy()
             part = keys, relationships, neighbours
             yield part if types is None else taken(part, of_types(keys, types))
 
 
-def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
+def _entries_in_run(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
     """Return one node's entries of ``types`` in one run, as sorted parts."""
     offsets, keys, _, _, only_type = run.views or run.read()
     low = offsets[local]

@@ -1,11 +1,15 @@
 """Stores and reads the adjacency lists of all nodes, for one direction and all types.
 
+A graph has two ``Adjacency`` objects, one for outgoing and one for incoming relationships, which
+``topology.py`` keeps in step. They answer ``MATCH (a)-[r:KNOWS]->(b)`` for given nodes ``a``:
+``selected`` does so for one node, and ``expand`` for many.
+
 There are three read paths, which return the same entries in the same order: by row, type and
 relationship. A few nodes are read in plain Python. Many nodes are read from the runs of their
 groups (``gather.py``). Frequently read types are served from a flat copy (``flat.py``).
 
-A copy is made when reads without it have cost as much as making it. Like renting skis until the
-rent equals the price, this costs at most about twice what the best schedule would.
+A flat copy is made when the reads without it have cost as much as making it would. So the total is
+at most about twice what the best possible timing would cost.
 
 Terms in this file:
 
@@ -67,9 +71,9 @@ _BUFFERED_ENTRIES_MAX = 256
 # If a node has more entries than this in a run, reads return memory views instead of copying them
 # into lists, because the caller may stop early.
 LISTED_MAX = 256  # tuning only; tests vary it from 0 to 4
-# *Debt* is the read work that a flat copy would have saved. Its unit is the time that an expansion
-# spends on one run. These constants give the work that equals one unit: nodes read one by one,
-# nodes read from runs, and entries copied.
+# The *slow read cost* is the work that a flat copy would have saved. Its unit is the time that an
+# expansion spends on one run. These constants give the work that equals one unit: nodes read one by
+# one, nodes read from runs, and entries copied.
 _NODES_PER_RUN = 6
 _ROWS_PER_RUN = 64
 _ENTRIES_PER_RUN = 1_024  # tuning only; tests vary it from 1 to 16
@@ -77,7 +81,7 @@ _ENTRIES_PER_RUN = 1_024  # tuning only; tests vary it from 1 to 16
 _FEW_NODES = 16  # tuning only; tests vary it from 1 to 4
 # The maximum number of flat copies per adjacency. Each write visits them all.
 _COPIES_MAX = 16  # tuning only; tests vary it from 1 to 4
-_DEBTS_MAX = 1_024  # tuning only; tests vary it from 1 to 4
+_COSTED_SELECTIONS_MAX = 1_024  # tuning only; tests vary it from 1 to 4
 # An adjacency within both limits takes a few MiB, so reading all of it is cheap.
 _SMALL_GROUPS_MAX = 128  # tuning only; tests vary it from 0 to 4
 _SMALL_ENTRIES_MAX = 1 << 18
@@ -91,7 +95,7 @@ class Adjacency:
     Methods take the ids of nodes. The groups are laid out by their slots under ``packing``.
     """
 
-    __slots__ = ("__weakref__", "_copies", "_debts", "epoch", "groups", "packing")
+    __slots__ = ("__weakref__", "_copies", "_slow_read_costs", "epoch", "groups", "packing")
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
@@ -103,19 +107,19 @@ class Adjacency:
         self._copies: dict[Selection, tuple[GroupsCopy, bool]] = {}
         # For each selection of types, the read work that a flat copy would have saved. All forks
         # share these counters.
-        self._debts: dict[Selection, int] = {}
+        self._slow_read_costs: dict[Selection, int] = {}
 
     def copy(self, epoch: Epoch) -> Adjacency:
         twin = Adjacency.__new__(Adjacency)
         twin.epoch, groups = epoch, self.groups
         twin.groups = groups.fork() if type(groups) is BufferedGroups else forked_chunks(groups)
-        twin._copies, twin._debts = self._copies.copy(), self._debts
+        twin._copies, twin._slow_read_costs = self._copies.copy(), self._slow_read_costs
         twin.packing = self.packing
         return twin
 
     # writes, by the root that owns this epoch
 
-    def _own(self, number: int) -> AdjacencyGroup:
+    def _writable_group(self, number: int) -> AdjacencyGroup:
         """Return the group ``number`` for writing, creating or copying it if need be."""
         group = self.groups.get(number)
         if group is None:
@@ -125,80 +129,89 @@ class Adjacency:
             group = self.groups[number] = group.copy(self.epoch)
         return group
 
-    def _mark(self, nodes: IntArray | int, numbers: IntArray | int) -> None:
-        """Mark ``nodes`` as stale in the flat copies that cover any of the type ids ``numbers``."""
-        written = {numbers} if isinstance(numbers, int) else set(numbers.tolist())
+    def _mark_stale_in_copies(self, nodes: IntArray | int, type_ids: IntArray | int) -> None:
+        """Mark ``nodes`` as stale in the flat copies that cover any of the type
+        ids ``type_ids``.
+        """
+        written_types = {type_ids} if isinstance(type_ids, int) else set(type_ids.tolist())
         for types, (copy, _) in self._copies.items():
-            if (types is None or not written.isdisjoint(types)) and copy.lists:
+            if (types is None or not written_types.isdisjoint(types)) and copy.lists:
                 copy.mark(nodes)
                 self._copies[types] = copy, False
 
     def add_one(
-        self, table: RelationshipTable, number: int, node: int, relationship: int, neighbour: int
+        self, table: RelationshipTable, type_id: int, node: int, relationship: int, neighbour: int
     ) -> None:
-        """Add one relationship to the adjacency list of ``node``. ``number`` is its type id."""
+        """Add one relationship to the adjacency list of ``node``. ``type_id`` is its type id."""
         if self._copies:
-            self._mark(node, number)
+            self._mark_stale_in_copies(node, type_id)
         if node < self.packing.stop:
             node = self.packing.slot(node)
-        entry = (node & CHUNK_MASK) << TYPE_BITS | number, relationship, neighbour
-        self._own(node >> CHUNK_BITS).append_one(entry, table)
+        entry = (node & CHUNK_MASK) << TYPE_BITS | type_id, relationship, neighbour
+        self._writable_group(node >> CHUNK_BITS).append_one(entry, table)
 
-    def add(self, table: RelationshipTable, numbers: IntArray | int, edges: Edges) -> None:
-        """Add ``edges``, given as (nodes, relationships, neighbours), with type ids ``numbers``."""
+    def add(self, table: RelationshipTable, type_ids: IntArray | int, edges: Edges) -> None:
+        """Add ``edges``, given as (nodes, relationships, neighbours), with type
+        ids ``type_ids``.
+        """
         nodes, relationships, neighbours = edges
         if self._copies:
-            self._mark(nodes, numbers)
+            self._mark_stale_in_copies(nodes, type_ids)
         nodes = self.packing.slots(nodes)
         order, groups, cuts = sorted_by_chunk(nodes)
         entries = np.column_stack(
-            ((nodes & CHUNK_MASK) << TYPE_BITS | numbers, relationships, neighbours)
+            ((nodes & CHUNK_MASK) << TYPE_BITS | type_ids, relationships, neighbours)
         )
         if order is not None:
             entries = entries.take(order, axis=0)
-        # ``few`` is 0 for a bulk batch, which never adds entries one by one.
-        few = _FEW_ENTRIES if len(nodes) < _BULK_ENTRIES else 0
+        # ``single_entries_max`` is 0 for a bulk batch, which never adds entries one by one.
+        single_entries_max = _FEW_ENTRIES if len(nodes) < _BULK_ENTRIES else 0
         data = entries.tobytes()
         # Buffer a bulk batch that touches many groups, and has few entries for each of them.
-        if not few and _BUFFERED_GROUPS_MIN <= len(groups) > len(nodes) // _BUFFERED_ENTRIES_MAX:
+        if (
+            not single_entries_max
+            and _BUFFERED_GROUPS_MIN <= len(groups) > len(nodes) // _BUFFERED_ENTRIES_MAX
+        ):
             ends = pairwise([ENTRY_BYTES * cut for cut in cuts])
             parts = [data[start:stop] for start, stop in ends]
-            self._buffer(dict(zip(groups, parts, strict=True)), len(data))
+            self._add_to_buffer(dict(zip(groups, parts, strict=True)), len(data))
             return
-        for group, (start, stop) in zip(map(self._own, groups), pairwise(cuts), strict=True):
-            if stop - start > few:
+        for group, (start, stop) in zip(
+            map(self._writable_group, groups), pairwise(cuts), strict=True
+        ):
+            if stop - start > single_entries_max:
                 group.append(data[ENTRY_BYTES * start : ENTRY_BYTES * stop], table)
                 continue
             for entry in map(tuple, entries[start:stop].tolist()):
                 group.append_one(entry, table)
 
-    def revive(self, numbers: IntArray | int, nodes: IntArray, ids: IntArray) -> BoolArray:
+    def revive(self, type_ids: IntArray | int, nodes: IntArray, ids: IntArray) -> BoolArray:
         """Let new relationships take their dead entries again, and return which had one.
 
-        A revert or a merge can bring a deleted relationship back with its old id. ``numbers`` are
+        A revert or a merge can bring a deleted relationship back with its old id. ``type_ids`` are
         the type ids of the relationships ``ids``, and ``nodes`` their ends on this side.
         """
         had_entry = np.zeros(len(ids), dtype=np.bool_)
         slots = self.packing.slots(nodes)
-        keys = (slots & CHUNK_MASK) << TYPE_BITS | numbers
+        keys = (slots & CHUNK_MASK) << TYPE_BITS | type_ids
         groups = self.unbuffered()[0]  # a buffered entry is never dead
         for number, rows, _, _ in split_by_chunk(slots):
             group = groups.get(number)
             local = slots[rows] & CHUNK_MASK
             if group is not None and group.dead and group.nodes_with_dead & node_bits(local):
-                had_entry[rows] = self._own(number).revive(keys[rows], ids[rows])
+                had_entry[rows] = self._writable_group(number).revive(keys[rows], ids[rows])
         if self._copies and had_entry.any():
-            self._mark(nodes[had_entry], numbers)
+            self._mark_stale_in_copies(nodes[had_entry], type_ids)
         return had_entry
 
-    def has_dead(self, number: int, node: int, relationship: int) -> bool:
+    def has_dead(self, type_id: int, node: int, relationship: int) -> bool:
         """Whether the list of ``node`` has a dead entry for a new relationship of a type id."""
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.unbuffered()[0].get(slot >> CHUNK_BITS)
         local = slot & CHUNK_MASK
         if group is None or not group.nodes_with_dead >> local & 1:
             return False
-        key = local << TYPE_BITS | number
+        key = local << TYPE_BITS | type_id
         for run in group.runs:
             offsets, keys, relationships, _, only_type = run.views or run.read()
             low = offsets[local]
@@ -212,7 +225,7 @@ class Adjacency:
         latest = (group.latest or group.decode()).get(local, ()) if group.latest_count else ()
         return any(entry[1] == relationship for entry in latest)
 
-    def _buffer(self, parts: dict[int, bytes], size_bytes: int) -> None:
+    def _add_to_buffer(self, parts: dict[int, bytes], size_bytes: int) -> None:
         """Add a batch to the write buffer, and merge the buffer into the groups if it is full."""
         buffered = self.groups
         if not isinstance(buffered, BufferedGroups):
@@ -220,25 +233,25 @@ class Adjacency:
         buffered.add(parts, size_bytes)
         self.groups = buffered.copy() if buffered.is_full else buffered
 
-    def remove(self, table: RelationshipTable, numbers: IntArray, nodes: IntArray) -> None:
+    def remove(self, table: RelationshipTable, type_ids: IntArray, nodes: IntArray) -> None:
         """Record one deleted relationship for each element of ``nodes``, which may repeat."""
         if self._copies:
-            self._mark(nodes, numbers)
+            self._mark_stale_in_copies(nodes, type_ids)
         nodes = self.packing.slots(nodes)
         for number, _, local, count in split_by_chunk(nodes):
             self._count_deleted(table, number, count, node_bits(local))
 
-    def remove_one(self, table: RelationshipTable, number: int, node: int) -> None:
-        """Record the deletion of one relationship of ``node``. ``number`` is its type id."""
+    def remove_one(self, table: RelationshipTable, type_id: int, node: int) -> None:
+        """Record the deletion of one relationship of ``node``. ``type_id`` is its type id."""
         if self._copies:
-            self._mark(node, number)
+            self._mark_stale_in_copies(node, type_id)
         if node < self.packing.stop:
             node = self.packing.slot(node)
         self._count_deleted(table, node >> CHUNK_BITS, 1, 1 << (node & CHUNK_MASK))
 
     def _count_deleted(self, table: RelationshipTable, number: int, count: int, nodes: int) -> None:
         """Record ``count`` dead entries in the group ``number``. ``nodes`` is a bit set."""
-        group = self._own(number)
+        group = self._writable_group(number)
         group.count_deleted(count, nodes, table)
         if not group.size:
             del self.groups[number]
@@ -263,10 +276,10 @@ class Adjacency:
 
     # reads of one node, as sequences of Python integers that the caller must not change
 
-    def of_type(self, table: RelationshipTable, number: int, node: int) -> Incident:
+    def of_type(self, table: RelationshipTable, type_id: int, node: int) -> Incident:
         """The relationships of one type that a node has, and the neighbours at their other ends.
 
-        ``number`` is the type id. The result is ordered by relationship id.
+        ``type_id`` is the type id. The result is ordered by relationship id.
         """
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.groups.get(slot >> CHUNK_BITS)
@@ -274,8 +287,8 @@ class Adjacency:
             return _NOT_INCIDENT
         local = slot & CHUNK_MASK
         # Each run has a small filter of its types, which lets most other runs be skipped unread.
-        type_bit = 1 << number % TYPE_CLASSES
-        found = _NOT_INCIDENT
+        type_bit = 1 << type_id % TYPE_CLASSES
+        incident = _NOT_INCIDENT
         for run in group.runs:
             if not run.type_bits & type_bit:
                 continue
@@ -284,11 +297,11 @@ class Adjacency:
             high = offsets[local + 1]
             if low == high:
                 continue
-            if only_type != number:
+            if only_type != type_id:
                 if only_type != ANY_TYPE:
                     continue
                 # The run has several types. Narrow the node's range to the entries with this key.
-                key = local << TYPE_BITS | number
+                key = local << TYPE_BITS | type_id
                 if keys[low] != key:
                     low = bisect_left(keys, key, low, high - 1)
                     if keys[low] != key:
@@ -296,17 +309,19 @@ class Adjacency:
                 if keys[high - 1] != key:
                     high = bisect_right(keys, key, low + 1, high - 1)
             if high - low > LISTED_MAX:
-                return self._viewed(table, (number,), node)
+                return self._list_as_views(table, (type_id,), node)
             of_run = relationships[low:high], neighbours[low:high].tolist()
-            found = of_run if found is _NOT_INCIDENT else _joined(found, of_run)
+            incident = (
+                of_run if incident is _NOT_INCIDENT else _merge_by_relationship(incident, of_run)
+            )
         if group.latest_count and local in (latest := group.latest or group.decode()):
             for key, relationship, neighbour in latest[local]:
-                if key & TYPE_MASK == number:
-                    found = _joined(found, ((relationship,), (neighbour,)))
+                if key & TYPE_MASK == type_id:
+                    incident = _merge_by_relationship(incident, ((relationship,), (neighbour,)))
         # Drop the deleted relationships. With one type, their ids serve as the sort keys.
         if group.dead and group.nodes_with_dead >> local & 1:
-            return _sorted(found[0], *found, table)
-        return found
+            return _sorted_live(incident[0], *incident, table)
+        return incident
 
     def _of_any_type(self, table: RelationshipTable, node: int) -> Incident:
         """Return all relationships and neighbours of a node, ordered by type and id."""
@@ -322,22 +337,24 @@ class Adjacency:
         # if some part starts below the end of the part before it.
         is_ordered = True
         for run in group.runs:
-            offsets, of_keys, of_relationships, of_neighbours, only_type = run.views or run.read()
+            offsets, run_keys, run_relationships, run_neighbours, only_type = (
+                run.views or run.read()
+            )
             low = offsets[local]
             high = offsets[local + 1]
             if high - low > LISTED_MAX:
-                return self._viewed(table, None, node)
+                return self._list_as_views(table, None, node)
             if low < high:
                 # A run of one type may store no keys, so they are computed.
                 if only_type == ANY_TYPE:
-                    more = of_keys[low:high].tolist()
+                    new_keys = run_keys[low:high].tolist()
                 else:
-                    more = [local << TYPE_BITS | only_type] * (high - low)
-                if keys and (keys[-1], relationships[-1]) > (more[0], of_relationships[low]):
+                    new_keys = [local << TYPE_BITS | only_type] * (high - low)
+                if keys and (keys[-1], relationships[-1]) > (new_keys[0], run_relationships[low]):
                     is_ordered = False
-                keys += more
-                relationships += of_relationships[low:high].tolist()
-                neighbours += of_neighbours[low:high].tolist()
+                keys += new_keys
+                relationships += run_relationships[low:high].tolist()
+                neighbours += run_neighbours[low:high].tolist()
         if group.latest_count and local in (latest := group.latest or group.decode()):
             for key, relationship, neighbour in latest[local]:
                 if keys and (keys[-1], relationships[-1]) > (key, relationship):
@@ -346,12 +363,14 @@ class Adjacency:
                 relationships.append(relationship)
                 neighbours.append(neighbour)
         if group.dead and group.nodes_with_dead >> local & 1:
-            return _sorted(keys, relationships, neighbours, table)
+            return _sorted_live(keys, relationships, neighbours, table)
         return (
-            (relationships, neighbours) if is_ordered else _sorted(keys, relationships, neighbours)
+            (relationships, neighbours)
+            if is_ordered
+            else _sorted_live(keys, relationships, neighbours)
         )
 
-    def _viewed(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
+    def _list_as_views(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
         """Return a node's list as memory views, which spares a long list the Python integers."""
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.groups.get(slot >> CHUNK_BITS)
@@ -367,13 +386,13 @@ class Adjacency:
         if len(types) == 1:
             return self.of_type(table, types[0], node)
         if len(types) > SEARCHED_TYPES_MAX:
-            return self._viewed(table, types, node)
+            return self._list_as_views(table, types, node)
         relationships: list[int] = []
         neighbours: list[int] = []
         for type_id in types:
             of_type, ends = self.of_type(table, type_id, node)
             if len(of_type) > LISTED_MAX:
-                return self._viewed(table, types, node)
+                return self._list_as_views(table, types, node)
             relationships += of_type
             neighbours += ends
         return relationships, neighbours
@@ -428,19 +447,21 @@ class Adjacency:
 
     def flat(self, types: Selection) -> FlatAdjacency | None:
         """The flat copy of some types; None if there is none, or it is outdated."""
-        # The value is (flat copy, whether it is up to date).
-        cached = self._copies.get(types)
-        return cached[0].lists if cached is not None and cached[1] else None
+        if (cached := self._copies.get(types)) is None:
+            return None
+        copy, is_up_to_date = cached
+        return copy.lists if is_up_to_date else None
 
-    def _copied(
+    def _usable_flat_copy(
         self, types: Selection, ids: IntArray
     ) -> tuple[FlatAdjacency | None, IntArray | None]:
         """Return a flat copy worth using for ``ids``, if any, and the rows where it is stale."""
-        # The value is (flat copy, whether it is up to date).
-        cached = self._copies.get(types)
-        if cached is None or (lists := cached[0].lists) is None:
+        if (cached := self._copies.get(types)) is None:
             return None, None
-        if cached[1] or not len(stale_rows := lists.marked(ids).nonzero()[0]):
+        copy, is_up_to_date = cached
+        if (lists := copy.lists) is None:
+            return None, None
+        if is_up_to_date or not len(stale_rows := lists.marked(ids).nonzero()[0]):
             return lists, None
         # A copy that is stale for most of the nodes is not worth using.
         return (None, None) if 2 * len(stale_rows) > len(ids) else (lists, stale_rows)
@@ -449,23 +470,23 @@ class Adjacency:
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> Edges:
         """Return (rows, relationships, neighbours) for a non-empty array of node ``ids``."""
-        lists, outdated = self._copied(types, ids)
-        if lists is not None and outdated is None:
+        lists, stale_rows = self._usable_flat_copy(types, ids)
+        if lists is not None and stale_rows is None:
             return lists.expand(ids)
         # Read the nodes that no flat copy serves from their groups: singly if few, else in bulk.
-        nodes = ids if outdated is None else ids.take(outdated)
+        nodes = ids if stale_rows is None else ids.take(stale_rows)
         slots = self.packing.slots(nodes)
         edges = self._expand_singly(table, types, nodes) if _are_few(slots) else None
         if edges is None:
             ranges = EntryRanges(self.groups, slots, types)
             edges = ranges.edges(table)
-            debt = ranges.run_count + (len(nodes) + len(edges[0]) // 4) // _ROWS_PER_RUN
+            cost = ranges.run_count + (len(nodes) + len(edges[0]) // 4) // _ROWS_PER_RUN
         else:
-            debt = len(nodes) // _NODES_PER_RUN
-        self._owe(table, types, count, debt)
-        if lists is None or outdated is None:
+            cost = len(nodes) // _NODES_PER_RUN
+        self._record_slow_read(table, types, count, cost)
+        if lists is None or stale_rows is None:
             return edges
-        return merged_rows(lists.expand(ids, outdated), (outdated.take(edges[0]), *edges[1:]))
+        return merged_rows(lists.expand(ids, stale_rows), (stale_rows.take(edges[0]), *edges[1:]))
 
     def _expand_singly(
         self, table: RelationshipTable, types: Selection, ids: IntArray
@@ -490,19 +511,19 @@ class Adjacency:
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> IntArray:
         """Return the exact degree of each node. ``ids`` must not be empty."""
-        lists, outdated = self._copied(types, ids)
+        lists, outdated = self._usable_flat_copy(types, ids)
         if lists is None:
-            return self._count(table, types, count, ids)
+            return self._degrees_from_groups(table, types, count, ids)
         degrees = lists.of(ids)[1]
         if outdated is not None:
-            degrees[outdated] = self._count(table, types, count, ids.take(outdated))
+            degrees[outdated] = self._degrees_from_groups(table, types, count, ids.take(outdated))
         return degrees
 
     def entry_counts(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> IntArray:
         """Return an upper bound of each node's degree, at least as tight as ``entry_count``."""
-        lists, outdated = self._copied(types, ids)
+        lists, outdated = self._usable_flat_copy(types, ids)
         if lists is not None and outdated is None:
             return lists.of(ids)[1]
         nodes = ids if outdated is None else ids.take(outdated)
@@ -512,14 +533,16 @@ class Adjacency:
         else:
             ranges = EntryRanges(self.groups, slots, types)
             found = ranges.counts()
-            self._owe(table, types, count, ranges.run_count + len(nodes) // _ROWS_PER_RUN)
+            self._record_slow_read(
+                table, types, count, ranges.run_count + len(nodes) // _ROWS_PER_RUN
+            )
         if lists is None:
             return found
         counts = lists.of(ids)[1]
         counts[outdated] = found
         return counts
 
-    def _count(
+    def _degrees_from_groups(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> IntArray:
         """Count each node's relationships in the groups, without a flat copy."""
@@ -532,7 +555,7 @@ class Adjacency:
         if inexact.any():
             sizes = degrees[inexact]
             degrees[inexact] = self.listed_counts(table, types, count, ids[inexact], sizes)
-        self._owe(table, types, count, ranges.run_count + len(ids) // _ROWS_PER_RUN)
+        self._record_slow_read(table, types, count, ranges.run_count + len(ids) // _ROWS_PER_RUN)
         return degrees
 
     def listed_counts(
@@ -566,16 +589,18 @@ class Adjacency:
             counts[batch] = np.bincount(rows, minlength=len(nodes))
         return counts.take(places)
 
-    def _owe(self, table: RelationshipTable, types: Selection, count: int, runs: int) -> None:
+    def _record_slow_read(
+        self, table: RelationshipTable, types: Selection, count: int, runs: int
+    ) -> None:
         """Record read work that a flat copy would have saved. Build one once that pays off."""
-        debts = self._debts
-        if len(debts) >= _DEBTS_MAX:
-            debts.clear()  # cachetools would need a lock between threads
-        debt = debts[types] = debts.get(types, 0) + runs + 1
+        costs = self._slow_read_costs
+        if len(costs) >= _COSTED_SELECTIONS_MAX:
+            costs.clear()  # cachetools would need a lock between threads
+        cost = costs[types] = costs.get(types, 0) + runs + 1
         # The right side estimates the cost of a copy: a fixed part, the groups, and the entries.
-        if debt <= 16 + 4 * len(self.groups) + table.count // _ENTRIES_PER_RUN or not self.groups:
+        if cost <= 16 + 4 * len(self.groups) + table.count // _ENTRIES_PER_RUN or not self.groups:
             return
-        debts[types] = 0
+        costs[types] = 0
         groups = self.groups.copy()
         unread = {n for n, group in groups.items() if group.runs and not group.runs[0].is_read}
         # Groups that are not loaded yet are left out of the copy only if the graph is large and
@@ -606,7 +631,7 @@ def _are_few(ids: IntArray) -> bool:
     return len(ids) <= _FEW_NODES or is_scattered(ids, _NODES_PER_RUN)
 
 
-def _joined(older: Incident, newer: Incident) -> Incident:
+def _merge_by_relationship(older: Incident, newer: Incident) -> Incident:
     """Merge two lists of one type in the order of their relationship ids.
 
     ``newer`` may have lower ids, because transactions do not commit in the order of their ids.
@@ -614,11 +639,11 @@ def _joined(older: Incident, newer: Incident) -> Incident:
     relationships = [*older[0], *newer[0]]
     neighbours = [*older[1], *newer[1]]
     if older[0] and newer[0] and older[0][-1] > newer[0][0]:
-        return _sorted(relationships, relationships, neighbours)
+        return _sorted_live(relationships, relationships, neighbours)
     return relationships, neighbours
 
 
-def _sorted(
+def _sorted_live(
     keys: Sequence[int],
     relationships: Sequence[int],
     neighbours: Sequence[int],

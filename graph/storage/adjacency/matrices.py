@@ -70,7 +70,7 @@ class MatrixCopy:
     ``debt`` is the read work that the matrix would have saved while it was missing.
     """
 
-    __slots__ = ("__weakref__", "_making", "_older", "debt", "matrix")
+    __slots__ = ("__weakref__", "_build_lock", "_earlier_state", "debt", "matrix")
 
     def __init__(self, older: tuple[MatrixCopy, tuple[Change, ...]] | None = None) -> None:
         """Create an empty cache entry.
@@ -79,36 +79,40 @@ class MatrixCopy:
         """
         self.matrix: AdjacencyMatrix | None = None
         self.debt = 0
-        self._older = older
-        self._making = threading.Lock()
+        self._earlier_state = older
+        self._build_lock = threading.Lock()
 
     def after(self, changes: Sequence[Change]) -> MatrixCopy | None:
         """Return a cache entry that also records ``changes``; None if patching would not pay."""
-        older, earlier = self._older or (self, ())
+        older, earlier = self._earlier_state or (self, ())
         if older.matrix is None or len(earlier) + len(changes) > CHANGES_MAX:
             return None
         return MatrixCopy((older, (*earlier, *changes)))
 
     @property
     def can_be_patched(self) -> bool:
-        return (older := self._older) is not None and older[0].matrix is not None
+        return (older := self._earlier_state) is not None and older[0].matrix is not None
 
     def patched(self, direction: str) -> AdjacencyMatrix | None:
         """Return the earlier matrix with the recorded changes applied; None if it is not cached."""
-        older, changes = self._older or (self, ())
+        older, changes = self._earlier_state or (self, ())
         if (matrix := older.matrix) is None:
             return None
         # Sum up the changes for each (row node, column node). "both" counts a self-loop only once.
-        sums = Counter[tuple[int, int]]()
+        change_by_pair = Counter[tuple[int, int]]()
         for source, target, sign in changes:
-            ways = {"out": (source, target), "in": (target, source)}
-            for pair in {*ways.values()} if direction == "both" else (ways[direction],):
-                sums[pair] += sign
-        if not (net := {pair: number for pair, number in sums.items() if number}):
+            pair_by_direction = {"out": (source, target), "in": (target, source)}
+            for pair in (
+                {*pair_by_direction.values()}
+                if direction == "both"
+                else (pair_by_direction[direction],)
+            ):
+                change_by_pair[pair] += sign
+        if not (net_changes := {pair: number for pair, number in change_by_pair.items() if number}):
             return matrix
         counts = None if matrix.is_simple else matrix.counts
         # This calls the function of ``matrix_patches.py``, with the first four fields.
-        sources, targets, starts, columns, counts = patched(*matrix[:4], counts, net)
+        sources, targets, starts, columns, counts = patched(*matrix[:4], counts, net_changes)
         ones = _ones(len(columns)) if counts is None else counts
         return AdjacencyMatrix(sources, targets, starts, columns, ones, counts is None, {})
 
@@ -119,12 +123,12 @@ class MatrixCopy:
 
     def made(self, make: Callable[[], AdjacencyMatrix]) -> AdjacencyMatrix:
         """Build and cache the matrix. Other threads wait instead of building their own."""
-        with self._making:
+        with self._build_lock:
             if (matrix := self.matrix) is None:
                 matrix = make()
                 self.matrix = matrix
                 self.debt = 0
-                self._older = None
+                self._earlier_state = None
                 COPIES.add(self, matrix.size_bytes)
         return matrix
 
@@ -146,18 +150,22 @@ def matrix_between(sources: IntArray, targets: IntArray) -> AdjacencyMatrix:
             columns = narrowed(columns)
             return AdjacencyMatrix(sources, targets, starts, columns, ones, True, {})
     sources, rows = numbered(sources)
-    return _sorted_matrix(sources, targets, rows, columns)
+    return _matrix_from_coordinates(sources, targets, rows, columns)
 
 
 def transposed(matrix: AdjacencyMatrix) -> AdjacencyMatrix:
     """Transpose a matrix that has no parallel relationships. The node arrays are shared."""
     rows = np.arange(len(matrix.sources), dtype=matrix.starts.dtype).repeat(np.diff(matrix.starts))
-    labelled = {(1 - side, label): known for (side, label), known in matrix.labelled.copy().items()}
-    made = _sorted_matrix(matrix.targets, matrix.sources, matrix.columns.astype(np.int64), rows)
-    return made._replace(labelled=labelled)
+    labelled = {
+        (1 - side, label): answer for (side, label), answer in matrix.labelled.copy().items()
+    }
+    result = _matrix_from_coordinates(
+        matrix.targets, matrix.sources, matrix.columns.astype(np.int64), rows
+    )
+    return result._replace(labelled=labelled)
 
 
-def _sorted_matrix(
+def _matrix_from_coordinates(
     sources: IntArray, targets: IntArray, rows: IntArray, columns: Array
 ) -> AdjacencyMatrix:
     """Build a CSR matrix from unsorted (row, column) coordinates. ``rows`` is overwritten."""
@@ -204,16 +212,21 @@ def matrix_of(
 
     ``total`` is the number of such relationships. In the direction "both", a self-loop counts once.
     """
-    sources, targets = _ends(table, types, total)
+    sources, targets = _sources_and_targets(table, types, total)
     if direction == "in":
         return matrix_between(targets, sources)
     if direction == "both":
-        other = sources != targets
-        sources, targets = np.append(sources, targets[other]), np.append(targets, sources[other])
+        is_not_loop = sources != targets
+        sources, targets = (
+            np.append(sources, targets[is_not_loop]),
+            np.append(targets, sources[is_not_loop]),
+        )
     return matrix_between(sources, targets)
 
 
-def _ends(table: RelationshipTable, types: Selection, total: int) -> tuple[IntArray, IntArray]:
+def _sources_and_targets(
+    table: RelationshipTable, types: Selection, total: int
+) -> tuple[IntArray, IntArray]:
     """Return the sources and targets of the relationships of ``types``.
 
     ``total`` is the number of these relationships. The scan stops once it has found them all.

@@ -7,6 +7,10 @@ takes fifteen times as long.
 The matrix is in compressed sparse row form (``matrices.py``). ``sources`` and ``targets`` are the
 sorted node ids of its rows and columns. Row ``i`` has the entries from ``starts[i]`` to before
 ``starts[i + 1]``, and each entry has a column index and a count of relationships.
+
+For example, the relationships 5->8 and 7->9 give the ``sources`` [5, 7], the ``targets`` [8, 9],
+the ``starts`` [0, 1, 2] and the ``columns`` [0, 1]. The change ``{(5, 9): 1}`` adds 5->9, after
+which the ``starts`` are [0, 2, 3] and the ``columns`` [0, 1, 1].
 """
 
 from collections.abc import Mapping
@@ -36,14 +40,18 @@ def patched(
     all 1. Neither matrix has an empty row or column.
     """
     pairs = np.array(sorted(changes), dtype=np.int64)
-    added = np.array([changes[source, target] for source, target in pairs.tolist()], np.float64)
+    count_changes = np.array(
+        [changes[source, target] for source, target in pairs.tolist()], np.float64
+    )
     # Add an empty row for each new source, and a column for each new target. A column that is
     # inserted in the middle shifts the indexes of the later ones.
-    sources, gaps = _with_nodes(old_sources, pairs[:, 0])
-    starts = np.insert(starts, gaps, starts[gaps])
-    targets, gaps = _with_nodes(old_targets, pairs[:, 1])
-    if len(gaps) and gaps[0] < len(old_targets):
-        columns = _shifted(np.arange(len(old_targets), dtype=columns.dtype), gaps, 1).take(columns)
+    sources, insertion_points = _insert_nodes(old_sources, pairs[:, 0])
+    starts = np.insert(starts, insertion_points, starts[insertion_points])
+    targets, insertion_points = _insert_nodes(old_targets, pairs[:, 1])
+    if len(insertion_points) and insertion_points[0] < len(old_targets):
+        columns = _add_from_positions(
+            np.arange(len(old_targets), dtype=columns.dtype), insertion_points, 1
+        ).take(columns)
     # Find each changed pair's position among the entries, and compute its new count.
     rows = sources.searchsorted(pairs[:, 0])
     changed_columns = targets.searchsorted(pairs[:, 1])
@@ -52,43 +60,60 @@ def patched(
     # With another dtype, each search would convert its whole row.
     changed_columns = changed_columns.astype(columns.dtype)
     searches = zip(lows.tolist(), highs.tolist(), changed_columns, strict=True)
-    places = np.array(
+    entry_positions = np.array(
         [low + columns[low:high].searchsorted(column) for low, high, column in searches]
     )
-    is_new = (places == highs) | (columns.take(places, mode="clip") != changed_columns)
-    totals = added + np.where(is_new, 0, 1 if counts is None else counts.take(places, mode="clip"))
-    is_gone = totals == 0
+    is_new = (entry_positions == highs) | (
+        columns.take(entry_positions, mode="clip") != changed_columns
+    )
+    new_counts = count_changes + np.where(
+        is_new, 0, 1 if counts is None else counts.take(entry_positions, mode="clip")
+    )
+    is_gone = new_counts == 0
     # Compute where to insert the new entries, after the entries with a count of 0 are removed.
-    inserted = places[is_new] - places[is_gone].searchsorted(places[is_new])
-    if counts is not None or (totals > 1).any():
+    inserted = entry_positions[is_new] - entry_positions[is_gone].searchsorted(
+        entry_positions[is_new]
+    )
+    if counts is not None or (new_counts > 1).any():
         counts = np.ones(len(columns)) if counts is None else counts.copy()
-        counts[places[~is_new]] = totals[~is_new]
-        counts = _edited(counts, places[is_gone], inserted, totals[is_new])
+        counts[entry_positions[~is_new]] = new_counts[~is_new]
+        counts = _delete_and_insert(counts, entry_positions[is_gone], inserted, new_counts[is_new])
         counts = None if counts.max(initial=1) == 1 else counts
-    columns = _edited(columns, places[is_gone], inserted, changed_columns[is_new])
-    starts = _shifted(starts, rows + 1, is_new.astype(np.int64) - is_gone)
+    columns = _delete_and_insert(
+        columns, entry_positions[is_gone], inserted, changed_columns[is_new]
+    )
+    starts = _add_from_positions(starts, rows + 1, is_new.astype(np.int64) - is_gone)
     # Remove the rows and the columns that have lost their last entry.
     if is_gone.any():
-        empty = distinct(rows[starts[rows] == starts[rows + 1]])
-        sources = np.delete(sources, empty)
-        starts = np.delete(starts, empty)
-        gone = distinct(changed_columns[is_gone])
-        if len(empty := _unmet(gone, columns)):
-            if empty[0] < len(targets) - len(empty):
-                numbers = np.arange(len(targets), dtype=columns.dtype)
-                columns = _shifted(numbers, empty, -1).take(columns)
-            targets = np.delete(targets, empty)
+        empty_rows = distinct(rows[starts[rows] == starts[rows + 1]])
+        sources = np.delete(sources, empty_rows)
+        starts = np.delete(starts, empty_rows)
+        targets, columns = _drop_empty_columns(targets, columns, distinct(changed_columns[is_gone]))
     return sources, targets, starts, columns, counts
 
 
-def _unmet(wanted: Array, columns: Array) -> Array:
+def _drop_empty_columns(
+    targets: IntArray, columns: Array, candidates: Array
+) -> tuple[IntArray, Array]:
+    """Remove those ``candidates`` that no entry uses. Returns the new targets and columns."""
+    empty = _absent_columns(candidates, columns)
+    if not len(empty):
+        return targets, columns
+    # Unless only the last columns go, the later ones get lower indexes.
+    if empty[0] < len(targets) - len(empty):
+        indexes = np.arange(len(targets), dtype=columns.dtype)
+        columns = _add_from_positions(indexes, empty, -1).take(columns)
+    return np.delete(targets, empty), columns
+
+
+def _absent_columns(wanted: Array, columns: Array) -> Array:
     """Return the ``wanted`` columns that do not occur in ``columns``."""
     if len(wanted) <= _SEARCHED_MAX:
         return wanted[[column not in columns for column in wanted]]
     return wanted[np.isin(wanted, columns, invert=True, kind="table").nonzero()]
 
 
-def _with_nodes(nodes: IntArray, more: IntArray) -> tuple[IntArray, IntArray]:
+def _insert_nodes(nodes: IntArray, more: IntArray) -> tuple[IntArray, IntArray]:
     """Insert ``more`` into the sorted ``nodes``. Also return the insertion positions."""
     more = distinct(more)
     new = more[~among(more, nodes)]
@@ -96,14 +121,14 @@ def _with_nodes(nodes: IntArray, more: IntArray) -> tuple[IntArray, IntArray]:
     return np.insert(nodes, gaps, new) if len(new) else nodes, gaps
 
 
-def _shifted(numbers: Array, firsts: IntArray, steps: IntArray | int) -> Array:
+def _add_from_positions(numbers: Array, firsts: IntArray, steps: IntArray | int) -> Array:
     """Add ``steps[i]`` to ``numbers[firsts[i]:]`` for each i, in place. ``firsts`` ascend."""
     shifts = np.broadcast_to(steps, len(firsts)).cumsum().astype(numbers.dtype)
     numbers[firsts[0] :] += shifts.repeat(np.diff(firsts, append=len(numbers)))
     return numbers
 
 
-def _edited(values: Array, removed: IntArray, places: IntArray, new: Array) -> Array:
+def _delete_and_insert(values: Array, removed: IntArray, places: IntArray, new: Array) -> Array:
     """Delete the positions ``removed``, and then insert ``new`` before the positions ``places``."""
     values = np.delete(values, removed) if len(removed) else values
     return np.insert(values, places, new) if len(places) else values

@@ -47,7 +47,7 @@ SEARCHED_TYPES_MAX = 16  # tuning only; tests vary it from 1 to 2
 _SORTED_AT_ONCE = 1 << 16  # tuning only; tests vary it from 4 to 64
 # The maximum size of a run that gets a type filter. A longer run belongs to a hub, whose first
 # reader should not pay for a scan.
-_CLASSIFIED_MAX = 1 << 17  # tuning only; tests vary it from 0 to 16
+_TYPE_FILTER_ENTRIES_MAX = 1 << 17  # tuning only; tests vary it from 0 to 16
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 _FIRST_KEYS = np.arange(CHUNK_IDS + 1, dtype=np.int32) << TYPE_BITS  # each node's lowest key
@@ -71,9 +71,9 @@ def taken(entries: Entries, rows: Array | slice) -> Entries:
 
 def of_types(keys: Array, types: tuple[int, ...]) -> BoolArray:
     """Return a mask of the keys that have one of the types."""
-    numbers = keys & TYPE_MASK
-    found: BoolArray = numbers == types[0] if len(types) == 1 else np.isin(numbers, types)
-    return found
+    type_ids = keys & TYPE_MASK
+    is_wanted: BoolArray = type_ids == types[0] if len(types) == 1 else np.isin(type_ids, types)
+    return is_wanted
 
 
 def ordered(entries: Entries, *, merges: bool = True) -> Entries:
@@ -97,7 +97,7 @@ def merged(parts: Sequence[Entries]) -> Entries:
     """Merge several sorted sequences of adjacency entries into one."""
     parts = [part for part in parts if len(part[0])]
     # Parts that already follow each other in order need no sort.
-    if all(_last(before) <= _first(after) for before, after in pairwise(parts)):
+    if all(_last_sort_key(before) <= _first_sort_key(after) for before, after in pairwise(parts)):
         return concatenated(parts)
     size = sum([len(part[0]) for part in parts])
     if size <= 2 * _SORTED_AT_ONCE:
@@ -105,29 +105,30 @@ def merged(parts: Sequence[Entries]) -> Entries:
     # Merge one key range at a time. Sorting takes four times the memory of its result, and a group
     # with high-degree nodes has millions of entries.
     step = max(_SORTED_AT_ONCE // len(parts), 1)
-    keys = distinct(np.concatenate([part[0][step::step] for part in parts]))[:: len(parts)]
-    # ``keys`` are sampled boundaries of the ranges, and ``cuts`` their positions in each part.
-    cuts = [[0, *part[0].searchsorted(keys).tolist(), len(part[0])] for part in parts]
-    whole = [np.empty(size, np.result_type(*columns)) for columns in zip(*parts, strict=True)]
-    done = 0
-    for number in range(len(keys) + 1):
+    range_bounds = distinct(np.concatenate([part[0][step::step] for part in parts]))[:: len(parts)]
+    # ``range_bounds`` are sampled boundaries of the ranges, and ``cuts`` their positions in each
+    # part.
+    cuts = [[0, *part[0].searchsorted(range_bounds).tolist(), len(part[0])] for part in parts]
+    result = [np.empty(size, np.result_type(*columns)) for columns in zip(*parts, strict=True)]
+    filled = 0
+    for number in range(len(range_bounds) + 1):
         pieces = [
             taken(part, slice(*part_cuts[number : number + 2]))
             for part, part_cuts in zip(parts, cuts, strict=True)
         ]
         piece = ordered(concatenated(pieces))
-        for column, values in zip(whole, piece, strict=True):
-            column[done : done + len(values)] = values
-        done += len(piece[0])
-    return whole[0], whole[1], whole[2]
+        for column, values in zip(result, piece, strict=True):
+            column[filled : filled + len(values)] = values
+        filled += len(piece[0])
+    return result[0], result[1], result[2]
 
 
-def _first(entries: Entries) -> tuple[int, int]:
+def _first_sort_key(entries: Entries) -> tuple[int, int]:
     """Return the key and the relationship of the first entry."""
     return entries[0].item(0), entries[1].item(0)
 
 
-def _last(entries: Entries) -> tuple[int, int]:
+def _last_sort_key(entries: Entries) -> tuple[int, int]:
     """Return the key and the relationship of the last entry."""
     return entries[0].item(-1), entries[1].item(-1)
 
@@ -244,14 +245,14 @@ def merged_runs(runs: Sequence[RunArrays]) -> RunArrays:
     size = offsets.item(-1)
     relationships = np.empty(size, np.result_type(*[run.relationships for run in runs]))
     neighbours = np.empty(size, np.result_type(*[run.neighbours for run in runs]))
-    free = offsets[:-1].copy()  # the next free place in each node's list
+    next_free = offsets[:-1].copy()  # the next free place in each node's list
     for run in runs:
         counts = run.counts
-        places = (free - run.offsets[:-1]).repeat(counts)
-        places += np.arange(len(places))
-        relationships[places] = run.relationships
-        neighbours[places] = run.neighbours
-        free += counts
+        positions = (next_free - run.offsets[:-1]).repeat(counts)
+        positions += np.arange(len(positions))
+        relationships[positions] = run.relationships
+        neighbours[positions] = run.neighbours
+        next_free += counts
     offsets = offsets.astype(offsets_type(size))
     return RunArrays(offsets, _FIRST_KEYS[:0], relationships, neighbours, only_type)
 
@@ -323,7 +324,7 @@ class AdjacencyRun:
         offsets, keys, relationships, neighbours, only_type = self.arrays()
         if only_type != ANY_TYPE:
             self.type_bits = 1 << only_type % TYPE_CLASSES
-        elif self.size <= _CLASSIFIED_MAX:
+        elif self.size <= _TYPE_FILTER_ENTRIES_MAX:
             self.type_bits = int(np.bitwise_or.reduce(1 << (keys & TYPE_MASK) % TYPE_CLASSES))
         views = self.views = offsets.data, keys.data, relationships.data, neighbours.data, only_type
         return views

@@ -4,9 +4,8 @@ A direction is "out", "in" or "both". With "both", a node's outgoing relationshi
 incoming ones, and a loop (a relationship from a node to itself) counts once, as outgoing.
 
 A *root* is one version of the graph. An *adjacency* has the lists of all nodes for one direction
-(``lists.py``). ``number`` is the id of a relationship type, and ``types`` is a sorted tuple of such
-ids, or None for all types. The topology also caches adjacency matrices for statements that count
-(``matrices.py``).
+(``lists.py``). ``types`` is a sorted tuple of the ids of relationship types, or None for all types.
+The topology also caches adjacency matrices for statements that count (``matrices.py``).
 """
 
 import weakref
@@ -35,10 +34,11 @@ from rayft.graph.values.vector import IntArray
 # The maximum number of matrices per topology. Each write visits them all.
 _MATRICES_MAX = 32  # tuning only; tests vary it from 1 to 4
 # Expanding one relationship takes as long as adding ``_ENTERED`` relationships to a new matrix,
-# scanning ``_PASSED`` cells of the relationship table, or copying ``_PATCHED`` entries for a patch.
+# scanning ``_SCANNED_PER_EXPANDED`` cells of the relationship table, or copying
+# ``_PATCHED_PER_EXPANDED`` entries for a patch.
 _ENTERED = 8  # tuning only; tests vary it from 1_000 to 1
-_PASSED = 256
-_PATCHED = 32
+_SCANNED_PER_EXPANDED = 256
+_PATCHED_PER_EXPANDED = 32
 # The memory for each entry of a list: as three columns of 64 bits, and one that readers derive.
 _COPIED_BYTES = 32
 
@@ -91,8 +91,8 @@ class Topology:
         if types is None:
             return table.count
         total = 0
-        for number in types:
-            total += self.counts.get(number, 0)
+        for type_id in types:
+            total += self.counts.get(type_id, 0)
         return total
 
     def has_loops(self, types: Selection) -> bool:
@@ -113,26 +113,26 @@ class Topology:
         )
         self.loop_count = int(tallies[1].sum())
 
-    def _tally(self, number: int, count: int, loops: int) -> None:
-        """Add to the counts of relationships and of self-loops of the type ``number``."""
-        self.counts[number] = self.counts.get(number, 0) + count
+    def _add_to_counts(self, type_id: int, count: int, loops: int) -> None:
+        """Add to the counts of relationships and of self-loops of the type ``type_id``."""
+        self.counts[type_id] = self.counts.get(type_id, 0) + count
         if loops:
-            self.loops[number] = self.loops.get(number, 0) + loops
+            self.loops[type_id] = self.loops.get(type_id, 0) + loops
             self.loop_count += loops
 
-    def _outdate(self, numbers: Any, sources: Any, targets: Any, sign: int) -> None:
+    def _record_in_matrices(self, type_ids: Any, sources: Any, targets: Any, sign: int) -> None:
         """Record created (``sign`` 1) or deleted (-1) relationships in the cached matrices.
 
-        The type ids ``numbers`` and the end nodes are single integers or arrays.
+        The type ids ``type_ids`` and the end nodes are single integers or arrays.
         """
         # (type id, source, target) of each relationship; None if they are too many to record.
         changes: list[Any] | None = None
         if not isinstance(sources, np.ndarray):
-            written = {numbers}
-            changes = [(numbers, sources, targets)]
+            written = {type_ids}
+            changes = [(type_ids, sources, targets)]
         else:
-            types = np.broadcast_to(numbers, len(sources))
-            written = {*distinct(np.atleast_1d(numbers)).tolist()}
+            types = np.broadcast_to(type_ids, len(sources))
+            written = {*distinct(np.atleast_1d(type_ids)).tolist()}
             if len(sources) <= CHANGES_MAX:
                 changes = np.column_stack((types, sources, targets)).tolist()
         # Each key is (direction, types). A matrix of other types is kept as it is. An affected one
@@ -142,87 +142,85 @@ class Topology:
             affected_types = written if key[1] is None else written.intersection(key[1])
             if not affected_types:
                 matrices[key] = copy
-            elif changes and (
-                later := copy.after(
-                    [
-                        (source, target, sign)
-                        for type_id, source, target in changes
-                        if type_id in affected_types
-                    ]
-                )
-            ):
-                matrices[key] = later
+            elif changes:
+                own_changes = [
+                    (source, target, sign)
+                    for type_id, source, target in changes
+                    if type_id in affected_types
+                ]
+                if later := copy.after(own_changes):
+                    matrices[key] = later
         self._matrices = matrices
 
-    def _tally_all(
-        self, numbers: IntArray, sources: IntArray, targets: IntArray, sign: int
+    def _add_many_to_counts(
+        self, type_ids: IntArray, sources: IntArray, targets: IntArray, sign: int
     ) -> None:
         """Count many relationships as created (``sign`` 1) or deleted (-1)."""
         # Group by type and by being a self-loop. The lowest bit of each code marks the loops.
-        codes, counts = np.unique(2 * numbers + (sources == targets), return_counts=True)
+        codes, counts = np.unique(2 * type_ids + (sources == targets), return_counts=True)
         for code, count in zip(codes.tolist(), (sign * counts).tolist(), strict=True):
-            self._tally(code >> 1, count, count * (code & 1))
+            self._add_to_counts(code >> 1, count, count * (code & 1))
 
     # Writes, by the root that owns this epoch. The caller has already updated ``table``.
 
     def add_one(
-        self, table: RelationshipTable, number: int, relationship: int, source: int, target: int
+        self, table: RelationshipTable, type_id: int, relationship: int, source: int, target: int
     ) -> None:
-        self._tally(number, 1, source == target)
+        self._add_to_counts(type_id, 1, source == target)
         if self._matrices:
-            self._outdate(number, source, target, 1)
-        self.outgoing.add_one(table, number, source, relationship, target)
-        self.incoming.add_one(table, number, target, relationship, source)
+            self._record_in_matrices(type_id, source, target, 1)
+        self.outgoing.add_one(table, type_id, source, relationship, target)
+        self.incoming.add_one(table, type_id, target, relationship, source)
 
     def add(
         self,
         table: RelationshipTable,
-        numbers: IntArray | int,
+        type_ids: IntArray | int,
         ids: IntArray,
         sources: IntArray,
         targets: IntArray,
         *,
         may_have_existed: bool = False,
     ) -> None:
-        """Add at least one relationship. ``numbers`` is one type id for all, or one for each.
+        """Add at least one relationship. ``type_ids`` is one type id for all, or one for each.
 
         Without ``may_have_existed``, no id may be that of a deleted relationship.
         """
-        if isinstance(numbers, int):
-            self._tally(numbers, len(ids), int(np.count_nonzero(sources == targets)))
+        if isinstance(type_ids, int):
+            self._add_to_counts(type_ids, len(ids), int(np.count_nonzero(sources == targets)))
         else:
-            self._tally_all(numbers, sources, targets, 1)
+            self._add_many_to_counts(type_ids, sources, targets, 1)
         if self._matrices:
-            self._outdate(numbers, sources, targets, 1)
+            self._record_in_matrices(type_ids, sources, targets, 1)
         sides = (self.outgoing, (sources, ids, targets)), (self.incoming, (targets, ids, sources))
         # A relationship that comes back may still have its old entry. Only the others are added.
         for side, edges in sides:
-            if not may_have_existed or not (revived := side.revive(numbers, edges[0], ids)).any():
-                side.add(table, numbers, edges)
+            if not may_have_existed or not (revived := side.revive(type_ids, edges[0], ids)).any():
+                side.add(table, type_ids, edges)
             elif not revived.all():
-                new_types = numbers if isinstance(numbers, int) else numbers[~revived]
+                new_types = type_ids if isinstance(type_ids, int) else type_ids[~revived]
                 side.add(table, new_types, taken(edges, ~revived))
 
-    def has_dead(self, number: int, relationship: int, source: int, target: int) -> bool:
+    def has_dead(self, type_id: int, relationship: int, source: int, target: int) -> bool:
         """Whether a relationship that comes back still has an entry, which ``add_one`` ignores."""
-        is_listed = self.outgoing.has_dead(number, source, relationship)
-        return is_listed or self.incoming.has_dead(number, target, relationship)
+        is_listed = self.outgoing.has_dead(type_id, source, relationship)
+        return is_listed or self.incoming.has_dead(type_id, target, relationship)
 
-    def remove_one(self, table: RelationshipTable, number: int, source: int, target: int) -> None:
-        self._tally(number, -1, -(source == target))
+    def remove_one(self, table: RelationshipTable, type_id: int, source: int, target: int) -> None:
+        self._add_to_counts(type_id, -1, -(source == target))
         if self._matrices:
-            self._outdate(number, source, target, -1)
-        self.outgoing.remove_one(table, number, source)
-        self.incoming.remove_one(table, number, target)
+            self._record_in_matrices(type_id, source, target, -1)
+        self.outgoing.remove_one(table, type_id, source)
+        self.incoming.remove_one(table, type_id, target)
 
     def remove(
-        self, table: RelationshipTable, numbers: IntArray, sources: IntArray, targets: IntArray
+        self, table: RelationshipTable, type_ids: IntArray, sources: IntArray, targets: IntArray
     ) -> None:
-        self._tally_all(numbers, sources, targets, -1)
+        self._add_many_to_counts(type_ids, sources, targets, -1)
         if self._matrices:
-            self._outdate(numbers, sources, targets, -1)
-        self.outgoing.remove(table, numbers, sources)
-        self.incoming.remove(table, numbers, targets)
+            self._record_in_matrices(type_ids, sources, targets, -1)
+        self.outgoing.remove(table, type_ids, sources)
+        self.incoming.remove(table, type_ids, targets)
 
     # reads of one node
 
@@ -246,32 +244,33 @@ class Topology:
         node: int,
     ) -> Incident:
         """Join a node's outgoing and incoming lists, without listing a self-loop twice."""
-        out = outgoing(node)
-        found, ends = incoming(node)
-        if not found or not out[0]:
-            return (found, ends) if found else out
-        if len(out[0]) + len(found) > LISTED_MAX:
-            release = charge_copy(len(out[0]) + len(found), _COPIED_BYTES)
+        out_ids, targets = out = outgoing(node)
+        in_ids, sources = incoming(node)
+        if not in_ids or not out_ids:
+            return (in_ids, sources) if in_ids else out
+        # Long lists are joined by NumPy, and the copy counts against the statement's memory.
+        if len(out_ids) + len(in_ids) > LISTED_MAX:
+            release = charge_copy(len(out_ids) + len(in_ids), _COPIED_BYTES)
             try:
-                kept = np.asarray(ends) != node if self.has_loops(types) else slice(None)
-                relationships = np.concatenate((out[0], np.asarray(found)[kept]))
-                return relationships.data, np.concatenate((out[1], np.asarray(ends)[kept])).data
+                kept = np.asarray(sources) != node if self.has_loops(types) else slice(None)
+                relationships = np.concatenate((out_ids, np.asarray(in_ids)[kept]))
+                return relationships.data, np.concatenate((targets, np.asarray(sources)[kept])).data
             finally:
                 release()
-        if self.loop_count and node in ends:
-            found = [each for each, end in zip(found, ends, strict=True) if end != node]
-            ends = [end for end in ends if end != node]
-        return [*out[0], *found], [*out[1], *ends]
+        if self.loop_count and node in sources:
+            in_ids = [id for id, source in zip(in_ids, sources, strict=True) if source != node]
+            sources = [source for source in sources if source != node]
+        return [*out_ids, *in_ids], [*targets, *sources]
 
     def degree(self, table: RelationshipTable, direction: str, types: Selection, node: int) -> int:
         """The number of relationships of one node."""
-        out = 0 if direction == "in" else self.outgoing.degree(table, types, node)
-        into = 0 if direction == "out" else self.incoming.degree(table, types, node)
-        if not (out and into and self.has_loops(types)):
-            return out + into
+        out_degree = 0 if direction == "in" else self.outgoing.degree(table, types, node)
+        in_degree = 0 if direction == "out" else self.incoming.degree(table, types, node)
+        if not (out_degree and in_degree and self.has_loops(types)):
+            return out_degree + in_degree
         # Subtract the self-loops. They appear in both lists, so only the shorter one is searched.
-        shorter = self.outgoing if out <= into else self.incoming
-        return out + into - shorter.loop_count(table, types, node)
+        shorter = self.outgoing if out_degree <= in_degree else self.incoming
+        return out_degree + in_degree - shorter.loop_count(table, types, node)
 
     def entry_count(self, direction: str, types: Selection, node: int) -> int:
         """A cheap upper bound of a node's degree, which may count deleted relationships."""
@@ -285,25 +284,25 @@ class Topology:
     ) -> Edges:
         """Return the edges of the nodes ``ids``, sorted by input row, direction, type and id."""
         if len(ids) == 1:
-            found, ends = self.expander(table, direction, types)(ids.item(0))
-            release = charge_copy(len(found), _COPIED_BYTES)
-            rows = np.zeros(len(found), dtype=np.int64)
+            relationships, neighbours = self.expander(table, direction, types)(ids.item(0))
+            release = charge_copy(len(relationships), _COPIED_BYTES)
+            rows = np.zeros(len(relationships), dtype=np.int64)
             # A hub's copy stays charged to the statement until the result is freed.
             if len(rows) > HUB_ENTRIES:
                 weakref.finalize(rows, release)
-            return rows, np.asarray(found, np.int64), np.asarray(ends, np.int64)
+            return rows, np.asarray(relationships, np.int64), np.asarray(neighbours, np.int64)
         count = self.count(table, types)
         if not count or not len(ids):
             return NO_EDGES
         if direction == "out":
             return self.outgoing.expand(table, types, count, ids)
-        into = self.incoming.expand(table, types, count, ids)
+        in_edges = self.incoming.expand(table, types, count, ids)
         if direction == "in":
-            return into
+            return in_edges
         # A self-loop is among the outgoing edges already, so drop it from the incoming ones.
-        if self.has_loops(types) and not (kept := ids.take(into[0]) != into[2]).all():
-            into = taken(into, kept)
-        return merged_rows(self.outgoing.expand(table, types, count, ids), into)
+        if self.has_loops(types) and not (kept := ids.take(in_edges[0]) != in_edges[2]).all():
+            in_edges = taken(in_edges, kept)
+        return merged_rows(self.outgoing.expand(table, types, count, ids), in_edges)
 
     def degrees(
         self, table: RelationshipTable, direction: str, types: Selection, ids: IntArray
@@ -316,23 +315,26 @@ class Topology:
             return np.zeros(len(ids), dtype=np.int64)
         if direction != "both":
             return self.sides(direction)[0].degrees(table, types, count, ids)
-        out, into = [side.degrees(table, types, count, ids) for side in self.sides()]
-        both = out + into
+        out_degrees, in_degrees = [side.degrees(table, types, count, ids) for side in self.sides()]
+        both = out_degrees + in_degrees
         if self.has_loops(types):
             # Self-loops were counted twice. Look for them in the shorter list of each node.
-            shorter = np.minimum(out, into)
-            for side, fewer in ((self.outgoing, out <= into), (self.incoming, out > into)):
-                both[fewer] -= side.listed_counts(
-                    table, types, count, ids[fewer], shorter[fewer], only_loops=True
+            shorter = np.minimum(out_degrees, in_degrees)
+            for side, is_shorter in (
+                (self.outgoing, out_degrees <= in_degrees),
+                (self.incoming, out_degrees > in_degrees),
+            ):
+                both[is_shorter] -= side.listed_counts(
+                    table, types, count, ids[is_shorter], shorter[is_shorter], only_loops=True
                 )
         return both
 
     def version(self, types: Selection) -> object:
         """A token that is replaced when a relationship of these types is created or deleted."""
         # The token is a cache entry without a matrix, which any write to these types drops.
-        return self._holder(("version", types))
+        return self._matrix_entry(("version", types))
 
-    def _holder(self, key: tuple[str, Selection]) -> MatrixCopy:
+    def _matrix_entry(self, key: tuple[str, Selection]) -> MatrixCopy:
         """Return the cache entry for ``key``. A new one evicts the oldest if the cache is full."""
         copy = self._matrices.get(key)
         if copy is None:
@@ -354,18 +356,18 @@ class Topology:
         takes about as long as building the matrix.
         """
         total = self.count(table, types)
-        copy = self._holder((direction, types))
+        entry = self._matrix_entry((direction, types))
         count = total * len(self.sides(direction))
-        matrix = copy.matrix
+        matrix = entry.matrix
         if matrix is None:
             # Build the matrix once the work that readers did without it (the debt) reaches its
-            # price.
-            price = count // _ENTERED + table.count // _PASSED
-            price = count // _PATCHED if copy.can_be_patched else price
-            copy.debt += price if share is None else round(share * count)
-            if count and copy.debt >= price and copy.fits(count):
-                matrix = copy.made(
-                    lambda: copy.patched(direction) or self._new_matrix(table, direction, types)
+            # cost.
+            build_cost = count // _ENTERED + table.count // _SCANNED_PER_EXPANDED
+            build_cost = count // _PATCHED_PER_EXPANDED if entry.can_be_patched else build_cost
+            entry.debt += build_cost if share is None else round(share * count)
+            if count and entry.debt >= build_cost and entry.fits(count):
+                matrix = entry.made(
+                    lambda: entry.patched(direction) or self._new_matrix(table, direction, types)
                 )
         return matrix
 

@@ -12,6 +12,16 @@ A leaf lists nothing. So the blocks of a root can be found without knowing what 
 A *root* is one version of the graph, which a checkpoint stores as a tree of blocks. An ``Extent``
 is a block's place in a file. ``DirectoryWriter`` and ``DirectoryReader`` must be called in the same
 order, since a description has no field names.
+
+For example, a caller writes a directory with one leaf, and reads it again::
+
+    writer = DirectoryWriter()
+    writer.numbers(42)
+    writer.leaves.append(put(sink, b"data"))
+    name = writer.put(sink)
+
+    reader = DirectoryReader(source, name)
+    reader.number(), reader.next_block().read()  # 42 and b"data"
 """
 
 import hashlib
@@ -117,7 +127,7 @@ def put(sink: Sink, data: bytes, *, is_run: bool = False) -> bytes:
     return name
 
 
-def _found(source: BlockSource, name: bytes) -> Extent:
+def _require_extent(source: BlockSource, name: bytes) -> Extent:
     """Return the location of a required block. Raises ``CorruptionError`` if it is missing."""
     extent = source.find(name)
     if extent is None:
@@ -172,7 +182,7 @@ class Block:
         return CorruptionError(f"block {self.name.hex()} of the stored graph is malformed")
 
 
-class _Held:
+class _MemoryExtent:
     """The location of a block that lies in memory."""
 
     __slots__ = ("_data",)
@@ -187,13 +197,13 @@ class _Held:
 
 def held_block(data: bytes) -> Block:
     """Present bytes in memory as a block. It has no name, and no directory may list it."""
-    return Block(b"", _Held(data))
+    return Block(b"", _MemoryExtent(data))
 
 
 def put_readable(store: Store, data: bytes) -> Block:
     """Write a block to ``store``, and return it located and ready to read."""
     name = put(store, data)
-    return Block(name, _found(store, name))
+    return Block(name, _require_extent(store, name))
 
 
 class Shared(WeakValueDictionary[Hashable, Any]):
@@ -201,10 +211,10 @@ class Shared(WeakValueDictionary[Hashable, Any]):
 
     def get_or_make[T](self, key: Hashable, make: Callable[[], T]) -> T:
         """Return the object cached under ``key``, creating it with ``make`` if there is none."""
-        known: T | None = self.get(key)
-        if known is None:
-            known = self[key] = make()
-        return known
+        cached: T | None = self.get(key)
+        if cached is None:
+            cached = self[key] = make()
+        return cached
 
 
 class DirectoryWriter:
@@ -261,7 +271,7 @@ class DirectoryReader:
         self.source = source
         self.has_narrow = False
         self.shared = Shared() if shared is None else shared
-        self._block = Block(name, _found(source, name))
+        self._block = Block(name, _require_extent(source, name))
         self._data = self._block.read().tobytes()
         self._position = 0
         directories, leaves = _COUNTS.unpack(self._take(_COUNTS.size))
@@ -301,7 +311,9 @@ class DirectoryReader:
 
     def block(self, name: bytes) -> Block:
         """Locate the leaf block ``name`` without reading it."""
-        return self.shared.get_or_make(name, lambda: Block(name, _found(self.source, name)))
+        return self.shared.get_or_make(
+            name, lambda: Block(name, _require_extent(self.source, name))
+        )
 
     def next_block(self) -> Block:
         return self.block(self.next_name())
@@ -339,15 +351,15 @@ def blocks_of(top: bytes, source: BlockSource, seen: set[bytes] | None = None) -
         CorruptionError: a directory is missing or damaged.
     """
     seen = set() if seen is None else seen
-    waiting = [top]
-    while waiting:
-        name = waiting.pop()
+    unvisited_directories = [top]
+    while unvisited_directories:
+        name = unvisited_directories.pop()
         if name in seen:
             continue
         seen.add(name)
         yield name
         directory = DirectoryReader(source, name)
-        waiting += directory.directories
+        unvisited_directories += directory.directories
         for leaf in directory.leaves:
             if leaf not in seen:
                 seen.add(leaf)

@@ -2,6 +2,8 @@
 
 Bulk reads and writes cut, join and frame whole columns of strings in this form, without creating a
 Python object for each string.
+
+For example, "ab", "" and "cde" are ``data = b"abcde"`` with ``offsets = [0, 2, 2, 5]``.
 """
 
 from collections.abc import Sequence
@@ -27,6 +29,7 @@ class ByteStrings(Struct, frozen=True):
 
     @staticmethod
     def of_sizes(sizes: IntArray, data: Bytes) -> ByteStrings:
+        """Cut ``data`` into consecutive strings of these sizes."""
         offsets = np.zeros(len(sizes) + 1, np.int64)
         sizes.cumsum(out=offsets[1:])
         return ByteStrings(offsets, data)
@@ -41,6 +44,7 @@ class ByteStrings(Struct, frozen=True):
 
     @staticmethod
     def joined(parts: Sequence[ByteStrings]) -> ByteStrings:
+        """Return the strings of all ``parts``, one part after the other."""
         starts = accumulate([len(part.data) for part in parts], initial=0)
         ends = [part.offsets[1:] + start for part, start in zip(parts, starts, strict=False)]
         data = np.concatenate([part.data for part in parts])
@@ -58,6 +62,7 @@ class ByteStrings(Struct, frozen=True):
         return ByteStrings(offsets - offsets[0], self.data[offsets[0] : offsets[-1]])
 
     def where(self, kept: BoolArray) -> ByteStrings:
+        """Return the strings for which the mask ``kept`` is true."""
         if kept.all():
             return self
         sizes = self.sizes
@@ -70,20 +75,24 @@ class ByteStrings(Struct, frozen=True):
     def with_heads(self, heads: Bytes) -> ByteStrings:
         """Put each row of the matrix ``heads`` before its string."""
         offsets = self.offsets + heads.shape[1] * np.arange(len(self) + 1)
-        return ByteStrings(offsets, _inserted(self.data, offsets[:-1], heads))
+        return ByteStrings(offsets, _insert_rows(self.data, offsets[:-1], heads))
 
     def terminated(self) -> ByteStrings:
         """Put a zero byte after each string."""
         offsets = self.offsets + np.arange(len(self) + 1)
         zeros = np.zeros((len(self), 1), np.uint8)
-        return ByteStrings(offsets, _inserted(self.data, offsets[1:] - 1, zeros))
+        return ByteStrings(offsets, _insert_rows(self.data, offsets[1:] - 1, zeros))
 
     def amid_zeros(self, present: BoolArray) -> Bytes:
-        """Return the strings in the places that ``present`` marks, and a zero in the others."""
+        """Return the strings in the rows that ``present`` marks, and a zero byte for each other
+        row.
+
+        The strings "ab" and "c" with ``[True, False, True]`` give the bytes a, b, 0, c.
+        """
         gaps = np.flatnonzero(~present)
         # Before the i-th gap lie ``gaps[i] - i`` strings and ``i`` zeros.
-        places = self.offsets.take(gaps - np.arange(len(gaps))) + np.arange(len(gaps))
-        return _inserted(self.data, places, np.zeros((len(gaps), 1), np.uint8))
+        positions = self.offsets.take(gaps - np.arange(len(gaps))) + np.arange(len(gaps))
+        return _insert_rows(self.data, positions, np.zeros((len(gaps), 1), np.uint8))
 
 
 def at_any_byte(data: Bytes, dtype: str) -> IntArray:
@@ -110,14 +119,14 @@ def padded_rows(
     return rows
 
 
-def _inserted(data: Bytes, places: IntArray, rows: Bytes) -> Bytes:
+def _insert_rows(data: Bytes, positions: IntArray, rows: Bytes) -> Bytes:
     """Insert the rows of a matrix, so that row i begins at ``places[i]`` of the result."""
     if not len(rows):
         return data
     out = np.empty(len(data) + rows.size, np.uint8)
     is_old = np.ones(len(out), np.bool_)
     for column in range(rows.shape[1]):
-        is_old[column:][places] = False
-        out[column:][places] = rows[:, column]
+        is_old[column:][positions] = False
+        out[column:][positions] = rows[:, column]
     out[is_old] = data
     return out

@@ -3,6 +3,9 @@
 After a fork, the first write to a column, bitmap or adjacency copies its dictionary of chunks. That
 would make a small write cost more the larger the graph is. So a large dictionary becomes a
 ``ChunkMap`` when it is forked, of which a write copies only the list of pages and one page.
+
+A *fork* is a copy-on-write copy of a graph, and a *chunk* has the data of 4,096 ids. A *page* is a
+dictionary of up to 32 consecutive chunks: chunk 70 is ``pages[2][70]``.
 """
 
 from collections.abc import ItemsView, Iterator, MutableMapping, ValuesView
@@ -39,10 +42,12 @@ class ChunkMap[T](MutableMapping[int, T]):
         self._own: set[int] = set()  # the pages that are not shared with any fork
 
     def fork(self) -> ChunkMap[T]:
+        """Return a copy that shares all pages. Either map copies a page before it writes to it."""
         self._own = set()
         return ChunkMap(self._pages.copy(), self._count)
 
     def copy(self) -> dict[int, T]:
+        """Return the contents as one plain dictionary."""
         plain: dict[int, T] = {}
         for page in list(self._pages.values()):
             plain.update(page)
@@ -57,20 +62,21 @@ class ChunkMap[T](MutableMapping[int, T]):
     def __contains__(self, number: Any) -> bool:
         return number in self._pages.get(number >> _PAGE_BITS, _NO_PAGE)
 
-    def _own_page(self, number: int) -> dict[int, T]:
-        place = number >> _PAGE_BITS
-        if place not in self._own:
-            self._pages[place] = self._pages.get(place, _NO_PAGE).copy()
-            self._own.add(place)
-        return self._pages[place]
+    def _writable_page(self, number: int) -> dict[int, T]:
+        """Return the page of the chunk ``number``, after copying it if a fork may share it."""
+        page_number = number >> _PAGE_BITS
+        if page_number not in self._own:
+            self._pages[page_number] = self._pages.get(page_number, _NO_PAGE).copy()
+            self._own.add(page_number)
+        return self._pages[page_number]
 
     def __setitem__(self, number: int, chunk: T) -> None:
-        page = self._own_page(number)
+        page = self._writable_page(number)
         self._count += number not in page
         page[number] = chunk
 
     def __delitem__(self, number: int) -> None:
-        page = self._own_page(number)
+        page = self._writable_page(number)
         del page[number]
         self._count -= 1
         if not page:

@@ -2,6 +2,9 @@
 
 All graphs of a process share one limit. When it is reached, the oldest copies are dropped. A reader
 that is using a dropped copy keeps its arrays alive until it has finished.
+
+A reader asks ``COPIES.has_room(size)`` before it builds such arrays, and then calls
+``COPIES.add(owner, size)``. An eviction calls ``owner.drop()``.
 """
 
 import threading
@@ -12,6 +15,8 @@ from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 
 
 class Copy(Protocol):
+    """An object that owns cached arrays, such as a flat copy of adjacency lists."""
+
     def drop(self) -> None:
         """Evict the cached arrays. Any thread may call this at any time."""
 
@@ -41,7 +46,7 @@ class Copies:
     def add(self, owner: Copy, size_bytes: int) -> None:
         """Account for arrays that ``owner`` has cached, and evict older ones to make room."""
         with self._lock:
-            self._shrink(self.bytes_max - size_bytes)
+            self._evict_down_to(self.bytes_max - size_bytes)
             key = weakref.ref(owner, self._ended.append)
             self._sizes[key] = self._sizes.get(key, 0) + size_bytes
             self._size_bytes += size_bytes
@@ -50,25 +55,25 @@ class Copies:
         """Set the limit, and drop the oldest copies that exceed it."""
         with self._lock:
             self.bytes_max = bytes_max
-            self._shrink(bytes_max)
+            self._evict_down_to(bytes_max)
 
     def clear(self) -> None:
         """Drop all copies."""
         with self._lock:
-            self._shrink(-1)
+            self._evict_down_to(-1)
 
     @property
     def size_bytes(self) -> int:
         with self._lock:
-            self._forget_ended()
+            self._forget_freed_owners()
             return self._size_bytes
 
-    def _forget_ended(self) -> None:
+    def _forget_freed_owners(self) -> None:
         while self._ended:
             self._size_bytes -= self._sizes.pop(self._ended.pop(), 0)
 
-    def _shrink(self, size_bytes: int) -> None:
-        self._forget_ended()
+    def _evict_down_to(self, size_bytes: int) -> None:
+        self._forget_freed_owners()
         while self._sizes and self._size_bytes > size_bytes:
             key = next(iter(self._sizes))
             self._size_bytes -= self._sizes.pop(key)

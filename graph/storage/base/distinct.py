@@ -27,32 +27,35 @@ def distinct[Integers: np.signedinteger[Any]](ids: npt.NDArray[Integers]) -> npt
     if len(ids) < 2 or is_ascending(ids):
         return ids
     ordered = np.sort(ids)
-    first = np.empty(len(ordered), dtype=np.bool_)
-    first[0] = True
-    np.not_equal(ordered[1:], ordered[:-1], out=first[1:])
-    return ordered.compress(first)  # several times as fast as indexing by an irregular mask
+    is_first = np.empty(len(ordered), dtype=np.bool_)
+    is_first[0] = True
+    np.not_equal(ordered[1:], ordered[:-1], out=is_first[1:])
+    return ordered.compress(is_first)  # several times as fast as indexing by an irregular mask
 
 
 def numbered(ids: IntArray) -> tuple[IntArray, IntArray]:
-    """Return the sorted distinct ids, and a new array with each id's index among them."""
+    """Return the sorted distinct ids, and a new array with each id's index among them.
+
+    ``[9, 4, 9]`` gives ``[4, 9]`` and ``[1, 0, 1]``.
+    """
     if len(ids) < 2 or is_ascending(ids):
         return ids, np.arange(len(ids))
     low = int(ids.min())
     span = int(ids.max()) - low + 1
     if span > _CELLS_PER_ID * len(ids):
-        found = distinct(ids)
-        return found, found.searchsorted(ids)
+        distinct_ids = distinct(ids)
+        return distinct_ids, distinct_ids.searchsorted(ids)
     # The ids lie close together, so a table of their range replaces the sort.
     offsets = ids - low
-    is_met = np.zeros(span, dtype=np.bool_)
-    is_met[offsets] = True
-    met = np.flatnonzero(is_met)
-    if len(met) < span:
-        places = np.empty(span, dtype=np.min_scalar_type(len(met)))
-        places[met] = np.arange(len(met), dtype=places.dtype)
-        offsets[:] = places.take(offsets)
-    met += low
-    return met, offsets
+    is_present = np.zeros(span, dtype=np.bool_)
+    is_present[offsets] = True
+    present = np.flatnonzero(is_present)
+    if len(present) < span:
+        index_of_offset = np.empty(span, dtype=np.min_scalar_type(len(present)))
+        index_of_offset[present] = np.arange(len(present), dtype=index_of_offset.dtype)
+        offsets[:] = index_of_offset.take(offsets)
+    present += low
+    return present, offsets
 
 
 def among(ids: IntArray, others: IntArray) -> BoolArray:

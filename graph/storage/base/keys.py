@@ -10,6 +10,9 @@ rest on it; range indexes have keys that also have an order (``index/sort_keys.p
 Never let ``neo4j.time`` compare, hash or print a value with a ``zoneinfo`` zone: it hands itself to
 ``ZoneInfo.utcoffset``, which in CPython reads the fields of a native ``datetime`` without looking
 whether it was given one.
+
+``property_value`` is the check that each value passes before it is stored. A *nested* value is a
+map, or a list that Neo4j could not store, such as ``[1, "a"]`` or ``[[1]]``.
 """
 
 from collections.abc import Hashable, Sequence
@@ -50,6 +53,7 @@ def key_of(value: Any) -> Key | None:
     if kind is str or kind is int:
         return value  # type: ignore[no-any-return]
     if kind is float:
+        # Only NaN differs from itself.
         return value if value == value else None
     if kind is bool:
         return _TRUE if value else _FALSE
@@ -129,11 +133,11 @@ def property_value(value: Any, nested: bool = False) -> Any:
     elif _is_scalar(value):
         refuse_wide(value, "stored")
     elif nested and is_nested(value):
-        return _NestedCopy().of(value, 0)
+        return _NestedValueCopier().of(value, 0)
     elif isinstance(value, (list, tuple)):
-        return _property_list(value)
+        return _checked_list(value)
     elif isinstance(value, dict):
-        raise _needs_option("a value of type Map", gql.UNSTORABLE_VALUE)
+        raise _needs_nested_option("a value of type Map", gql.UNSTORABLE_VALUE)
     else:
         raise _not_storable(f"a value of type {type(value).__name__}")
     return value
@@ -163,7 +167,7 @@ def is_nested(value: Any) -> bool:
     return not classes.isdisjoint(_NEVER_IN_ARRAYS) or len(_member_types(value, classes)) > 1
 
 
-class _NestedCopy:
+class _NestedValueCopier:
     """Validates and copies one nested value. Map keys are sorted, as in the encoded form."""
 
     __slots__ = ("members", "size_bytes")
@@ -190,6 +194,7 @@ class _NestedCopy:
         return bytes(value) if type(value) is bytearray else property_value(value)
 
     def _enter(self, members: int, level: int) -> None:
+        """Count a map or list with this many ``members``, and raise if a limit is exceeded."""
         self.members += members
         if level >= NESTED_LEVELS_MAX:
             raise _beyond_limit(f"{NESTED_LEVELS_MAX} levels of maps and lists")
@@ -197,7 +202,8 @@ class _NestedCopy:
             raise _beyond_limit(f"{NESTED_MEMBERS_MAX} members of maps and lists in all")
 
 
-def _property_list(values: Sequence[Any]) -> Sequence[Any]:
+def _checked_list(values: Sequence[Any]) -> Sequence[Any]:
+    """Validate a list that is not nested, and return it in the form in which it is stored."""
     if len(values) > LIST_LENGTH_MAX:
         raise _too_large(f"a list of {len(values)} elements")
     classes = set(map(type, values))
@@ -208,14 +214,16 @@ def _property_list(values: Sequence[Any]) -> Sequence[Any]:
         return values
     for element in values:
         if element is None:
-            raise _needs_option("a list that contains null")
+            raise _needs_nested_option("a list that contains null")
         if isinstance(element, (list, tuple)) and not _is_scalar(element):
-            raise _needs_option("a list within a list")
+            raise _needs_nested_option("a list within a list")
         property_value(element)
     if classes == _NUMBERS:
         return list(map(float, values))
     if len(types := _member_types(values, classes)) > 1:
-        raise _needs_option(f"a list with members of several types ({', '.join(sorted(types))})")
+        raise _needs_nested_option(
+            f"a list with members of several types ({', '.join(sorted(types))})"
+        )
     return values
 
 
@@ -233,7 +241,10 @@ def _not_storable(what: str) -> CypherTypeError:
     return CypherTypeError(f"{_NOT_STORABLE} {what}.", diagnostics=gql.UNSTORABLE_VALUE)
 
 
-def _needs_option(what: str, diagnostics: gql.Diagnostics = gql.UNSTORABLE_LIST) -> CypherTypeError:
+def _needs_nested_option(
+    what: str, diagnostics: gql.Diagnostics = gql.UNSTORABLE_LIST
+) -> CypherTypeError:
+    """Return the error for a value that only a database with nested properties stores."""
     message = f"{_NOT_STORABLE} {what}. A database stores such values after {NESTED_REMEDY}."
     return NestedValueError(message, diagnostics=diagnostics)
 

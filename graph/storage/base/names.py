@@ -41,7 +41,7 @@ def similar_names(unknown: str, known: Iterable[str]) -> list[str]:
     return [name for name, _, _ in matches]
 
 
-class _Appended(Sequence[str]):
+class _NamesWithSharedPrefix(Sequence[str]):
     """A sequence of names: a tuple shared between catalogs, followed by a few newer names."""
 
     __slots__ = ("latest", "shared")
@@ -70,16 +70,26 @@ class _Appended(Sequence[str]):
 
 
 def _appended(names: Sequence[str], added: list[str]) -> Sequence[str]:
+    """Return ``names`` followed by ``added``, without copying a long list of names."""
     shared, latest = (
-        (names.shared, names.latest) if type(names) is _Appended else (tuple(names), ())
+        (names.shared, names.latest)
+        if type(names) is _NamesWithSharedPrefix
+        else (tuple(names), ())
     )
     latest += tuple(added)
     # Keep the two parts apart only if the shared one is large and the newer one is still small.
-    return _Appended(shared, latest) if len(shared) > COPIED_MAX > len(latest) else shared + latest
+    return (
+        _NamesWithSharedPrefix(shared, latest)
+        if len(shared) > COPIED_MAX > len(latest)
+        else shared + latest
+    )
 
 
 class Names:
-    """An immutable, ordered set of names."""
+    """An immutable catalog of names: ``names[number]`` is a name, and ``ids[name]`` its number.
+
+    ``characters`` is the total length of all names.
+    """
 
     __slots__ = ("__weakref__", "characters", "ids", "names")
 

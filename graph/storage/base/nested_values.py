@@ -78,18 +78,18 @@ def column_at(path: str, column: Vector) -> Vector:
 
 def has_null_inside(value: Any) -> bool:
     """Whether a list or map holds a null at any depth, and so equals nothing."""
-    waiting = [value]
-    seen = set()
-    while waiting:
-        value = waiting.pop()
-        if type(value) in _CONTAINERS and id(value) not in seen:
-            seen.add(id(value))
+    unvisited = [value]
+    visited_ids = set()
+    while unvisited:
+        value = unvisited.pop()
+        if type(value) in _CONTAINERS and id(value) not in visited_ids:
+            visited_ids.add(id(value))
             members = value.values() if type(value) is dict else value
             classes = set(map(type, members))
             if type(None) in classes:
                 return True
             if not classes.isdisjoint(_CONTAINERS):
-                waiting += members
+                unvisited += members
     return False
 
 

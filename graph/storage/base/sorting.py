@@ -4,6 +4,9 @@
 So do the growth of a set of a million keys, and the freeing of a million objects. This is a sample
 sort in which no call, and no container that is freed at once, has much more than ``_RUN_ITEMS``: it
 sorts runs of the input, cuts all runs at the same keys, and merges the pieces between two cuts.
+
+For example, ``ranks_in_pieces(["b", "a", "b", "d"])`` is ``[1, 0, 1, 2]``. A *run* is the sorted,
+distinct keys of one batch of the input.
 """
 
 from bisect import bisect_right
@@ -42,40 +45,40 @@ def ranks_in_pieces(items: Sequence[Any], key: Key = None, check: Check = lambda
     raise, or block until the statement is scheduled again.
     """
     if len(items) <= _RUN_ITEMS:
-        return _ranked(items if key is None else list(map(key, items)))[1]
+        return _distinct_and_ranks(items if key is None else list(map(key, items)))[1]
     runs: list[list[Any]] = []  # the sorted, distinct keys of each batch of items
-    places = []
+    ranks_in_runs = []
     try:
         for start in range(0, len(items), _RUN_ITEMS):
             check()
-            some = items[start : start + _RUN_ITEMS]
-            run, places_in_run = _ranked(some if key is None else list(map(key, some)))
+            batch = items[start : start + _RUN_ITEMS]
+            run, ranks_in_run = _distinct_and_ranks(batch if key is None else list(map(key, batch)))
             runs.append(run)
-            places.append(places_in_run)
+            ranks_in_runs.append(ranks_in_run)
         # Map each item's place in its run to the rank of that key among all keys.
-        return np.concatenate(list(map(np.take, _merged(runs, check), places)))
+        return np.concatenate(list(map(np.take, _global_ranks(runs, check), ranks_in_runs)))
     finally:
         # Free one run at a time, so that other threads can run in between.
         while runs:
             runs.pop()
 
 
-def _ranked(keys: Sequence[Any]) -> tuple[list[Any], IntArray]:
+def _distinct_and_ranks(keys: Sequence[Any]) -> tuple[list[Any], IntArray]:
     """The distinct keys in ascending order, and the place of each key among them."""
     distinct = sorted(dict.fromkeys(keys))
     place = dict(zip(distinct, range(len(distinct)), strict=True))
     return distinct, np.fromiter(map(place.__getitem__, keys), np.int64, len(keys))
 
 
-def _merged(runs: list[list[Any]], check: Check) -> list[IntArray]:
+def _global_ranks(runs: list[list[Any]], check: Check) -> list[IntArray]:
     """Return, for each run, the ranks of its keys among the distinct keys of all runs."""
     samples = [key for run in runs for key in run[:: max(_RUN_ITEMS // _SAMPLES, 2)]]
     cuts = sorted_in_pieces(samples)[_SAMPLES::_SAMPLES]
     ranks = [np.empty(len(run), np.int64) for run in runs]
     starts = [0] * len(runs)
-    # Each round ranks the keys of all runs up to the next cut. ``smaller`` counts the distinct keys
-    # of the earlier rounds.
-    smaller = 0
+    # Each round ranks the keys of all runs up to the next cut. ``keys_before`` counts the distinct
+    # keys of the earlier rounds.
+    keys_before = 0
     for number in range(len(cuts) + 1):
         check()
         ends = [
@@ -83,11 +86,13 @@ def _merged(runs: list[list[Any]], check: Check) -> list[IntArray]:
             for run, start in zip(runs, starts, strict=True)
         ]
         pieces = list(map(slice, starts, ends))
-        distinct, places = _ranked(list(chain.from_iterable(map(list.__getitem__, runs, pieces))))
-        places += smaller
-        for of_run, piece in zip(ranks, pieces, strict=True):
+        distinct, round_ranks = _distinct_and_ranks(
+            list(chain.from_iterable(map(list.__getitem__, runs, pieces)))
+        )
+        round_ranks += keys_before
+        for ranks_of_run, piece in zip(ranks, pieces, strict=True):
             count = piece.stop - piece.start
-            of_run[piece], places = places[:count], places[count:]
+            ranks_of_run[piece], round_ranks = round_ranks[:count], round_ranks[count:]
         starts = ends
-        smaller = smaller + len(distinct)
+        keys_before = keys_before + len(distinct)
     return ranks

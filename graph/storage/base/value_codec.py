@@ -265,7 +265,7 @@ def read_value(data: bytes | memoryview, position: int, depth: int = 0) -> tuple
     tag = data[position]
     position += 1
     if tag == _STRING:
-        raw, position = _take(data, position)
+        raw, position = _read_sized_bytes(data, position)
         return str(raw, "utf-8", "surrogatepass"), position
     if tag == _INT:
         return _unpack("<q", data, position)
@@ -274,7 +274,7 @@ def read_value(data: bytes | memoryview, position: int, depth: int = 0) -> tuple
     if tag <= _TRUE:
         return (None, False, True)[tag], position
     if tag == _BYTES:
-        raw, position = _take(data, position)
+        raw, position = _read_sized_bytes(data, position)
         return bytes(raw), position
     if tag in (_LIST, _INTS, _FLOATS):
         return _read_list(data, position, tag, depth)
@@ -287,7 +287,8 @@ def _unpack(form: str, data: bytes | memoryview, position: int) -> tuple[Any, in
     return struct.unpack_from(form, data, position)[0], position + struct.calcsize(form)
 
 
-def _take(data: bytes | memoryview, position: int) -> tuple[bytes | memoryview, int]:
+def _read_sized_bytes(data: bytes | memoryview, position: int) -> tuple[bytes | memoryview, int]:
+    """Read a u32 length and that many bytes. Returns them with their end position."""
     (length,) = _U32.unpack_from(data, position)
     position += 4
     if length > len(data) - position:
@@ -319,7 +320,7 @@ def _read_map(data: bytes | memoryview, position: int, depth: int) -> tuple[dict
         raise CorruptionError(f"a map of {count} members extends beyond the end of its block")
     members = {}
     for _ in range(count):
-        raw, position = _take(data, position)
+        raw, position = _read_sized_bytes(data, position)
         members[str(raw, "utf-8", "surrogatepass")], position = read_value(
             data, position, depth + 1
         )
@@ -349,14 +350,14 @@ def _read_structure(data: bytes | memoryview, position: int, tag: int) -> tuple[
         return duration, position + 28
     if tag == _POINT:
         srid, dimensions = struct.unpack_from("<HB", data, position)
-        known = driver.POINT_CLASSES.get(srid)
+        known = driver.POINT_CLASSES.get(srid)  # (class, number of dimensions)
         if known is None or known[1] != dimensions:
             raise CorruptionError(f"unknown coordinate system {srid} of {dimensions} dimensions")
         coordinates = struct.unpack_from(f"<{dimensions}d", data, position + 3)
         return known[0](coordinates), position + 3 + 8 * dimensions
     if tag == _VECTOR:
         kind = data[position]
-        raw, position = _take(data, position + 1)
+        raw, position = _read_sized_bytes(data, position + 1)
         return NumberVector(kind, bytes(raw)), position
     if tag == _UUID:
         return UUID(bytes=bytes(data[position : position + 16])), position + 16

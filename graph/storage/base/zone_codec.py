@@ -17,7 +17,11 @@ and backups keep it as it was (``Verbatim``).
 
 For example, an old value says only "12:00 on 2020-07-01 in Europe/Berlin". Its UTC offset must be
 looked up in time zone *rules*, which may differ between installations. A value with the tag 3 also
-says "+02:00". The context variable ``_reading`` selects how old values are decoded.
+says "+02:00". The context variable ``_decoding_mode`` selects how old values are decoded.
+
+``write_zone`` and ``read_zone`` are the entry points. The other public functions serve the upgrade
+of old values. ``ordinal`` is a day's number as in ``date.toordinal``, and ``ticks`` are nanoseconds
+since local midnight.
 """
 
 import re
@@ -57,8 +61,10 @@ _OFFSET = struct.Struct("<Bi")
 _NAME = struct.Struct("<BH")
 # The bytes of a date-time up to its zone. The high bytes of its day and its ticks are zero.
 _DATE_TIME = rb"(?s)\x0c...\0......\0\0"
-_OLD_VALUE = re.compile(_DATE_TIME + rb"\x02(.)\0(?=([!-~]{2,64}))")
-_NAMED_VALUE = re.compile(_DATE_TIME + rb"[\x02\x03].\0(?!UTC)[!-~]{2}")
+# An encoded date-time with the zone tag 2. The groups are the length of the name, and text that
+# begins with the name.
+_OLD_VALUE_PATTERN = re.compile(_DATE_TIME + rb"\x02(.)\0(?=([!-~]{2,64}))")
+_NAMED_ZONE_PATTERN = re.compile(_DATE_TIME + rb"[\x02\x03].\0(?!UTC)[!-~]{2}")
 
 
 class Verbatim(Enum):
@@ -70,6 +76,8 @@ class Verbatim(Enum):
 
 
 class _Marking(Enum):
+    """The mode of ``marking_old_values``, in which old values get a ``PresumedZone``."""
+
     PRESUMED = auto()
 
 
@@ -85,7 +93,9 @@ class UnknownZone(OldZone):
     """The zone of an old value for which no rules are installed. Its offset counts as 0."""
 
 
-_reading: ContextVar[ZoneRules | Verbatim | _Marking | None] = ContextVar(
+# How old values are decoded in this context: by the installed rules (None), by given rules,
+# unchanged (``Verbatim``), or marked for a later correction (``_Marking``).
+_decoding_mode: ContextVar[ZoneRules | Verbatim | _Marking | None] = ContextVar(
     "zone_reading", default=None
 )
 _presumed_zone = lru_cache(maxsize=1024)(PresumedZone)
@@ -132,11 +142,11 @@ def read_zone(
         raise CorruptionError("the name of a time zone extends beyond the end of its block")
     name = str(data[start:end], "utf-8")
     if tag == NAME_ALONE:
-        return _old_zone(name, ordinal, ticks), end
+        return _zone_of_old_value(name, ordinal, ticks), end
     (seconds,) = _I32.unpack_from(data, end)
-    if _reading.get() is Verbatim.AS_RELEASED:
+    if _decoding_mode.get() is Verbatim.AS_RELEASED:
         seconds = _offset_by_pytz(name, seconds, ordinal, ticks)
-    return _zone_at(name, seconds, ordinal, ticks), end + _I32.size
+    return _zone_with_offset(name, seconds, ordinal, ticks), end + _I32.size
 
 
 def zone_bytes(data: bytes, position: int) -> int:
@@ -148,19 +158,19 @@ def zone_bytes(data: bytes, position: int) -> int:
     return _OFFSET.size if tag else 1
 
 
-def _zone_at(name: str, seconds: int, ordinal: int, ticks: int) -> tzinfo:
+def _zone_with_offset(name: str, seconds: int, ordinal: int, ticks: int) -> tzinfo:
     """Return a zone with this name that has the offset ``seconds`` at a local time."""
     if name == "UTC" and not seconds:
         return pytz.utc  # type: ignore[no-any-return]
     zone = installed_zone(name) if ordinal else None
-    if zone is not None and _offset_in(zone, ordinal, ticks) == seconds:
+    if zone is not None and _utc_offset_seconds(zone, ordinal, ticks) == seconds:
         return zone
     if abs(seconds) >= 86_400:
         raise CorruptionError(f"a time zone has an offset of {seconds} seconds")
     return pinned_zone(name, seconds)
 
 
-def _offset_in(zone: Zone, ordinal: int, ticks: int) -> int:
+def _utc_offset_seconds(zone: Zone, ordinal: int, ticks: int) -> int:
     """Return a zone's UTC offset in seconds, at the local day ``ordinal`` and time ``ticks``."""
     offset = zone.utcoffset(datetime.fromordinal(ordinal) + timedelta(0, ticks // NANOS_PER_SECOND))
     assert offset is not None
@@ -176,48 +186,48 @@ def _offset_by_pytz(name: str, seconds: int, ordinal: int, ticks: int) -> int:
         return seconds
 
 
-def _old_zone(name: str, ordinal: int, ticks: int) -> tzinfo:
-    """Return the zone of a value that was stored without an offset, as ``_reading`` demands."""
-    reading = None if name in RULELESS else _reading.get()
+def _zone_of_old_value(name: str, ordinal: int, ticks: int) -> tzinfo:
+    """Return the zone of a value that was stored without an offset, by ``_decoding_mode``."""
+    mode = None if name in RULELESS else _decoding_mode.get()
     day = ordinal or UNIX_EPOCH_ORDINAL
-    if isinstance(reading, Mapping) and name in reading:
-        return zone_by(reading, name, ordinal, ticks)
+    if isinstance(mode, Mapping) and name in mode:
+        return zone_by(mode, name, ordinal, ticks)
     if (zone := installed_zone(name)) is None:
         return _unknown_zone(name, 0)
-    if isinstance(reading, Verbatim):
-        return _verbatim_zone(name, _offset_in(zone, day, ticks))
-    if reading is _Marking.PRESUMED:
-        return _presumed_zone(name, _offset_in(zone, day, ticks))
+    if isinstance(mode, Verbatim):
+        return _verbatim_zone(name, _utc_offset_seconds(zone, day, ticks))
+    if mode is _Marking.PRESUMED:
+        return _presumed_zone(name, _utc_offset_seconds(zone, day, ticks))
     return zone
 
 
 def zone_by(rules: ZoneRules, name: str, ordinal: int, ticks: int) -> tzinfo:
     """Return a zone with this name that has the offset which ``rules`` give to a local time."""
-    seconds = _offset_in(_parsed(rules[name]), ordinal or UNIX_EPOCH_ORDINAL, ticks)
-    return _zone_at(name, seconds, ordinal, ticks)
+    seconds = _utc_offset_seconds(_parse_tzif(rules[name]), ordinal or UNIX_EPOCH_ORDINAL, ticks)
+    return _zone_with_offset(name, seconds, ordinal, ticks)
 
 
 def old_rules(name: str) -> Zone | None:
     """The rules by which the old values of a zone are being decoded; None if there are none."""
-    reading = _reading.get()
-    if isinstance(reading, Mapping) and name in reading:
-        return _parsed(reading[name])
+    mode = _decoding_mode.get()
+    if isinstance(mode, Mapping) and name in mode:
+        return _parse_tzif(mode[name])
     return installed_zone(name)
 
 
 @lru_cache(maxsize=1024)
-def _parsed(rules: bytes) -> Zone:
+def _parse_tzif(rules: bytes) -> Zone:
     return Zone.from_file(BytesIO(rules))
 
 
 @contextmanager
 def reading_by(rules: ZoneRules | Verbatim | _Marking) -> Iterator[None]:
     """Decode old values by ``rules``. Meanwhile, no value may enter the cache of a live graph."""
-    token = _reading.set(rules)
+    token = _decoding_mode.set(rules)
     try:
         yield
     finally:
-        _reading.reset(token)
+        _decoding_mode.reset(token)
 
 
 def marking_old_values() -> AbstractContextManager[None]:
@@ -243,10 +253,10 @@ def installed_rules(names: Iterable[str]) -> dict[str, bytes]:
 
 def old_zone_names(data: bytes | memoryview) -> set[str]:
     """Search encoded values for the zones of old date-times. Other bytes may look like one."""
-    names = {text[: length[0]].decode() for length, text in set(_OLD_VALUE.findall(data))}
+    names = {text[: length[0]].decode() for length, text in set(_OLD_VALUE_PATTERN.findall(data))}
     return names - RULELESS
 
 
 def may_name_zones(data: bytes | memoryview) -> bool:
     """Whether encoded values may include a date-time with a named zone other than UTC."""
-    return _NAMED_VALUE.search(data) is not None
+    return _NAMED_ZONE_PATTERN.search(data) is not None

@@ -137,7 +137,7 @@ class Bitmap(Chunked):
         picked = [
             slots[-start % step :: step] for slots, start in zip(members, starts, strict=True)
         ]
-        return self.packing.ids(_joined(picked))
+        return self.packing.ids(_concatenate_slots(picked))
 
 
 def scan_chunks(
@@ -183,7 +183,7 @@ def _scan_slots(
             # The chunk does not fit, the page is over three quarters full, and ``limit`` is at
             # least the size of a chunk. End the page before this chunk, which would otherwise be
             # split between two pages and read twice.
-            return _joined(matches), first
+            return _concatenate_slots(matches), first
         # If only some slots match, list them. If all do, extend the last range or start one.
         if count < CHUNK_IDS - first_offset:
             matches.append(np.flatnonzero(is_match) + first)
@@ -194,12 +194,12 @@ def _scan_slots(
         total += count
         if total > limit:
             # The first match that does not fit is where the next scan starts.
-            slots = _joined(matches)
+            slots = _concatenate_slots(matches)
             return slots[:limit], slots.item(limit)
-    return _joined(matches), None
+    return _concatenate_slots(matches), None
 
 
-def _joined(found: list[IntArray | range]) -> IntArray:
+def _concatenate_slots(found: list[IntArray | range]) -> IntArray:
     """Concatenate arrays and ranges of slots into one array."""
     parts = [np.arange(p.start, p.stop, p.step) if isinstance(p, range) else p for p in found]
     if not parts:

@@ -1,45 +1,39 @@
-"""Chunked arrays with copy on write, on which columns, bitmaps and tables are built.
+"""The copy-on-write array on which property columns, label bitmaps and the relationship table rest.
 
-A ``Chunked`` maps an id to a tuple of cells. Ids are cut into chunks of 4,096; a chunk is one
-NumPy array per cell of the tuple, and a chunk nobody wrote to is absent, so a hole in the ids
-costs nothing.
+A ``Chunked`` maps an id to a *cell*, a tuple of one to three numbers called *fields*. Ids are cut
+into *chunks* of 4,096, and a ``CellChunk`` has one NumPy array for each field. A chunk that nobody
+has written to is absent. For a column, whose fields are a type tag and a value::
 
-*Slots.* Chunks are laid out by slot (``packing.py``). The bitmap of all nodes and the relationship
-table translate ids by their ``packing``. The arrays of a ``CellTable`` have no packs of their own,
-because the table gives them slots. A ``ChunkRows`` always refers to slots.
+    id 4100  ->  chunks[1], at offset 4  ->  (arrays[0][4], arrays[1][4]) == (INTEGER, 30)
 
-*Copy on write.* A chunked array and each of its chunks carry the epoch in which they were made. A
-chunk of the array's own epoch is written in place. Whoever shares the array through a fork has
-another epoch by then, and never sees the write.
+``put_cells`` writes one id, ``put_pieces`` writes many, and ``gather`` reads many. A *piece* or
+*part* is the share of such a read or write that falls in one chunk (``ChunkRows``). ``number`` is
+always the number of a chunk.
 
-*Patches.* An older or a stored chunk is not copied for a write. The new chunk borrows its arrays,
-and keeps the changed cells beside them in a *patch* (``patches.py``), whether the write has one id
-(:meth:`Chunked.put_cells`) or many (:meth:`Chunked.put_pieces`). The arrays are copied only when
-the patch would exceed a fixed share of the chunk. So a write costs what it changes, however widely
-it is spread. A scan applies the patch of a chunk in memory for good (``CellChunk.arrays``).
+*Slots.* Chunks are laid out by *slot*, which equals the id until compaction packs the survivors of
+mass deletions together (``packing.py``). The bitmap of all nodes and the relationship table
+translate ids by their ``packing``. Other arrays are given slots by their table (``tables.py``).
 
-*Flat form.* A gather of ids that lie in many chunks costs some microseconds for each chunk. When an
-array has paid as much for such gathers as a rebuild costs, it lays its chunks end to end in one
-flat array, from which a gather is a single ``take``; the chunks become views of it, so memory is
-not doubled. A chunk written afterwards is *dirty*: its rows are fetched the slow way, which adds to
-the debt again, until the next rebuild pays it off. Like renting skis until the rent equals the
-price, this costs at most about twice what the best schedule would.
+*Copy on write.* Each version of the graph (a *root*) has its own ``Epoch``. An array writes in
+place only to chunks that carry its epoch. Any other chunk is replaced by a new one, which borrows
+the old arrays and keeps the changed cells beside them in a *patch* (``patches.py``). The arrays are
+copied only when the patch grows too long. So a write costs what it changes, however widely it is
+spread. A scan applies the patch of a chunk in memory for good (``CellChunk.arrays``).
 
-*Stored chunks.* The arrays of a chunk may be read-only views of a block (``stored/chunks.py``).
-Such a chunk keeps its patch beside them for good. Once an array has been stored, its flat form is a
-page table that points at the chunks where they lie (``cells/page_table.py``). A write to a patch
-marks its ids there, and leaves the rest of their chunks readable. Ids that lie close together are
-read from a copy of the few chunks that have them.
+*Flat form.* A gather costs some microseconds for each chunk that it touches. An array adds up that
+cost, and when the sum equals the cost of copying all chunks, it lays them end to end in one flat
+array. A gather is then a single ``take``. The chunks become views of that array, so memory is not
+doubled. A chunk that is written afterwards is *dirty*: it is read the slow way until the next
+rebuild.
+
+*Stored chunks.* After a checkpoint, a chunk's arrays may be read-only views of a block in a file
+(``stored/chunks.py``), with a patch beside them for good. The flat form of such an array is a page
+table, which points at the chunks where they lie (``cells/page_table.py``).
 
 *Threads.* Only readers build a flat form, and a reader's root is not written to meanwhile. The
-build replaces chunks by views with equal contents and then publishes the flat form in one
-assignment; two readers that build at once do the work twice and no harm. Code that writes must
-call ``own`` immediately before it writes and must not gather in between.
-
-*Names in the code.* ``number`` is the number of a chunk, ``offset`` a position in a chunk, and
-``owner`` the id of the entity that a cell belongs to. To *gather* is to read the cells of many ids.
-A *piece* or *part* is the share of such a read or write that falls in one chunk (``ChunkRows``).
-The *debt* is the cost of the gathers since the last flat form was built, counted in pieces.
+build replaces chunks by views with equal contents, and then publishes the flat form in one
+assignment, so two readers may build at once. Code that writes must call ``own`` immediately before
+it writes, and must not gather in between.
 """
 
 import mmap
@@ -75,6 +69,7 @@ from rayft.graph.values.vector import IntArray
 # times the chunks that exist, plus a fixed allowance.
 _FLAT_SPARSENESS_MAX = 8  # tuning only; tests vary it from 1 to 4
 _FLAT_SPARE_CHUNKS = 64  # tuning only; tests vary it from 0 to 4
+# ``zeros_with_holes`` allocates a plain array if more than this fraction of it will be written.
 _DENSE_FRACTION = 0.8
 # The maximum number of cells in a stored patch. A checkpoint writes a new block beyond that.
 PATCH_CELLS_MAX = 256  # tuning only; tests vary it from 1 to 2
@@ -82,7 +77,7 @@ PATCH_CELLS_MAX = 256  # tuning only; tests vary it from 1 to 2
 ZEROS_PATCH_CELLS_MAX = 32  # tuning only; tests vary it from 1 to 2
 # The maximum number of cells in a patch in memory. The margin lets a checkpoint rewrite a chunk
 # from its block, before a write has to copy it into the heap.
-_HELD_CELLS_MAX = 768  # tuning only; tests vary it from 3 to 8
+_MEMORY_PATCH_CELLS_MAX = 768  # tuning only; tests vary it from 3 to 8
 # Up to this many cells of a chunk are written one by one, which is faster than by NumPy.
 _FEW_CELLS = 8  # tuning only; tests vary it from 0 to 2
 # A write of more cells copies the chunk if the whole array has at most this many, and so takes
@@ -145,7 +140,7 @@ class StoredChunk(NamedTuple):
     @property
     def has_long_patch(self) -> bool:
         """Whether the patch is so long that loading applies it to a copy of the arrays."""
-        cells_max = ZEROS_PATCH_CELLS_MAX if self.base is ZEROS else _HELD_CELLS_MAX
+        cells_max = ZEROS_PATCH_CELLS_MAX if self.base is ZEROS else _MEMORY_PATCH_CELLS_MAX
         return len(self.patch) > cells_max * row_format(self.layout).size
 
     def parsed_patch(self) -> Patch | None:
@@ -168,7 +163,7 @@ def split_by_chunk(ids: IntArray) -> list[ChunkRows]:
     if count == 1:
         return [ChunkRows(first >> CHUNK_BITS, _FIRST_ROW, _slice_at(first & CHUNK_MASK, 1), 1)]
     if _is_range(ids):
-        return _range_pieces(first, count)
+        return _split_range_by_chunk(first, count)
     order, numbers, cuts = sorted_by_chunk(ids)
     offsets = (ids if order is None else ids[order]) & CHUNK_MASK
     result = []
@@ -185,21 +180,21 @@ def sorted_by_chunk(ids: IntArray) -> tuple[IntArray | None, list[int], list[int
     and the start position of each chunk followed by the end of the last one.
     """
     numbers = ids >> CHUNK_BITS
-    changes = numbers[1:] != numbers[:-1]
-    if not np.count_nonzero(changes):
+    is_boundary = numbers[1:] != numbers[:-1]
+    if not np.count_nonzero(is_boundary):
         return None, [numbers.item(0)], [0, len(ids)]
     order: IntArray | None = None
     if np.count_nonzero(numbers[1:] < numbers[:-1]):
-        narrow: npt.NDArray[Any] = numbers
+        sort_keys: npt.NDArray[Any] = numbers
         if (
             len(ids) >= _RADIX_ROWS_MIN
             and int(numbers.max()) - (low := int(numbers.min())) < 65_536
         ):
-            narrow = (numbers - low).astype(np.uint16)  # NumPy sorts 16-bit keys by radix
-        order = narrow.argsort(kind="stable")
+            sort_keys = (numbers - low).astype(np.uint16)  # NumPy sorts 16-bit keys by radix
+        order = sort_keys.argsort(kind="stable")
         numbers = numbers[order]
-        changes = numbers[1:] != numbers[:-1]
-    starts = changes.nonzero()[0] + 1
+        is_boundary = numbers[1:] != numbers[:-1]
+    starts = is_boundary.nonzero()[0] + 1
     return order, [numbers.item(0), *numbers[starts].tolist()], [0, *starts.tolist(), len(ids)]
 
 
@@ -208,10 +203,10 @@ def is_scattered(ids: IntArray, rows_max: int) -> bool:
 
     Such ids are faster to handle one by one than chunk by chunk.
     """
-    return len(ids) <= _SCATTERED_MAX and _is_thin(ids, rows_max)
+    return len(ids) <= _SCATTERED_MAX and _are_few_per_chunk(ids, rows_max)
 
 
-def _is_thin(ids: IntArray, rows_max: int) -> bool:
+def _are_few_per_chunk(ids: IntArray, rows_max: int) -> bool:
     """Whether ``ids`` average at most ``rows_max`` per chunk that they touch."""
     count = len(ids)
     if count <= rows_max:
@@ -228,7 +223,7 @@ def _is_range(ids: IntArray) -> bool:
     return ids.item(-1) - ids.item(0) == len(ids) - 1 and not np.count_nonzero(ids[1:] <= ids[:-1])
 
 
-def _range_pieces(first: int, count: int) -> list[ChunkRows]:
+def _split_range_by_chunk(first: int, count: int) -> list[ChunkRows]:
     """Group the ``count`` consecutive ids from ``first`` on by chunk."""
     result = []
     row = 0
@@ -271,7 +266,7 @@ def worth_reading(unread: int, total: int) -> bool:
 
 _FIRST_ROW = slice(0, 1)
 # Below this many ids, gathering is faster than checking whether they lie close together.
-_NEAR_MIN = 64  # tuning only; tests vary it from 2 to 16
+_NEAR_IDS_MIN = 64  # tuning only; tests vary it from 2 to 16
 # The number of cells that can be copied in the time of one page table lookup. The first value is
 # for columns, and the second for bitmaps.
 _SPAN_PER_ID = 8  # tuning only; tests vary it from 1 to 4
@@ -360,15 +355,19 @@ class CellChunk:
         stored = self.stored
         if self.is_read or stored is None:
             return
-        plain = base_chunk(stored.base, stored.layout)
+        unpatched = base_chunk(stored.base, stored.layout)
         patch = stored.parsed_patch()
         if patch is not None and stored.has_long_patch:
-            plain = CellChunk(None, plain.copied_arrays())
-            patch.write_to(plain._arrays)
+            unpatched = CellChunk(None, unpatched.copied_arrays())
+            patch.write_to(unpatched._arrays)
             patch = None
-        with _loading:
+        with _load_lock:
             if not self.is_read:  # otherwise another thread has loaded the chunk first
-                self._arrays, self.views, self.extent = plain._arrays, plain.views, plain.extent
+                self._arrays, self.views, self.extent = (
+                    unpatched._arrays,
+                    unpatched.views,
+                    unpatched.extent,
+                )
                 self.patch = patch
                 self.is_read = True
 
@@ -422,14 +421,14 @@ class CellChunk:
         if patch is not None:
             # For many offsets, apply the patch to a copy of the arrays. For few, read the unpatched
             # arrays and correct the result.
-            rows_max = _NEAR_MIN if self.extent is None else _HELD_CELLS_MAX
+            rows_max = _NEAR_IDS_MIN if self.extent is None else _MEMORY_PATCH_CELLS_MAX
             if isinstance(offsets, slice) or len(offsets) > rows_max:
                 arrays = (self.first_array,) if fields == FIRST_FIELD else self.arrays
-            elif len(offsets) > _NEAR_MIN or patch.has_any(offsets.tolist()):
-                cells = _taken(arrays, offsets, fields)
+            elif len(offsets) > _NEAR_IDS_MIN or patch.has_any(offsets.tolist()):
+                cells = _take_fields(arrays, offsets, fields)
                 patch.correct(offsets, cells, fields)
                 return cells
-        return _taken(arrays, offsets, fields)
+        return _take_fields(arrays, offsets, fields)
 
     def common_cell(self) -> int:
         """Return the value that all ids share in the first field, or 0 if they differ.
@@ -461,9 +460,9 @@ class CellChunk:
 
         ``arrays`` must hold this chunk's cells with its patch applied.
         """
-        twin = CellChunk(None, arrays, self.digest, self.codes)
-        twin.counts, twin.origin, twin.stored = self.counts, self.origin, self.stored
-        return twin
+        duplicate = CellChunk(None, arrays, self.digest, self.codes)
+        duplicate.counts, duplicate.origin, duplicate.stored = self.counts, self.origin, self.stored
+        return duplicate
 
     def copied_arrays(self) -> Arrays:
         """Copy the arrays without the patch, and without releasing the interpreter lock."""
@@ -474,13 +473,15 @@ class CellChunk:
 
     def patched(self, epoch: Epoch, patch: Patch) -> CellChunk:
         """Return a chunk that shares the arrays, and has ``patch`` in place of this one's."""
-        twin = CellChunk.__new__(CellChunk)
-        twin.patch = patch
-        twin._family = self._family or self.family()
-        twin.epoch, twin._arrays, twin.views = epoch, self._arrays, self.views
-        twin.digest = twin.codes = twin.counts = twin.common = twin.stored = None
-        twin.origin, twin.extent, twin.is_read = self.origin, self.extent, True
-        return twin
+        duplicate = CellChunk.__new__(CellChunk)
+        duplicate.patch = patch
+        duplicate._family = self._family or self.family()
+        duplicate.epoch, duplicate._arrays, duplicate.views = epoch, self._arrays, self.views
+        duplicate.digest = duplicate.codes = duplicate.counts = duplicate.common = (
+            duplicate.stored
+        ) = None
+        duplicate.origin, duplicate.extent, duplicate.is_read = self.origin, self.extent, True
+        return duplicate
 
     def family(self) -> ChunkFamily:
         """Return the family of the chunks that share this one's arrays. It must have been read."""
@@ -501,7 +502,7 @@ class CellChunk:
         return not np.count_nonzero(self.first_cells())
 
 
-_loading = threading.Lock()
+_load_lock = threading.Lock()
 
 
 class _Zeros:
@@ -517,7 +518,7 @@ class _Zeros:
 ZEROS = Block(b"", _Zeros())
 
 
-def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
+def _views_of_block(base: Block, data: memoryview, layout: Layout) -> Arrays:
     """Return views of a chunk's arrays within ``data``, the bytes of the block ``base``."""
     size = CHUNK_IDS * row_format(layout).cell_bytes
     # A block of the relationship table that has half the usual size is a narrow one.
@@ -540,7 +541,7 @@ def _widened(arrays: Arrays) -> Arrays:
     return tuple(map(np.ndarray.astype, arrays, _WIDE_TYPES))
 
 
-def _taken(arrays: Arrays, offsets: IntArray | slice, fields: slice) -> Arrays:
+def _take_fields(arrays: Arrays, offsets: IntArray | slice, fields: slice) -> Arrays:
     """Return some ``fields`` of a chunk's arrays at ``offsets``, in the types of its layout."""
     if arrays[0].dtype != _NARROW_TYPE:
         return tuple([array[offsets] for array in arrays[fields]])
@@ -554,22 +555,22 @@ def base_chunk(base: Block, layout: Layout) -> CellChunk:
     The result is cached, so all chunks that patch this block share the same arrays.
     """
     extent = base.extent
-    plain = base.parsed
-    if plain is None or plain.extent is not extent or len(plain.views) != len(layout):
+    cached = base.parsed
+    if cached is None or cached.extent is not extent or len(cached.views) != len(layout):
         assert extent is not None
-        plain = CellChunk(None, _arrays_of(base, extent.read(), layout))
-        plain.extent, base.parsed = extent, plain
-    found: CellChunk = plain
+        cached = CellChunk(None, _views_of_block(base, extent.read(), layout))
+        cached.extent, base.parsed = extent, cached
+    found: CellChunk = cached
     return found
 
 
 @cache
 def _empty_chunk(layout: Layout) -> CellChunk:
     """Return the shared read-only chunk of zeros, which stands in for missing chunks."""
-    return CellChunk(None, _arrays_of(ZEROS, _Zeros().read(), layout))
+    return CellChunk(None, _views_of_block(ZEROS, _Zeros().read(), layout))
 
 
-def _end_to_end(arrays: Arrays, dtype: Any) -> npt.NDArray[Any]:
+def _concatenate_small(arrays: Arrays, dtype: Any) -> npt.NDArray[Any]:
     """Concatenate small arrays. NumPy would hand over the interpreter lock for each of them."""
     first = arrays[0].dtype
     if any(array.dtype != first for array in arrays):
@@ -578,7 +579,7 @@ def _end_to_end(arrays: Arrays, dtype: Any) -> npt.NDArray[Any]:
     return joined.astype(dtype, copy=False)
 
 
-def _listed(offsets: IntArray | slice) -> Sequence[int]:
+def _as_sequence(offsets: IntArray | slice) -> Sequence[int]:
     return range(offsets.start, offsets.stop) if isinstance(offsets, slice) else offsets.tolist()
 
 
@@ -586,7 +587,7 @@ def _as_array(offsets: IntArray | slice) -> IntArray:
     return np.arange(offsets.start, offsets.stop) if isinstance(offsets, slice) else offsets
 
 
-class _Flat:
+class _FlatForm:
     """The *flat form* of a chunked array: all chunks concatenated, for fast bulk reads.
 
     An empty cell at each end serves out-of-range ids. If the chunks are stored in blocks, the page
@@ -612,12 +613,12 @@ class _Flat:
         self.dirty_any = dirty_any
         self.has_marks = False  # whether the marks of ``pages`` concern this array
 
-    def copy(self) -> _Flat:
-        twin = _Flat(
+    def copy(self) -> _FlatForm:
+        duplicate = _FlatForm(
             self.index, self.arrays, self.dirty.copy(), self.dirty_any, self.chunks, self.pages
         )
-        twin.has_marks = self.has_marks
-        return twin
+        duplicate.has_marks = self.has_marks
+        return duplicate
 
     def mark(self, number: int) -> None:
         """Record that the chunk ``number`` has changed, so that its flat copy is not read."""
@@ -650,9 +651,9 @@ class Chunked:
 
     __slots__ = (
         "__weakref__",
-        "_debt",
         "_flat",
         "_order",
+        "_slow_read_cost",
         "chunks",
         "epoch",
         "is_stored",
@@ -666,9 +667,10 @@ class Chunked:
         self.packing = NO_PACKS
         # This may also be a lazily loaded mapping from ``stored/chunk_directories.py``.
         self.chunks: dict[int, CellChunk] | ChunkMap[CellChunk] = {}
-        self._flat: _Flat | None = None
-        self._debt = 0
-        self.is_stored = False
+        self._flat: _FlatForm | None = None
+        # The number of chunk visits by gathers that a new flat form would have saved.
+        self._slow_read_cost = 0
+        self.is_stored = False  # whether chunks have been switched to blocks of a checkpoint
         self._order: list[int] | None = None
 
     def _share(self, other: Chunked) -> None:
@@ -676,7 +678,7 @@ class Chunked:
         self.chunks = forked_chunks(other.chunks)
         flat = other._flat
         self._flat = None if flat is None else flat.copy()
-        self._debt = other._debt
+        self._slow_read_cost = other._slow_read_cost
         self.is_stored = other.is_stored
         self._order = other._order
         self.packing = other.packing
@@ -688,16 +690,16 @@ class Chunked:
             order = self._order = sorted(self.chunks)
         return order
 
-    def __contains__(self, owner: int) -> bool:
+    def __contains__(self, entity: int) -> bool:
         """Whether an id is present. The result is its first cell, which is zero if it is absent."""
-        if owner < self.packing.stop:
-            owner = self.packing.slot(owner)
-        chunk = self.chunks.get(owner >> CHUNK_BITS)
+        if entity < self.packing.stop:
+            entity = self.packing.slot(entity)
+        chunk = self.chunks.get(entity >> CHUNK_BITS)
         if chunk is None:
             return False
         if not chunk.is_read:
             chunk.load()
-        offset = owner & CHUNK_MASK
+        offset = entity & CHUNK_MASK
         if (patch := chunk.patch) is not None and chr(offset) in patch.offsets:
             return patch.cells(offset)[0]  # type: ignore[return-value]
         return chunk.views[0][offset]  # type: ignore[no-any-return]
@@ -717,8 +719,8 @@ class Chunked:
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
             chunk.origin = origin
             # A page table would have to copy this chunk too, so put off building one.
-            if self.is_stored and self._debt > -_PIECES_PER_COPY * len(self.chunks):
-                self._debt -= _PIECES_PER_COPY
+            if self.is_stored and self._slow_read_cost > -_PIECES_PER_COPY * len(self.chunks):
+                self._slow_read_cost -= _PIECES_PER_COPY
             if patch is not None:
                 patch.write_to(chunk.arrays)
         else:
@@ -727,14 +729,14 @@ class Chunked:
             self._flat.mark(number)
         return chunk.arrays
 
-    def put_cells(self, owner: int, cells: Cells) -> int:
+    def put_cells(self, entity: int, cells: Cells) -> int:
         """Write the cells of one id, and return the previous value of its first cell.
 
         A chunk whose first cells all become zero is dropped.
         """
-        if owner < self.packing.stop:
-            owner = self.packing.slot(owner)
-        return self._put(owner >> CHUNK_BITS, owner & CHUNK_MASK, cells)
+        if entity < self.packing.stop:
+            entity = self.packing.slot(entity)
+        return self._put(entity >> CHUNK_BITS, entity & CHUNK_MASK, cells)
 
     def _put(self, number: int, offset: int, cells: Cells) -> int:
         """Do the work of ``put_cells``, for the slot at ``offset`` in the chunk ``number``."""
@@ -743,15 +745,15 @@ class Chunked:
             chunk.load()
         patch = None if chunk is None else chunk.patch
         # A missing chunk, or one whose patch is full, gets writable arrays of its own.
-        if chunk is None or (patch is not None and len(patch.offsets) >= _HELD_CELLS_MAX):
+        if chunk is None or (patch is not None and len(patch.offsets) >= _MEMORY_PATCH_CELLS_MAX):
             self.own(number)
             chunk = self.chunks[number]
             patch = None
         views = chunk.views
-        old: int = views[0][offset]
+        previous_first_cell: int = views[0][offset]
         if patch is not None:
             if chr(offset) in patch.offsets:
-                old = patch.cells(offset)[0]
+                previous_first_cell = patch.cells(offset)[0]
             patch = patch.with_cells(offset, cells)
         # A shared chunk is replaced by one that borrows its arrays and has the new patch. A chunk
         # of this epoch is written in place: in its patch if it has one, or else in its arrays.
@@ -775,7 +777,7 @@ class Chunked:
                 self._flat.mark_patched(number, offset)
         if not cells[0] and chunk.is_empty(offset):
             self.drop(number)
-        return old
+        return previous_first_cell
 
     def put_pieces(self, parts: list[ChunkRows], cells: Sequence[Any]) -> bytes:
         """Write the non-empty cells of distinct slots, and return their previous first fields.
@@ -799,7 +801,7 @@ class Chunked:
                 self._put_many(number, offsets, count, chunk_cells)
                 continue
             fields = [f.tolist() if isinstance(f, np.ndarray) else [f] * count for f in chunk_cells]
-            for offset, cell in zip(_listed(offsets), zip(*fields, strict=True), strict=True):
+            for offset, cell in zip(_as_sequence(offsets), zip(*fields, strict=True), strict=True):
                 singles.append(self._put(number, offset, cell))
         return b"".join([*replaced, np.array(singles, self.layout[0][0]).tobytes()])
 
@@ -813,7 +815,7 @@ class Chunked:
         zeros = tuple([zero for _, zero in self.layout])
         for number, _, offsets, count in parts:
             if count <= _FEW_CELLS:
-                for offset in _listed(offsets):
+                for offset in _as_sequence(offsets):
                     if (chunk := self.chunks.get(number)) is not None:
                         chunk.load()
                         if chunk.first_cell(offset):
@@ -835,7 +837,7 @@ class Chunked:
     def _put_many(self, number: int, offsets: Any, count: int, cells: Sequence[Any]) -> None:
         """Write ``count`` cells of one chunk."""
         chunk = self.chunks.get(number)
-        if chunk is None or self._is_own(chunk) or not self._takes_patch(chunk, count):
+        if chunk is None or self._is_own(chunk) or not self._writes_to_patch(chunk, count):
             for array, values in zip(self.own(number), cells, strict=True):
                 array[offsets] = values
             return
@@ -846,10 +848,10 @@ class Chunked:
         if self._flat is not None:
             self._flat.mark_patched(number, offsets)
 
-    def _takes_patch(self, chunk: CellChunk, count: int) -> bool:
+    def _writes_to_patch(self, chunk: CellChunk, count: int) -> bool:
         """Whether a write of ``count`` cells goes to the patch of one of this array's chunks."""
         is_worth_it = count <= _FEW_CELLS or len(self.chunks) > _COPIED_CHUNKS_MAX
-        return is_worth_it and chunk.patch_cells + count <= _HELD_CELLS_MAX
+        return is_worth_it and chunk.patch_cells + count <= _MEMORY_PATCH_CELLS_MAX
 
     def _is_own(self, chunk: CellChunk) -> bool:
         """Whether this array may write to the arrays of ``chunk``."""
@@ -862,7 +864,7 @@ class Chunked:
             for number, _, _, count in parts
             if (chunk := self.chunks.get(number)) is not None
             and count < CHUNK_IDS
-            and not self._takes_patch(chunk, count)
+            and not self._writes_to_patch(chunk, count)
         ]
 
     def drop(self, number: int) -> None:
@@ -895,8 +897,8 @@ class Chunked:
             in_one_chunk = self._gather_in_one_chunk(ids, fields)
             if in_one_chunk is not None:
                 return in_one_chunk
-        if self.is_stored and len(ids) >= _NEAR_MIN:
-            near = self._gather_near(ids, fields)
+        if self.is_stored and len(ids) >= _NEAR_IDS_MIN:
+            near = self._gather_from_range(ids, fields)
             if near is not None:
                 return near
         if flat is None:
@@ -905,20 +907,20 @@ class Chunked:
         stale_rows: Any = ()
         if flat.dirty_any or flat.has_marks:
             stale_rows = flat.outdated_rows(ids)
-            self._debt += len(ids) // CHUNK_IDS  # a new flat form would save this check
+            self._slow_read_cost += len(ids) // CHUNK_IDS  # a new flat form would save this check
             if len(stale_rows) == len(ids):
                 return self._gather_pieces(ids, fields)
         if flat.pages is None:
             index = flat.index.positions(ids)
-            out = tuple([array.take(index, mode="clip") for array in flat.arrays[fields]])
+            gathered = tuple([array.take(index, mode="clip") for array in flat.arrays[fields]])
         else:
-            out = flat.pages.gather(ids, fields)
+            gathered = flat.pages.gather(ids, fields)
         if len(stale_rows):
             for target, source in zip(
-                out, self._gather_pieces(ids[stale_rows], fields), strict=True
+                gathered, self._gather_pieces(ids[stale_rows], fields), strict=True
             ):
                 target[stale_rows] = source
-        return out
+        return gathered
 
     def _gather_in_one_chunk(self, ids: IntArray, fields: slice) -> Arrays | None:
         """Gather ids of one chunk, as those of a batch often are; else None."""
@@ -935,7 +937,7 @@ class Chunked:
         arrays must not be written to.
         """
         flat = self._flat
-        if flat is None or flat.pages is not None or flat.dirty_any or len(ids) < _NEAR_MIN:
+        if flat is None or flat.pages is not None or flat.dirty_any or len(ids) < _NEAR_IDS_MIN:
             return None
         if not flat.index.is_range or self.packing.stop or not _is_range(ids):
             return None
@@ -944,7 +946,7 @@ class Chunked:
             return None
         return tuple([array[start : start + len(ids)] for array in flat.arrays[fields]])
 
-    def _gather_near(self, ids: IntArray, fields: slice) -> Arrays | None:
+    def _gather_from_range(self, ids: IntArray, fields: slice) -> Arrays | None:
         """Gather ids that lie close together, as in a scan, by copying their whole id range.
 
         Returns None if the ids are too far apart.
@@ -954,13 +956,13 @@ class Chunked:
             return None
         is_range = _is_range(ids)
         low, high = (ids.item(0), ids.item(-1)) if is_range else (int(ids.min()), int(ids.max()))
-        joined = self._joined(low, high + 1, fields) if high - low <= span_max else None
+        joined = self._copy_range(low, high + 1, fields) if high - low <= span_max else None
         if is_range or joined is None:
             return joined
         offsets = ids - low
         return tuple([array.take(offsets) for array in joined])
 
-    def _joined(self, first: int, stop: int, fields: slice) -> Arrays:
+    def _copy_range(self, first: int, stop: int, fields: slice) -> Arrays:
         """Copy the cells in ``range(first, stop)`` into one array for each field."""
         parts = []
         patches = {}
@@ -975,7 +977,7 @@ class Chunked:
             if patch is not None:
                 patches[number] = patch
         typed = zip(zip(*parts, strict=True), self.layout[fields], strict=True)
-        out = tuple([_end_to_end(field, dtype) for field, (dtype, _) in typed])
+        out = tuple([_concatenate_small(field, dtype) for field, (dtype, _) in typed])
         # Overwrite the copied cells with those patched cells that lie in the range.
         if patches:
             slots, cells = joined_patches(patches, CHUNK_BITS)
@@ -986,19 +988,19 @@ class Chunked:
         return out
 
     def _gather_pieces(self, ids: IntArray, fields: slice) -> Arrays:
-        """Read slots from their chunks, and build a flat form once the debt justifies one."""
+        """Read slots from their chunks, and build a flat form once slow reads justify one."""
         count = len(ids)
         if count == 0:
             return tuple([np.empty(0, dtype) for dtype, _ in self.layout[fields]])
-        if count <= _SINGLE_READS_MAX and _is_thin(ids, _READS_PER_PIECE):
-            self._debt += 1 + count // _READS_PER_PIECE
+        if count <= _SINGLE_READS_MAX and _are_few_per_chunk(ids, _READS_PER_PIECE):
+            self._slow_read_cost += 1 + count // _READS_PER_PIECE
             out = self._gather_singly(ids, fields)
         else:
             parts = split_by_chunk(ids)
-            self._debt += len(parts)
+            self._slow_read_cost += len(parts)
             out = self._gather_chunks(parts, count, fields)
-        if self._debt > _FLAT_SPARE_CHUNKS + len(self.chunks):
-            self._flatten()
+        if self._slow_read_cost > _FLAT_SPARE_CHUNKS + len(self.chunks):
+            self._build_flat_form()
         return out
 
     def _gather_singly(self, ids: IntArray, fields: slice) -> Arrays:
@@ -1031,18 +1033,18 @@ class Chunked:
                 target[rows] = source
         return out
 
-    def _flatten(self) -> None:
+    def _build_flat_form(self) -> None:
         """Build the flat form: a page table if the array is stored, or else one flat array."""
-        self._debt = 0
+        self._slow_read_cost = 0
         order = self.order()
         if len(order) < 2:
             return
         if self.is_stored:
-            self._make_pages(order)
+            self._build_page_table(order)
             return
         if not SPARE_MEMORY.has_room(self.memory_bytes()):
-            # Memory is short. The negative debt puts off the next attempt.
-            self._debt = -16 * len(order)
+            # Memory is short. The negative cost puts off the next attempt.
+            self._slow_read_cost = -16 * len(order)
             return
         index = ChunkIndex(order, _FLAT_SPARSENESS_MAX)
         cells = index.count * CHUNK_IDS
@@ -1056,9 +1058,11 @@ class Chunked:
             for view, source in zip(views, chunk.arrays, strict=True):
                 view[:] = source
             self.chunks[number] = chunk.with_arrays(views)
-        self._flat = _Flat(index, arrays, np.zeros(index.count + 2, np.bool_), False, len(order))
+        self._flat = _FlatForm(
+            index, arrays, np.zeros(index.count + 2, np.bool_), False, len(order)
+        )
 
-    def _make_pages(self, order: list[int]) -> None:
+    def _build_page_table(self, order: list[int]) -> None:
         """Build a page table for bulk reads. Chunks that stay unloaded are marked as dirty."""
         chunks = self.chunks.copy()
         unread = [number for number in order if not chunks[number].is_read]
@@ -1073,7 +1077,7 @@ class Chunked:
                 del chunks[number]
         layers = {number: chunk.layers() for number, chunk in chunks.items()}
         pages = CellPages([dtype for dtype, _ in self.layout], layers, CHUNK_BITS)
-        self._flat = _Flat(index, (), dirty, len(chunks) < len(order), len(order), pages)
+        self._flat = _FlatForm(index, (), dirty, len(chunks) < len(order), len(order), pages)
 
     def exchange(self, chunks: dict[int, CellChunk]) -> None:
         """Replace chunks by equal ones that are backed by blocks, and release the old arrays."""
@@ -1083,8 +1087,8 @@ class Chunked:
         self.chunks.update(chunks)
         if flat is None:
             return
-        # Set the debt high enough that the next gather builds a page table.
-        self._debt = _FLAT_SPARE_CHUNKS + len(self.chunks)
+        # Set the cost high enough that the next gather builds a page table.
+        self._slow_read_cost = _FLAT_SPARE_CHUNKS + len(self.chunks)
         if flat.pages is None:
             self.leave_flat()
 
@@ -1098,7 +1102,7 @@ class Chunked:
     def leave_flat(self) -> None:
         """Give each chunk arrays of its own, so that the flat form can be freed."""
         self._flat = None
-        self._debt = 0
+        self._slow_read_cost = 0
         for number, chunk in list(self.chunks.items()):
             if chunk.extent is None and (chunk.epoch is None or chunk.patch is not None):
                 self.chunks[number] = chunk.with_arrays(tuple(map(np.copy, chunk.arrays)))

@@ -5,7 +5,7 @@ bits of a float, or the number of a string or object in the column's *heap* (``t
 For example, ``30`` is stored as ``(INTEGER, 30)``, and a missing value as ``(NULL, 0)``. The tags
 are ordered, so ``tag >= STRING`` means that the value is in the heap.
 
-Cells lie in chunks of 4,096 ids (``chunked.py``). ``owner`` is the id of the node or relationship
+Cells lie in chunks of 4,096 ids (``chunked.py``). ``entity`` is the id of the node or relationship
 that has the value, and ``parts`` are ids grouped by chunk. In a graph with packs, the table
 (``properties.py``) passes in slots instead of ids.
 """
@@ -51,37 +51,44 @@ _CODED_TAGS = (BOOLEAN, INTEGER, STRING)
 
 
 class Column(Chunked, TaggedCells):
-    """The values of one property key."""
+    """The values of one property key.
 
-    __slots__ = ("_codes", "_elsewhere", "_lost", "_searched_bytes", "counts", "heap")
+    ``Chunked`` stores the cells. ``TaggedCells`` adds ``heap``, the encoding of values, and
+    ``counts``, the number of cells with each tag.
+    """
+
+    __slots__ = ("_codes", "_fallback", "_lost", "_searched_bytes", "counts", "heap")
 
     def __init__(self, epoch: Epoch) -> None:
         Chunked.__init__(self, epoch, _LAYOUT)
         TaggedCells.__init__(self)
         self._codes: ValueCodes | None = None
         # The fallback for missing chunks, set by ``reader``.
-        self._elsewhere: Callable[[int], Any] | None = None
+        self._fallback: Callable[[int], Any] | None = None
 
     def copy(self, epoch: Epoch) -> Column:
-        twin = Column.__new__(Column)
-        twin.epoch = epoch
-        twin.layout = self.layout
-        twin._share(self)
-        twin._share_heap(self)
-        twin._codes = self._codes
-        twin._elsewhere = None
-        return twin
+        """Return a copy that ``epoch`` may write to. It shares each chunk until that is written."""
+        duplicate = Column.__new__(Column)
+        duplicate.epoch = epoch
+        duplicate.layout = self.layout
+        duplicate._share(self)
+        duplicate._share_heap(self)
+        duplicate._codes = self._codes
+        duplicate._fallback = None
+        return duplicate
 
     # reads
 
-    def value(self, owner: int) -> Any:
+    def value(self, entity: int) -> Any:
         """The value of one id, None if it has none."""
-        chunk = self.chunks.get(owner >> CHUNK_BITS)
+        chunk = self.chunks.get(entity >> CHUNK_BITS)
         if chunk is None:
-            return self._elsewhere and self._elsewhere(owner)
+            return self._fallback and self._fallback(entity)
         if not chunk.is_read:
             chunk.load()
-        offset = owner & CHUNK_MASK
+        offset = entity & CHUNK_MASK
+        # A patch has the recently changed cells, which override the arrays. It keeps their offsets
+        # as the characters of a string (``patches.py``).
         if (patch := chunk.patch) is not None and chr(offset) in patch.offsets:
             return self.value_of(*patch.cells(offset))
         tags, cells = chunk.views
@@ -94,41 +101,43 @@ class Column(Chunked, TaggedCells):
             return _float_at(cells, 8 * offset)[0]
         return self.value_of(tag, cells[offset]) if tag else None
 
-    def reader(self, elsewhere: Callable[[int], Any]) -> Callable[[int], Any]:
-        """Return a function like ``value`` that falls back to ``elsewhere`` for missing chunks."""
+    def reader(self, fallback: Callable[[int], Any]) -> Callable[[int], Any]:
+        """Return a function like ``value`` that falls back to ``fallback`` for missing chunks."""
         view = Column.__new__(Column)
-        view.chunks, view.heap, view._elsewhere = self.chunks, self.heap, elsewhere
+        view.chunks, view.heap, view._fallback = self.chunks, self.heap, fallback
         return view.value
 
     def vector(self, ids: IntArray) -> Vector:
         """Return the values of ``ids`` as a vector of the most specific kind possible."""
         if len(ids) == 1:
             return self._vector_of_one(ids.item(0))
-        present = [tag for tag in range(1, TAGS) if self.counts[tag]]
-        if len(present) != 1 or present[0] == BOOLEAN or len(ids) < _UNTAGGED_ROWS_MIN:
+        used_tags = [tag for tag in range(1, TAGS) if self.counts[tag]]
+        # The general way reads the tags and the cells. A large read of a column with a single type
+        # skips most tags.
+        if len(used_tags) != 1 or used_tags[0] == BOOLEAN or len(ids) < _UNTAGGED_ROWS_MIN:
             return self.vector_of(*(self.span(ids) or self.gather(ids)))
         # A null always has the cell 0, so tags need to be read only where the cell is 0.
         (cells,) = self.span(ids, _CELLS) or self.gather(ids, _CELLS)
         valid = cells != 0
         # The cell 0 is also the integer 0 and the float 0.0. In a heap, it is always null.
-        if present[0] < STRING and not valid.all():
+        if used_tags[0] < STRING and not valid.all():
             rows = np.flatnonzero(~valid)
             if len(rows) * _ZEROS_PER_PASS > len(ids):
                 valid = self.gather(ids, _TAGS)[0] != NULL
             else:
                 valid[rows] = self.gather(ids.take(rows), _TAGS)[0] != NULL
-        return self.typed(present[0], valid, cells)
+        return self.typed(used_tags[0], valid, cells)
 
     def _value_codes(self) -> ValueCodes | None:
         """The dictionary encoding of this column, if it has few values and one type."""
         codes = self._codes
         if self.heap.retired or (codes is not None and codes.full):
             return None
-        present = [tag for tag in range(1, TAGS) if self.counts[tag]]
-        if len(present) != 1 or present[0] not in _CODED_TAGS:
+        used_tags = [tag for tag in range(1, TAGS) if self.counts[tag]]
+        if len(used_tags) != 1 or used_tags[0] not in _CODED_TAGS:
             return None
-        if codes is None or codes.tag != present[0] or codes.heap is not self.heap:
-            codes = self._codes = ValueCodes(present[0], self.heap)
+        if codes is None or codes.tag != used_tags[0] or codes.heap is not self.heap:
+            codes = self._codes = ValueCodes(used_tags[0], self.heap)
         return codes
 
     def counted(self, members: Chunked) -> tuple[Vector, IntArray] | None:
@@ -158,8 +167,9 @@ class Column(Chunked, TaggedCells):
         for part in parts:
             if part is None:
                 return None
-            totals[part[0]] += part[1]
-            order.update(dict.fromkeys(part[0].tolist()))
+            chunk_codes, chunk_counts = part
+            totals[chunk_codes] += chunk_counts
+            order.update(dict.fromkeys(chunk_codes.tolist()))
         numbers = np.array(list(order), dtype=np.int64)
         return self.typed(codes.tag, numbers != 0, codes.cells[numbers]), totals[numbers]
 
@@ -194,8 +204,8 @@ class Column(Chunked, TaggedCells):
             found = np.flatnonzero(cells == cell)
             yield found[tags[found] == tag] + (number << CHUNK_BITS)
 
-    def _vector_of_one(self, owner: int) -> Vector:
-        value = self.value(owner)
+    def _vector_of_one(self, entity: int) -> Vector:
+        value = self.value(entity)
         if value is None:
             return self._null_of_one()
         tag = TAG_OF_TYPE.get(type(value), OBJECT)
@@ -207,17 +217,17 @@ class Column(Chunked, TaggedCells):
 
     def _null_of_one(self) -> Vector:
         """Return one null, of the column's kind if all its values have the same type."""
-        present = [tag for tag in range(1, TAGS) if self.counts[tag]]
-        return Vector.nulls(KINDS[present[0]] if len(present) == 1 else Kind.OBJECT, 1)
+        used_tags = [tag for tag in range(1, TAGS) if self.counts[tag]]
+        return Vector.nulls(KINDS[used_tags[0]] if len(used_tags) == 1 else Kind.OBJECT, 1)
 
     # writes (by the root that owns this column's epoch)
 
-    def put(self, owner: int, value: Any) -> bool:
+    def put(self, entity: int, value: Any) -> bool:
         """Set one value, or remove it with None. Returns whether there was one before."""
-        if value is None and owner not in self:
+        if value is None and entity not in self:
             return False
         cells = self.cell_of(value)
-        old = self.put_cells(owner, cells)
+        old = self.put_cells(entity, cells)
         self._count_change(old, cells[0])
         return old != NULL
 
@@ -227,16 +237,16 @@ class Column(Chunked, TaggedCells):
         ``fresh`` guarantees that none of the ids has a value yet.
         """
         tags, cells = encode_vector(vector, self.heap)
-        counts = np.bincount(tags, minlength=TAGS) if isinstance(tags, np.ndarray) else None
+        added_by_tag = np.bincount(tags, minlength=TAGS) if isinstance(tags, np.ndarray) else None
         replaced = self.put_pieces(parts, (tags, cells))
-        before = 0 if fresh else self._count_removed(replaced)
-        if counts is None:
+        replaced_count = 0 if fresh else self._count_removed(replaced)
+        if added_by_tag is None:
             self.counts[tags] += len(vector)
         else:
-            for tag, added in enumerate(counts.tolist()):
+            for tag, added in enumerate(added_by_tag.tolist()):
                 self.counts[tag] += added
         self._sweep()
-        return before
+        return replaced_count
 
     def clear(self, parts: list[ChunkRows]) -> int:
         """Remove the values of distinct ids, and return how many there were."""

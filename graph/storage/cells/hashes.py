@@ -12,6 +12,10 @@ A *heap* is the append-only store of a column's strings, which cells refer to by
 (``heap.py``). That number is also called the string's *code*, and 0 stands for null. An entry is
 the 64-bit integer ``crc32(text) << 32 | number``, and a *run* is a sorted array of entries. So a
 binary search for ``crc32(text) << 32`` finds the first candidate.
+
+``StoredCodes`` is the entry point: a heap with encoded pages uses it in place of a dictionary from
+strings to numbers. For example, ``codes.get("Ada")`` hashes the string, finds the entry with number
+17 in a run, checks that value 17 is "Ada", and returns 17.
 """
 
 from bisect import bisect_left
@@ -44,16 +48,16 @@ _HASHED_TOGETHER_MIN = 512  # tuning only; tests vary it from 1 to 16
 _SHORT_BYTES = 96
 
 
-def _hash(text: str) -> int:
+def _string_hash(text: str) -> int:
     return crc32(text.encode("utf-8", "surrogatepass"))
 
 
-def _hashes(texts: Sequence[str]) -> Entries:
+def _string_hashes(texts: Sequence[str]) -> Entries:
     """Return each string's hash in the upper 32 bits, which is a lower bound of its entry."""
     try:
         hashes = np.fromiter(map(crc32, map(str.encode, texts)), np.uint64, len(texts))
     except UnicodeEncodeError:
-        hashes = np.fromiter(map(_hash, texts), np.uint64, len(texts))
+        hashes = np.fromiter(map(_string_hash, texts), np.uint64, len(texts))
     return hashes << np.uint64(32)
 
 
@@ -65,7 +69,7 @@ def entries_of(values: list[Any], first: int) -> Entries:
         rows = [row for row, value in enumerate(values) if type(value) is str]
         values = [values[row] for row in rows]
         numbers = numbers[rows]
-    return _hashes(values) | numbers
+    return _string_hashes(values) | numbers
 
 
 @cache
@@ -81,7 +85,7 @@ def _crc_tables() -> tuple[npt.NDArray[np.uint32], ...]:
 
 
 def utf8_hashes(data: Bytes, starts: IntArray, stops: IntArray) -> Entries:
-    """Like ``_hashes``, for the strings ``data[starts[i]:stops[i]]``.
+    """Like ``_string_hashes``, for the strings ``data[starts[i]:stops[i]]``.
 
     A CRC is linear: it is that of as many zeros, plus a part that leading zeros do not change.
     """
@@ -132,50 +136,55 @@ class HashRun:
 
     def leave_old_places(self) -> None:
         """Drop the cached views of blocks that have moved to another location."""
-        for place, (cached, block) in enumerate(zip(self._views, self.blocks, strict=True)):
+        for block_number, (cached, block) in enumerate(zip(self._views, self.blocks, strict=True)):
             if cached is not None and cached[1] is not block.extent:
-                self._views[place] = None
+                self._views[block_number] = None
 
-    def view(self, place: int) -> memoryview:
+    def view(self, block_number: int) -> memoryview:
         """The entries of one block."""
-        cached = self._views[place]
+        cached = self._views[block_number]
         if cached is None:
-            block = self.blocks[place]
+            block = self.blocks[block_number]
             extent = block.extent
             data = block.read()
             if not data or len(data) % 8:
                 raise block.malformed()
-            cached = self._views[place] = data.cast("Q"), extent
+            cached = self._views[block_number] = data.cast("Q"), extent
         return cached[0]
 
     def entries(self) -> list[Entries]:
         """The entries of each block."""
-        return [np.frombuffer(self.view(place), np.uint64) for place in range(len(self.blocks))]
+        return [
+            np.frombuffer(self.view(block_number), np.uint64)
+            for block_number in range(len(self.blocks))
+        ]
 
-    def numbers(self, hashed: int) -> list[int]:
-        """Return the heap numbers of the strings whose hash is ``hashed``."""
-        found: list[int] = []
-        for place in range(bisect_left(self.lasts, hashed), len(self.lasts)):
-            entries = self.view(place)
-            for position in range(bisect_left(entries, hashed << 32), len(entries)):
-                if entries[position] >> 32 != hashed:
-                    return found
-                found.append(entries[position] & _NUMBER_MASK)
-        return found
+    def numbers(self, string_hash: int) -> list[int]:
+        """Return the heap numbers of the strings whose hash is ``string_hash``."""
+        matches: list[int] = []
+        for block_number in range(bisect_left(self.lasts, string_hash), len(self.lasts)):
+            entries = self.view(block_number)
+            for position in range(bisect_left(entries, string_hash << 32), len(entries)):
+                if entries[position] >> 32 != string_hash:
+                    return matches
+                matches.append(entries[position] & _NUMBER_MASK)
+        return matches
 
-    def next_entries(self, least: Entries) -> Entries:
-        """For each of the sorted bounds ``least``, return the first entry not below it, or 0."""
-        found = np.zeros(len(least), dtype=np.uint64)
-        ends = least.searchsorted(np.array(self.lasts, np.uint64) << np.uint64(32), "right")
+    def next_entries(self, lower_bounds: Entries) -> Entries:
+        """For each of the sorted bounds ``lower_bounds``, return the first entry not below it, or
+        0.
+        """
+        matches = np.zeros(len(lower_bounds), dtype=np.uint64)
+        ends = lower_bounds.searchsorted(np.array(self.lasts, np.uint64) << np.uint64(32), "right")
         start = 0
-        for place, stop in enumerate(ends.tolist()):
+        for block_number, stop in enumerate(ends.tolist()):
             if start < stop:
-                entries = np.frombuffer(self.view(place), np.uint64)
-                found[start:stop] = entries.take(
-                    entries.searchsorted(least[start:stop]), mode="clip"
+                entries = np.frombuffer(self.view(block_number), np.uint64)
+                matches[start:stop] = entries.take(
+                    entries.searchsorted(lower_bounds[start:stop]), mode="clip"
                 )
             start = stop
-        return found
+        return matches
 
 
 def with_held_run(
@@ -224,11 +233,13 @@ class StoredCodes:
     def get(self, text: str | None) -> int | None:
         """Return the heap number of a string, or None if the heap does not have it."""
         code = (self._unhashed_codes or self._read_unhashed()).get(text) or self._added.get(text)
-        return self._find(text) if code is None and text is not None and self._runs else code
+        return (
+            self._find_in_runs(text) if code is None and text is not None and self._runs else code
+        )
 
-    def _find(self, text: str) -> int | None:
+    def _find_in_runs(self, text: str) -> int | None:
         """Look up one string in the runs, comparing it with each string that has its hash."""
-        hashed = _hash(text)
+        hashed = _string_hash(text)
         for run in self._runs:
             for number in run.numbers(hashed):
                 if self._values[number] == text:
@@ -240,57 +251,65 @@ class StoredCodes:
         if len(texts) <= _FEW_STRINGS:
             return list(map(self.get, texts))
         # Look in three places: the stored strings without a run, the added strings, and the runs.
-        found = list(map((self._unhashed_codes or self._read_unhashed()).get, texts))
-        if None in found and len(self._added) > 1:
+        numbers = list(map((self._unhashed_codes or self._read_unhashed()).get, texts))
+        if None in numbers and len(self._added) > 1:
             added = self._added.get_many(texts)
-            found = [
+            numbers = [
                 stored_code or added_code
-                for stored_code, added_code in zip(found, added, strict=True)
+                for stored_code, added_code in zip(numbers, added, strict=True)
             ]
-        if None in found and self._runs:
-            missing = found.count(None)
-            rows: Sequence[int] = range(missing)
-            if missing < len(found):
-                rows = [row for row, code in enumerate(found) if code is None]
+        if None in numbers and self._runs:
+            missing_count = numbers.count(None)
+            rows: Sequence[int] = range(missing_count)
+            if missing_count < len(numbers):
+                rows = [row for row, code in enumerate(numbers) if code is None]
                 texts = [texts[row] for row in rows]
-            wanted = list(dict.fromkeys(texts))
-            if codes := {wanted[place]: code for place, code in self._find_many(wanted)}:
+            distinct_texts = list(dict.fromkeys(texts))
+            if codes := {
+                distinct_texts[place]: code
+                for place, code in self._find_many_in_runs(distinct_texts)
+            }:
                 for row, code in zip(rows, map(codes.get, texts), strict=True):
-                    found[row] = code
-        return found
+                    numbers[row] = code
+        return numbers
 
-    def _find_many(self, texts: Sequence[str]) -> list[tuple[int, int | None]]:
+    def _find_many_in_runs(self, texts: Sequence[str]) -> list[tuple[int, int | None]]:
         """Return (row, heap number) for each string whose hash occurs in a run.
 
         The number is None if the hash belongs only to other strings.
         """
-        numbers = self._candidates(_hashes(texts))
+        numbers = self._candidate_numbers(_string_hashes(texts))
         rows = np.flatnonzero(numbers).tolist()
-        found = self._confirmed([texts[row] for row in rows], numbers[rows])
+        found = self._confirm_candidates([texts[row] for row in rows], numbers[rows])
         return list(zip(rows, found, strict=True))
 
     def find_encoded(self, utf8: ByteStrings, hashes: Entries) -> IntArray:
         """Look up strings by their UTF-8, in the runs alone. An absent one gets the number 0."""
-        numbers = self._candidates(hashes)
+        numbers = self._candidate_numbers(hashes)
         if len(rows := np.flatnonzero(numbers)):
             texts = taken(from_buffers(utf8.offsets, utf8.data), rows).to_pylist()
-            numbers[rows] = [number or 0 for number in self._confirmed(texts, numbers[rows])]
+            numbers[rows] = [
+                number or 0 for number in self._confirm_candidates(texts, numbers[rows])
+            ]
         return numbers
 
-    def _candidates(self, least: Entries) -> IntArray:
+    def _candidate_numbers(self, lower_bounds: Entries) -> IntArray:
         """For each hash, return the heap number of a string that has it, or 0."""
-        order = np.argsort(least)
-        least = least[order]
-        numbers = np.zeros(len(least), dtype=np.int64)
+        order = np.argsort(lower_bounds)
+        lower_bounds = lower_bounds[order]
+        numbers = np.zeros(len(lower_bounds), dtype=np.int64)
         for run in self._runs:
             # If the hashes are equal, XOR cancels the upper half and leaves the heap number.
-            rests = run.next_entries(least) ^ least
-            hits = np.flatnonzero((rests <= _NUMBER_MASK) & (rests > 0))
-            numbers[order[hits]] = rests[hits]
+            differences = run.next_entries(lower_bounds) ^ lower_bounds
+            hits = np.flatnonzero((differences <= _NUMBER_MASK) & (differences > 0))
+            numbers[order[hits]] = differences[hits]
         return numbers
 
-    def _confirmed(self, texts: list[str], numbers: IntArray) -> list[int | None]:
+    def _confirm_candidates(self, texts: list[str], numbers: IntArray) -> list[int | None]:
         """Check that each candidate number holds its text. After a collision, search again."""
         stored = self._values.peek(numbers).tolist()
         candidates = zip(texts, stored, numbers.tolist(), strict=True)
-        return [number if text == other else self._find(text) for text, other, number in candidates]
+        return [
+            number if text == other else self._find_in_runs(text)
+            for text, other, number in candidates
+        ]

@@ -1,4 +1,8 @@
-"""Heaps: the strings and objects to which cells refer by number.
+"""The append-only store of a property column's strings, lists and other objects: its *heap*.
+
+A column has only eight bytes for each entity, so it stores the number of such a value in the heap.
+``heap.string("Ada")`` returns that number, and ``heap.values[number]`` gives "Ada" back. A *root*
+is one version of the graph.
 
 The heap is shared by all roots that share the column and only grows: equal strings are kept
 once, other objects are appended. Values that were overwritten or deleted, and those of aborted
@@ -19,7 +23,8 @@ needs none: a value is in the array before its number is in any cell.
 
 The values of a heap, in the order of their numbers:
 
-    0 (null) | adopted pages, in blocks | held pages, in memory | objects, from _first to count
+    0 (null) | adopted pages, in blocks | held pages, in memory | objects, from _first_object to
+    count
 
 A heap *adopts* the blocks of a checkpoint by reading from them instead of from memory. It is
 *retired* when compaction starts to replace it. A *packed* list is a list of floats as an ``array``.
@@ -107,8 +112,8 @@ class Heap:
     """
 
     __slots__ = (
-        "_entered",
-        "_first",
+        "_codes_version",
+        "_first_object",
         "_lock",
         "_objects",
         "adopted",
@@ -127,14 +132,17 @@ class Heap:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
+        # Maps each string to its heap number, which is also called its *code*.
         self.codes: Layers[str | None, int] | StoredCodes = Layers()
         self.codes.add(None, 0)
-        # ``_objects`` holds the in-memory values, starting with the heap number ``_first``.
-        self._first = 0
+        # ``_objects`` holds the in-memory values, starting with the heap number ``_first_object``.
+        self._first_object = 0
         self._objects = np.full(64, None, dtype=object)
         self.values: ObjectArray | StoredValues = self._objects
         self.count = 1
-        self._entered = 0  # a version counter, incremented after strings are added to ``codes``
+        self._codes_version = (
+            0  # a version counter, incremented after strings are added to ``codes``
+        )
         self.packs = False  # whether any list of floats is stored as an ``array``
         self.has_large = False  # whether some of the values that are read from blocks are large
         self.size_bytes = 0  # an estimate
@@ -154,7 +162,7 @@ class Heap:
                 return
             self.retired = True
             self.codes = codes
-            self._entered += 1
+            self._codes_version += 1
 
     def filled(self) -> int:
         """Return the number of values, after any concurrent append has finished."""
@@ -164,7 +172,7 @@ class Heap:
     def parts(self) -> tuple[tuple[ValuePage, ...], int, ObjectArray]:
         """Return the pages, the first heap number after them, and the objects from there on."""
         with self._lock:
-            return self.pages, self._first, self._objects
+            return self.pages, self._first_object, self._objects
 
     def peek(self, numbers: IntArray) -> ObjectArray:
         """Return the values with these heap numbers, without caching the decoded ones."""
@@ -178,26 +186,30 @@ class Heap:
         there are too many of them, nothing is done until the next checkpoint.
         """
         with self._lock:
-            first = max(blocks.count, self._first)
-            entered_max = max(_ENTERED_ANEW_MAX, (blocks.count - self.adopted.count) // 4)
-            if blocks.count < self.adopted.count or self.count - first > entered_max:
+            first = max(blocks.count, self._first_object)
+            reinserted_max = max(_ENTERED_ANEW_MAX, (blocks.count - self.adopted.count) // 4)
+            if blocks.count < self.adopted.count or self.count - first > reinserted_max:
                 return
             # Keep the held pages that come after the blocks. If the blocks end in the middle of a
             # held page, the rest of that page becomes a page of its own.
-            held = [page for page in self.pages if page.first >= blocks.count]
-            for rest in values_between(self.pages, blocks.count, held[0].first if held else first):
-                held[:0] = rest.held(blocks.count)
-            runs = tuple([run for run in self.held_runs if held and run.stop > blocks.hashed])
+            held_pages = [page for page in self.pages if page.first >= blocks.count]
+            for rest in values_between(
+                self.pages, blocks.count, held_pages[0].first if held_pages else first
+            ):
+                held_pages[:0] = rest.held(blocks.count)
+            runs = tuple([run for run in self.held_runs if held_pages and run.stop > blocks.hashed])
             if runs and runs[0].start > blocks.hashed:  # the checkpoint has lost runs
                 return
             self.count = max(self.count, first)
-            objects = self._objects[first - self._first : self.count - self._first].copy()
+            objects = self._objects[
+                first - self._first_object : self.count - self._first_object
+            ].copy()
             self.adopted = blocks
             self.held_runs = runs
-            self._read_from((*blocks.pages, *held), objects)
+            self._switch_to_pages((*blocks.pages, *held_pages), objects)
             self.has_large = any(map(_is_large, self.pages))
 
-    def _read_from(self, pages: tuple[ValuePage, ...], objects: ObjectArray) -> None:
+    def _switch_to_pages(self, pages: tuple[ValuePage, ...], objects: ObjectArray) -> None:
         """Switch to other pages, and to the objects of the values after them."""
         first = HeapBlocks(pages).count
         values = self.values
@@ -212,8 +224,8 @@ class Heap:
                 if type(value) is str:
                     codes.add(value, number)
             self.codes = codes
-            self._entered += 1
-        self._first = first
+            self._codes_version += 1
+        self._first_object = first
         self._objects = objects
         self.values = values
         self.pages = pages
@@ -225,10 +237,10 @@ class Heap:
         Returns None if the heap takes only objects until the next checkpoint.
         """
         with self._lock:
-            if not self._seal():
+            if not self._seal_objects_into_pages():
                 return None
             first = self.count
-            self._hold([PageValues.of_kind(ENCODED_KIND, encoded)], NO_ENTRIES)
+            self._append_held_pages([PageValues.of_kind(ENCODED_KIND, encoded)], NO_ENTRIES)
             # Estimate the size as objects: decode a sample, and scale it by the encoded sizes.
             sample = np.arange(0, len(encoded), len(encoded) // _SAMPLE_VALUES + 1)
             decoded = sum([value_bytes(one) - _ENTRY_BYTES for one in self.peek(first + sample)])
@@ -240,7 +252,7 @@ class Heap:
         """Like ``strings``, for distinct strings in valid UTF-8; None as in ``add_encoded``."""
         hashes = utf8_hashes(utf8.data, utf8.offsets[:-1], utf8.offsets[1:])
         with self._lock:
-            if self.retired or not self._seal():
+            if self.retired or not self._seal_objects_into_pages():
                 return None
             numbers = np.zeros(len(utf8), np.int64)
             if isinstance(self.codes, StoredCodes):  # otherwise, the sealed heap is empty
@@ -248,41 +260,43 @@ class Heap:
             if (is_new := numbers == 0).any():
                 new = PageValues.of_kind(STRING_KIND, utf8.where(is_new).terminated())
                 numbers[is_new] = np.arange(self.count, self.count + len(new))
-                self._hold([new], hashes[is_new] | numbers[is_new].astype(np.uint64))
+                self._append_held_pages([new], hashes[is_new] | numbers[is_new].astype(np.uint64))
                 # Count the characters. A UTF-8 byte begins one unless it is below -64 as an int8.
                 # The zero byte after each string is subtracted.
                 characters = np.count_nonzero(new.strings.data.view(np.int8) >= -64) - len(new)
                 self.size_bytes += _ENTRY_BYTES * len(new) + int(characters)
         return numbers
 
-    def _seal(self) -> bool:
+    def _seal_objects_into_pages(self) -> bool:
         """Move all objects into held pages, and enter the hashes of all strings in runs.
 
         Returns False, and changes nothing, if the objects cannot be moved now.
         """
-        first = max(self._first, 1)
+        first = max(self._first_object, 1)
         if self.count - first > _SEALED_MAX:
             return False
-        objects = self._objects[first - self._first : self.count - self._first].tolist()
+        objects = self._objects[
+            first - self._first_object : self.count - self._first_object
+        ].tolist()
         # Too many bytes would take too long. A date-time with a presumed zone must stay an object:
         # encoding it would lose the fact that its UTC offset may still be corrected.
         if sum(map(value_bytes, objects)) > _SEALED_BYTES_MAX or has_presumed_zone(objects):
             return False
-        start = first if self.retired else self._hashed()
+        start = first if self.retired else self._first_unhashed()
         parts = list(PageValues.of_objects(objects))
         entries = []
         for part in (*values_between(self.pages, start, first), *parts):
             entries.append(page_entries(part, start))
             start += len(part)
         if entries:
-            self._hold(parts, np.concatenate(entries))
+            self._append_held_pages(parts, np.concatenate(entries))
         return True
 
-    def _hashed(self) -> int:
+    def _first_unhashed(self) -> int:
         """Return the first heap number that no run of hashes covers."""
         return HeapBlocks(runs=self.held_runs or self.adopted.runs).hashed
 
-    def _hold(self, parts: list[PageValues], entries: Entries) -> None:
+    def _append_held_pages(self, parts: list[PageValues], entries: Entries) -> None:
         """Append values to the heap as pages that stay in memory until the next checkpoint.
 
         ``parts`` are all values that follow the existing pages. ``entries`` are the hash table
@@ -299,22 +313,24 @@ class Heap:
             pages += new
         count = HeapBlocks(pages).count
         if not self.retired:
-            self.held_runs = with_held_run(self.held_runs, self._hashed(), count, entries)
-        self._read_from(pages, np.empty(0, dtype=object))
+            self.held_runs = with_held_run(self.held_runs, self._first_unhashed(), count, entries)
+        self._switch_to_pages(pages, np.empty(0, dtype=object))
         self.count = count
 
     def string(self, text: str) -> int:
         """Return the heap number of a string, adding the string if it is new."""
-        entered = self._entered
+        version_seen = self._codes_version
         code = self.codes.get(text)
         if code is None:
             with self._lock:
-                if self._entered != entered:  # another thread may have added it meanwhile
+                if (
+                    self._codes_version != version_seen
+                ):  # another thread may have added it meanwhile
                     code = self.codes.get(text)
                 if code is None:
                     code = self._append(text)
                     self.codes.add(text, code)
-                    self._entered += 1
+                    self._codes_version += 1
         return code
 
     def strings(self, texts: list[str | None]) -> IntArray:
@@ -322,31 +338,33 @@ class Heap:
         if len(texts) > SLICE_KEYS:  # other threads run between two slices
             starts = range(0, len(texts), SLICE_KEYS)
             return np.concatenate([self.strings(texts[at : at + SLICE_KEYS]) for at in starts])
-        entered = self._entered
-        found = self.codes.get_many(texts)
-        if None in found:
+        version_seen = self._codes_version
+        numbers = self.codes.get_many(texts)
+        if None in numbers:
             with self._lock:
-                if self._entered != entered:  # another thread may have added them meanwhile
-                    found = self.codes.get_many(texts)
+                if (
+                    self._codes_version != version_seen
+                ):  # another thread may have added them meanwhile
+                    numbers = self.codes.get_many(texts)
                 # The distinct strings for which no number was found, in order.
-                missing = list(dict.fromkeys(compress(texts, map(is_, found, repeat(None)))))
-                codes = self._enter(missing)
+                missing = list(dict.fromkeys(compress(texts, map(is_, numbers, repeat(None)))))
+                new_numbers = self._enter(missing)
             if len(missing) == len(texts):
-                return np.arange(codes.start, codes.stop, dtype=np.int64)
+                return np.arange(new_numbers.start, new_numbers.stop, dtype=np.int64)
             # Each missing string gets its new number, and each other string keeps the one found.
-            found = list(map(dict(zip(missing, codes, strict=True)).get, texts, found))
-        return np.array(found, dtype=np.int64)
+            numbers = list(map(dict(zip(missing, new_numbers, strict=True)).get, texts, numbers))
+        return np.array(numbers, dtype=np.int64)
 
     def _enter(self, texts: list[str | None]) -> range:
         """Add strings that the heap does not have, and return their numbers."""
         first = self.count
         self.count += len(texts)
-        self._make_room()
+        self._grow_objects()
         self.size_bytes += _ENTRY_BYTES * len(texts) + sum(map(len, filter(None, texts)))
         codes = range(first, self.count)
-        self._objects[first - self._first : self.count - self._first] = texts
+        self._objects[first - self._first_object : self.count - self._first_object] = texts
         self.codes.add_many(texts, codes)
-        self._entered += 1
+        self._codes_version += 1
         return codes
 
     def add(self, value: Any) -> int:
@@ -362,11 +380,11 @@ class Heap:
         """Append objects that are not strings, and return their heap numbers."""
         numbers = np.empty(len(values), np.int64)
         for start in range(0, len(values), SLICE_KEYS):
-            some = values[start : start + SLICE_KEYS]
+            batch = values[start : start + SLICE_KEYS]
             numbers[start : start + SLICE_KEYS] = (
-                [*map(self.add, some)]
-                if (size := _plain_bytes(some)) is None
-                else self._append_many(np.fromiter(some, object, len(some)), size)
+                [*map(self.add, batch)]
+                if (size := _bytes_of_plain_objects(batch)) is None
+                else self._append_many(np.fromiter(batch, object, len(batch)), size)
             )
         return numbers
 
@@ -378,16 +396,17 @@ class Heap:
         numbers = np.empty(len(matrix), np.int64)
         step = max(_PACKED_AT_ONCE // matrix.shape[1], 1)
         for start in range(0, len(matrix), step):
-            self.packs, given = True, matrix[start : start + step]
+            self.packs = True
+            batch = matrix[start : start + step]
             with np.errstate(over="ignore", invalid="ignore"):
-                narrow = given.astype(np.float32, copy=False)
-                is_exact = narrow == given
+                narrow = batch.astype(np.float32, copy=False)
+                is_exact = narrow == batch
                 slice_numbers = numbers[start : start + step]
                 if is_exact.all():
                     slice_numbers[:] = self.add_alike(_packed_rows(narrow))
                     continue
                 fits = is_exact.all(axis=1)
-                wide = given[~fits].astype(np.float64, copy=False)
+                wide = batch[~fits].astype(np.float64, copy=False)
             slice_numbers[fits] = self.add_alike(_packed_rows(narrow[fits]))
             slice_numbers[~fits] = self.add_alike(_packed_rows(wide))
         return numbers
@@ -400,16 +419,16 @@ class Heap:
         with self._lock:
             first = self.count
             self.count += len(values)
-            self._make_room()
-            self._objects[first - self._first : self.count - self._first] = values
+            self._grow_objects()
+            self._objects[first - self._first_object : self.count - self._first_object] = values
             self.size_bytes += size_bytes
         return np.arange(first, first + len(values))
 
     def _append(self, value: Any) -> int:
         number = self.count
         self.count = number + 1
-        self._make_room()
-        self._objects[number - self._first] = value
+        self._grow_objects()
+        self._objects[number - self._first_object] = value
         self.size_bytes += value_bytes(value)
         return number
 
@@ -417,18 +436,18 @@ class Heap:
         """Fill a new, unshared heap with values, whose strings must be distinct."""
         first = self.count
         self.count += len(values)
-        self._make_room()
-        self._objects[first - self._first : self.count - self._first] = values
+        self._grow_objects()
+        self._objects[first - self._first_object : self.count - self._first_object] = values
         rows = np.flatnonzero(are_strings)
         texts = values[rows].tolist()
         self.codes.add_many(texts, (rows + first).tolist())
         self.size_bytes += _ENTRY_BYTES * len(texts) + sum(map(len, texts))
         self.size_bytes += sum(map(value_bytes, values[~are_strings].tolist()))
 
-    def _make_room(self) -> None:
+    def _grow_objects(self) -> None:
         """Grow the array of values so that it can hold ``count`` of them."""
         size = len(self._objects)
-        needed = self.count - self._first
+        needed = self.count - self._first_object
         if needed <= size:
             return
         grown = np.full(max(2 * size, needed, 64), None, dtype=object)
@@ -462,7 +481,7 @@ def value_bytes(value: Any) -> int:
     return _ENTRY_BYTES + sys.getsizeof(value)
 
 
-def _plain_bytes(values: list[Any]) -> int | None:
+def _bytes_of_plain_objects(values: list[Any]) -> int | None:
     """Return the sum of ``value_bytes``, or None if an object may be nested or need packing."""
     classes = set(map(type, values))
     size = sys.getsizeof

@@ -4,9 +4,13 @@ Each function returns None if its values are scattered or large, or have another
 knows. The caller then decodes them one by one, which also reports any damage.
 
 A *heap* stores a column's strings and lists by number (``heap.py``). Its older values lie encoded
-in *pages*, and the newer ones are Python objects. ``heap.parts()[1]`` is the number of the first
+in *pages*, and the newer ones are Python objects. ``first_object`` is the number of the first
 such object. The entry points are ``stored_texts`` and ``stored_lists``. They read through the cache
-in ``heap_segments.py``, which calls back ``_texts`` or ``_lists``.
+in ``heap_segments.py``, which calls back ``_read_texts`` or ``_read_lists``.
+
+In a page, the list ``["a", "bc"]`` has these bytes (``base/value_codec.py``)::
+
+    LIST_TAG, u32 2,   STRING_TAG, u32 1, "a",   STRING_TAG, u32 2, "bc"
 """
 
 from bisect import bisect_right
@@ -45,7 +49,7 @@ _COPIED_PER_DECODED = 16  # tuning only; tests vary it from 1_000 to 1
 _STRINGS_PER_STEP_MIN = 64  # tuning only; tests vary it from 0 to 2
 # A list or a string begins with a tag and a count of four bytes.
 _HEAD_BYTES = 5
-_NUMBERS = {INTS_TAG: "<i8", FLOATS_TAG: "<f8"}
+_DTYPE_OF_LIST_TAG = {INTS_TAG: "<i8", FLOATS_TAG: "<f8"}
 
 
 def _stored(heap: Heap, numbers: IntArray, kind: int) -> tuple[IntArray, IntArray, Bytes] | None:
@@ -88,13 +92,14 @@ def stored_texts(heap: Heap, numbers: IntArray) -> Array | None:
     return texts and texts.array()
 
 
-def _texts(heap: Heap, numbers: IntArray) -> Array | None:
+def _read_texts(heap: Heap, numbers: IntArray) -> Array | None:
     """Read strings, which are either all objects or all in pages, into an Arrow array."""
-    if numbers.min() >= heap.parts()[1]:
+    _, first_object, _ = heap.parts()
+    if numbers.min() >= first_object:
         return from_strings(heap.values.take(numbers).tolist())
-    if (found := _stored(heap, numbers, STRING_KIND)) is None:
+    if (copied := _stored(heap, numbers, STRING_KIND)) is None:
         return None
-    starts, stops, data = found
+    starts, stops, data = copied
     # ``stops - 1`` leaves out the zero byte that follows each string in a page.
     return from_spans(starts, stops - 1, data)
 
@@ -104,7 +109,8 @@ def stored_lists(heap: Heap, cells: IntArray) -> ListVector | None:
     present = cells != 0
     numbers = cells if present.all() else cells[present]
     # Lists that are objects already are used as they are, unless they are the minority.
-    if 2 * np.count_nonzero(numbers >= heap.parts()[1]) >= len(numbers):
+    _, first_object, _ = heap.parts()
+    if 2 * np.count_nonzero(numbers >= first_object) >= len(numbers):
         return None
     places = np.arange(len(numbers))
     if (numbers[1:] <= numbers[:-1]).any():
@@ -120,15 +126,16 @@ def stored_lists(heap: Heap, cells: IntArray) -> ListVector | None:
     return ListVector(places.take(present.cumsum() - 1), table, present)
 
 
-def _lists(heap: Heap, numbers: IntArray) -> Array | None:
+def _read_lists(heap: Heap, numbers: IntArray) -> Array | None:
     """Read lists, which are either all objects or all in pages, into an Arrow array."""
-    is_stored = numbers.min() < heap.parts()[1]
-    if (flat := (_paged_lists if is_stored else _object_lists)(heap, numbers)) is None:
+    _, first_object, _ = heap.parts()
+    read = _lists_in_pages if numbers.min() < first_object else _lists_of_objects
+    if (flat := read(heap, numbers)) is None:
         return None
     return from_sizes(*flat)
 
 
-def _object_lists(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | None:
+def _lists_of_objects(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | None:
     """Return the sizes and the concatenated elements of lists that are Python objects."""
     lists = heap.values.take(numbers).tolist()
     if set(map(type, lists)) != {list}:
@@ -153,28 +160,28 @@ def _joined_lists(parts: list[Array]) -> Array | None:
     return pyarrow.concat_arrays([part.cast(common) for part in parts])
 
 
-def _paged_lists(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | None:
+def _lists_in_pages(heap: Heap, numbers: IntArray) -> tuple[IntArray, Array] | None:
     """The sizes and the elements of the lists with the ascending ``numbers``."""
-    if (found := _stored(heap, numbers, ENCODED_KIND)) is None:
+    if (copied := _stored(heap, numbers, ENCODED_KIND)) is None:
         return None
-    starts, stops, data = found
+    starts, stops, data = copied
     tags = data.take(starts)
     if (stops - starts).min() < _HEAD_BYTES or tags.min() < LIST_TAG or tags.max() > FLOATS_TAG:
         return None
     sizes = at_any_byte(data, "<u4")[starts + 1].astype(np.int64)
     # The tags of the lists that are not empty must agree, since they give the type of the elements.
-    filled = tags[sizes > 0]
-    if not len(filled) or (filled != filled[0]).any():
+    tags_of_nonempty = tags[sizes > 0]
+    if not len(tags_of_nonempty) or (tags_of_nonempty != tags_of_nonempty[0]).any():
         return None
     starts += _HEAD_BYTES
-    if filled[0] == LIST_TAG:
-        elements = _strings(starts, stops, sizes, data)
+    if tags_of_nonempty[0] == LIST_TAG:
+        elements = _string_elements(starts, stops, sizes, data)
     else:
-        elements = _numbers(starts, stops, sizes, data, filled.item(0))
+        elements = _number_elements(starts, stops, sizes, data, tags_of_nonempty.item(0))
     return None if elements is None else (sizes, elements)
 
 
-def _numbers(
+def _number_elements(
     starts: IntArray, stops: IntArray, sizes: IntArray, data: Bytes, tag: int
 ) -> Array | None:
     """Read the 8-byte elements of lists of ``sizes``, which lie from ``starts`` to ``stops``."""
@@ -184,10 +191,12 @@ def _numbers(
     # list.
     positions = (starts - 8 * (sizes.cumsum() - sizes)).repeat(sizes)
     positions += np.arange(0, 8 * len(positions), 8)
-    return from_numbers(at_any_byte(data, _NUMBERS[tag])[positions])
+    return from_numbers(at_any_byte(data, _DTYPE_OF_LIST_TAG[tag])[positions])
 
 
-def _strings(starts: IntArray, stops: IntArray, sizes: IntArray, data: Bytes) -> Array | None:
+def _string_elements(
+    starts: IntArray, stops: IntArray, sizes: IntArray, data: Bytes
+) -> Array | None:
     """Read the first string of all lists, then the second of those that have one, and so on."""
     total = int(sizes.sum())
     longest = int(sizes.max())
@@ -216,5 +225,5 @@ def _strings(starts: IntArray, stops: IntArray, sizes: IntArray, data: Bytes) ->
     return from_spans(heads + _HEAD_BYTES, ends, data)
 
 
-_TEXTS = Form(_texts, pyarrow.concat_arrays)
-_LISTS = Form(_lists, _joined_lists)
+_TEXTS = Form(_read_texts, pyarrow.concat_arrays)
+_LISTS = Form(_read_lists, _joined_lists)

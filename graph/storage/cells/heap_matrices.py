@@ -7,6 +7,10 @@ verified. After any mismatch, the whole page is verified as usual.
 A *heap* stores a column's lists by number (``heap.py``): older ones in *pages* of bytes, and newer
 ones as objects. A *packed* list, such as an embedding, is stored as raw floats. Its *type code* is
 that of Python's ``array``: "f" for 32 bits and "d" for 64.
+
+``heap_matrix`` is the entry point for vector searches and functions: the numbers of 100 embeddings
+with 384 floats each give a matrix of 100 by 384. ``undecoded_lists`` puts even that off until a
+query needs the elements.
 """
 
 from array import array
@@ -36,7 +40,7 @@ _MAPPED_PAGES_MAX = 256  # tuning only; tests vary it from 0 to 4
 _UNDECODED_ROWS_MIN = 64  # tuning only; tests vary it from 1 to 4
 
 
-class _HeapLists(ObjectLists):
+class _UndecodedLists(ObjectLists):
     """A table of a heap's packed lists, which are decoded only if their elements are read."""
 
     __slots__ = ("_cells", "_heap")
@@ -64,21 +68,23 @@ def undecoded_lists(heap: Heap, cells: IntArray) -> ListVector | None:
         return None
     # Null rows borrow the number of the first list. ``present`` masks them again below.
     numbers, places = distinct_codes(np.where(present, cells, cells[present.argmax()]))
-    if (sizes := _sizes(heap, numbers)) is None:
+    if (sizes := _list_lengths(heap, numbers)) is None:
         return None
-    return ListVector(places, _HeapLists(heap, numbers, sizes), None if present.all() else present)
+    return ListVector(
+        places, _UndecodedLists(heap, numbers, sizes), None if present.all() else present
+    )
 
 
-def _sizes(heap: Heap, numbers: IntArray) -> IntArray | None:
+def _list_lengths(heap: Heap, numbers: IntArray) -> IntArray | None:
     """The lengths of the values with the ascending heap ``numbers``; None unless all are packed."""
     pages, first_object, objects = heap.parts()
     sizes = np.empty(len(numbers), np.int64)
     stored_count = int(numbers.searchsorted(first_object))
     for page, rows in _by_page(pages, numbers[:stored_count]):
-        if (found := page.float_rows()) is None:
+        if (float_rows := page.float_rows()) is None:
             return None
         # ``float_rows`` gives (type code, byte matrix). The length is the row's bytes per float.
-        sizes[rows] = found[1].shape[1] // np.dtype(found[0]).itemsize
+        sizes[rows] = float_rows[1].shape[1] // np.dtype(float_rows[0]).itemsize
     newest = objects[numbers[stored_count:] - first_object].tolist()
     if not set(map(type, newest)) <= {array}:
         return None
@@ -110,32 +116,32 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
     if not heap.packs or not len(numbers) or numbers.min() < 1:
         return None
     if checksums is not None:
-        return _scattered_rows(heap, numbers, checksums)
+        return _read_rows_singly(heap, numbers, checksums)
     # Pages are read in ascending order. ``order`` puts each row back where it was asked for.
     order = None if (numbers[1:] >= numbers[:-1]).all() else numbers.argsort(kind="stable")
     ascending = np.ascontiguousarray(numbers) if order is None else numbers[order]
     matrix = None
     first_typecode = ""
     start = 0
-    for piece in _pieces(heap, ascending):
-        if piece is None:
+    for batch in _byte_rows_in_batches(heap, ascending):
+        if batch is None:
             return None
-        typecode, rows, places = piece
+        typecode, rows, wanted_rows = batch
         if matrix is None:
             matrix = np.empty((len(numbers), rows.shape[1]), np.uint8)
             first_typecode = typecode
         if (first_typecode, matrix.shape[1]) != (typecode, rows.shape[1]):
             return None
-        stop = start + len(places)
+        stop = start + len(wanted_rows)
         if order is None:
-            rows.take(places, axis=0, out=matrix[start:stop], mode="clip")
+            rows.take(wanted_rows, axis=0, out=matrix[start:stop], mode="clip")
         else:
-            matrix[order[start:stop]] = rows.take(places, axis=0)
+            matrix[order[start:stop]] = rows.take(wanted_rows, axis=0)
         start = stop
     return None if matrix is None else matrix.view(first_typecode)
 
 
-def _scattered_rows(heap: Heap, numbers: IntArray, checksums: IntArray) -> Array | None:
+def _read_rows_singly(heap: Heap, numbers: IntArray, checksums: IntArray) -> Array | None:
     """Read lists one by one into a read-only matrix; None if they differ in type or length."""
     pages, first_object, objects = heap.parts()
     rows = []
@@ -158,7 +164,9 @@ def _checked_value(page: ValuePage, number: int, checksum: int) -> Any:
     return page.value(number)
 
 
-def _pieces(heap: Heap, numbers: IntArray) -> Iterator[tuple[str, Array, IntArray] | None]:
+def _byte_rows_in_batches(
+    heap: Heap, numbers: IntArray
+) -> Iterator[tuple[str, Array, IntArray] | None]:
     """Yield batches of (type code, byte matrix, wanted rows) for the ascending heap ``numbers``.
 
     Yields None for a batch whose values are not packed lists of one type and length.
@@ -166,8 +174,8 @@ def _pieces(heap: Heap, numbers: IntArray) -> Iterator[tuple[str, Array, IntArra
     pages, first_object, objects = heap.parts()
     stored_count = int(numbers.searchsorted(first_object))
     for page, span in _by_page(pages, numbers[:stored_count]):
-        found = page.float_rows()
-        yield None if found is None else (*found, numbers[span] - page.first)
+        float_rows = page.float_rows()
+        yield None if float_rows is None else (*float_rows, numbers[span] - page.first)
     for start in range(stored_count, len(numbers), _JOINED_ROWS):
         newest = objects[numbers[start : start + _JOINED_ROWS] - first_object].tolist()
         if (rows := stacked_arrays(newest)) is None:

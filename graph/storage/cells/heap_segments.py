@@ -8,6 +8,9 @@ changes, and an erasure makes a new heap, so the cache needs no invalidation. It
 A *heap* stores a column's strings and objects by number (``heap.py``), the older ones encoded in
 pages. Heap numbers start at 1, so the segments start at 1, ``_SEGMENT_VALUES + 1``, and so on. A
 ``Form`` says how to decode values into one kind of column: strings, lists or temporal values.
+
+``heap_column`` is the entry point. It groups the wanted numbers by segment, reads each group from
+the cache or else by ``form.read``, and joins the results.
 """
 
 from collections import Counter
@@ -48,7 +51,7 @@ class Form(NamedTuple):
     part: Callable[[Any, int, int], Any] = lambda column, start, stop: column[start:stop]
 
 
-class _Segments:
+class _SegmentCache:
     """The cached columns of one heap, by their form and the first number of their segment."""
 
     __slots__ = ("__weakref__", "cached_bytes", "columns", "reads")
@@ -63,29 +66,53 @@ class _Segments:
         self.reads: Counter[tuple[Form, int]] = Counter()
         self.cached_bytes = 0
 
+    def count_reads(
+        self, heap: Heap, form: Form, groups: list[tuple[int, IntArray]], first_object: int
+    ) -> None:
+        """Count the reads of each segment that is not fully cached, and cache it if they suffice.
+
+        ``groups`` has the first number of each segment, with the numbers that are read from it.
+        """
+        added = 0
+        for first, segment_numbers in groups:
+            stop = min(first + _SEGMENT_VALUES, first_object)
+            cached_count, _ = self.columns.get((form, first), (0, None))
+            if first < first_object and cached_count < stop - first:
+                self.reads[form, first] += len(segment_numbers)
+                is_due = self.reads[form, first] * _CACHED_PER_READ >= stop - first
+                if is_due and added < _CACHED_AT_ONCE:
+                    self.add(heap, form, first, stop)
+                    added += 1
+
     def add(self, heap: Heap, form: Form, first: int, stop: int) -> None:
         """Cache the values from ``first`` to before ``stop``, if there is room for them."""
         column = form.read(heap, np.arange(first, stop))
-        before = self.columns.get((form, first), (0, None))[1]
-        size = 0 if column is None else column.nbytes - (0 if before is None else before.nbytes)
-        if DECODED.admits(self, size, size):
+        old_column = self.columns.get((form, first), (0, None))[1]
+        added_bytes = (
+            0
+            if column is None
+            else column.nbytes - (0 if old_column is None else old_column.nbytes)
+        )
+        if DECODED.admits(self, added_bytes, added_bytes):
             self.columns[form, first] = stop - first, column
             self.reads[form, first] = 0
         else:
+            # The negative count puts off the next attempt.
             self.reads[form, first] = -_SCANS_PER_ATTEMPT * (stop - first)
 
 
-_CACHES: WeakKeyDictionary[StoredValues, _Segments] = WeakKeyDictionary()
+_CACHES: WeakKeyDictionary[StoredValues, _SegmentCache] = WeakKeyDictionary()
 
 
 def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
     """Read the values with ``numbers``, none of which is null; None unless all have the form."""
-    # ``stored`` is the first heap number that is not in a page. Only values in pages are cached.
-    stored = heap.parts()[1]
+    # ``first_object`` is the first heap number that is not in a page. Only values in pages are
+    # cached.
+    first_object = heap.parts()[1]
     values = heap.values
-    if not isinstance(values, StoredValues) or numbers.min() >= stored:
+    if not isinstance(values, StoredValues) or numbers.min() >= first_object:
         return form.read(heap, numbers)
-    cache = _CACHES.get(values) or _CACHES.setdefault(values, _Segments())
+    cache = _CACHES.get(values) or _CACHES.setdefault(values, _SegmentCache())
     low = int(numbers.min())
     high = int(numbers.max()) + 1
     # Shortcut for unsorted numbers in a short, fully cached range: read the range and index it.
@@ -95,17 +122,8 @@ def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
             spanned = heap_column(heap, np.arange(low, high), form)
             if spanned is not None:
                 return spanned.take(numbers - low)
-    groups, order = _by_segment(numbers, stored)
-    # Count the reads of each segment that is not fully cached, and cache it if they are enough.
-    added = 0
-    for first, segment_numbers in groups:
-        stop = min(first + _SEGMENT_VALUES, stored)
-        if first < stored and cache.columns.get((form, first), (0,))[0] < stop - first:
-            cache.reads[form, first] += len(segment_numbers)
-            is_due = cache.reads[form, first] * _CACHED_PER_READ >= stop - first
-            if is_due and added < _CACHED_AT_ONCE:
-                cache.add(heap, form, first, stop)
-                added += 1
+    groups, order = _by_segment(numbers, first_object)
+    cache.count_reads(heap, form, groups, first_object)
     # Read each group, from the cache if possible.
     parts = []
     size = 0
@@ -113,7 +131,7 @@ def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
         count, column = cache.columns.get((form, first), (0, None))
         is_cached = column is not None and segment_numbers.max() < first + count
         part = (
-            _selected(form, column, segment_numbers - first)
+            _select_rows(form, column, segment_numbers - first)
             if is_cached
             else form.read(heap, segment_numbers)
         )
@@ -130,28 +148,32 @@ def heap_column(heap: Heap, numbers: IntArray, form: Form) -> Any:
 
 
 def _by_segment(
-    numbers: IntArray, stored: int
+    numbers: IntArray, first_object: int
 ) -> tuple[list[tuple[int, IntArray]], IntArray | None]:
-    """Group numbers by the first number of their segment; those from ``stored`` on are one group.
+    """Group numbers by the first number of their segment; those from ``first_object`` on are one
+    group.
 
     Also returns the order of the grouped numbers, or None if it is unchanged.
     """
     lowest = (int(numbers.min()) - 1) // _SEGMENT_VALUES * _SEGMENT_VALUES + 1
-    firsts = [*range(lowest, min(int(numbers.max()) + 1, stored), _SEGMENT_VALUES), stored]
+    segment_starts = [
+        *range(lowest, min(int(numbers.max()) + 1, first_object), _SEGMENT_VALUES),
+        first_object,
+    ]
     order = None
     if (numbers[1:] < numbers[:-1]).any():
         segments = (numbers - lowest) // _SEGMENT_VALUES
-        segments[numbers >= stored] = len(firsts) - 1
+        segments[numbers >= first_object] = len(segment_starts) - 1
         if (segments[1:] < segments[:-1]).any():
-            order = segments.astype(np.min_scalar_type(len(firsts))).argsort(kind="stable")
+            order = segments.astype(np.min_scalar_type(len(segment_starts))).argsort(kind="stable")
             numbers = numbers.take(order)
     # The numbers need not ascend within a group for this search.
-    bounds = pairwise([*numbers.searchsorted(firsts).tolist(), len(numbers)])
-    groups = zip(firsts, bounds, strict=True)
+    bounds = pairwise([*numbers.searchsorted(segment_starts).tolist(), len(numbers)])
+    groups = zip(segment_starts, bounds, strict=True)
     return [(first, numbers[start:stop]) for first, (start, stop) in groups if start < stop], order
 
 
-def _selected(form: Form, column: Any, rows: IntArray) -> Any:
+def _select_rows(form: Form, column: Any, rows: IntArray) -> Any:
     """Return the ``rows`` of a cached column, as a slice if they are consecutive."""
     start = rows.item(0)
     stop = start + len(rows)

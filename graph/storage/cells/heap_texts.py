@@ -39,7 +39,10 @@ TEXT_TESTS: dict[str, Callable[[str, str], bool]] = {
     "ENDS_WITH": str.endswith,
     "CONTAINS": str.__contains__,
 }
-_FIRST_LETTERS: dict[Callable[[str], str], int] = {str.lower: ord("A"), str.upper: ord("a")}
+_FIRST_LETTER_TO_CONVERT: dict[Callable[[str], str], int] = {
+    str.lower: ord("A"),
+    str.upper: ord("a"),
+}
 _LETTERS = 26
 _CASE_BIT = 32
 _ASCII_MAX = 127
@@ -102,7 +105,15 @@ class TextSearch:
     so far. So a few rows never pay for a page, and no string is tested twice.
     """
 
-    __slots__ = ("_asked", "_ends", "_operator", "_outcomes", "_pages", "_text", "dictionary")
+    __slots__ = (
+        "_ends",
+        "_operator",
+        "_outcomes",
+        "_pages",
+        "_requests_by_page",
+        "_text",
+        "dictionary",
+    )
 
     def __init__(self, dictionary: HeapTexts, operator: str, text: str) -> None:
         self.dictionary = dictionary
@@ -111,9 +122,9 @@ class TextSearch:
         self._outcomes = np.zeros(dictionary.code_count, dtype=np.uint8)
         self._outcomes[0] = _FALSE
         self._pages: tuple[ValuePage, ...] = ()
-        # For each page, ``_ends`` has the heap number after its last value. ``_asked`` counts the
-        # strings requested from the page, and is -1 once the page has been searched.
-        self._ends = self._asked = np.zeros(0, dtype=np.int64)
+        # For each page, ``_ends`` has the heap number after its last value. ``_requests_by_page``
+        # counts the strings requested from the page, and is -1 once the page has been searched.
+        self._ends = self._requests_by_page = np.zeros(0, dtype=np.int64)
 
     def holds(self, codes: IntArray, check: Callable[[], None]) -> BoolArray:
         """Return a mask of the ``codes`` whose strings pass the test.
@@ -140,22 +151,22 @@ class TextSearch:
         if not 0 < len(self._text) <= _TEXT_CHARS_MAX:
             return
         if (pages := self.dictionary.heap.pages) is not self._pages:
-            self._pages, self._asked = pages, np.zeros(len(pages), dtype=np.int64)
+            self._pages, self._requests_by_page = pages, np.zeros(len(pages), dtype=np.int64)
             self._ends = np.array([page.first + page.count for page in pages], dtype=np.int64)
         # A checkpoint may have added pages in the meantime.
         if pages and self._ends[-1] > len(self._outcomes):
             return
         ascending = codes if (codes[1:] >= codes[:-1]).all() else np.sort(codes)
         counts = np.diff(ascending.searchsorted(self._ends), prepend=0)
-        for number in np.flatnonzero(counts * (self._asked >= 0)).tolist():
+        for number in np.flatnonzero(counts * (self._requests_by_page >= 0)).tolist():
             page = self._pages[number]
-            self._asked[number] += counts[number]
-            if self._asked[number] * _SEARCHED_PER_DECODED >= page.count:
+            self._requests_by_page[number] += counts[number]
+            if self._requests_by_page[number] * _SEARCHED_PER_DECODED >= page.count:
                 check()
-                self._asked[number] = -1
-                self._search(page, self._outcomes[page.first : page.first + page.count])
+                self._requests_by_page[number] = -1
+                self._search_page_bytes(page, self._outcomes[page.first : page.first + page.count])
 
-    def _search(self, page: ValuePage, outcomes: Bytes) -> None:
+    def _search_page_bytes(self, page: ValuePage, outcomes: Bytes) -> None:
         """Test all strings of a page as bytes, and write the results into ``outcomes``.
 
         If the case must be changed, strings with characters beyond ASCII stay unknown.
@@ -168,11 +179,11 @@ class TextSearch:
                 undecided = np.maximum.reduceat(data, offsets[:-1]) > _ASCII_MAX
             # Flip the case bit of the letters to convert. Lower bytes wrap around, and fail the
             # test.
-            is_letter = data - np.uint8(_FIRST_LETTERS[case]) < _LETTERS
+            is_letter = data - np.uint8(_FIRST_LETTER_TO_CONVERT[case]) < _LETTERS
             data = data ^ is_letter.view(np.uint8) * np.uint8(_CASE_BIT)
         wanted = self._text.encode("utf-8", "surrogatepass")
         outcomes[:] = _FALSE
-        outcomes[_passing(self._operator, offsets, data, wanted)] = _TRUE
+        outcomes[_passing_strings(self._operator, offsets, data, wanted)] = _TRUE
         if undecided is not None:
             outcomes[undecided] = _UNKNOWN
 
@@ -181,7 +192,7 @@ class TextSearch:
 
         Adding a Boolean result to ``_FALSE`` gives ``_FALSE`` or ``_TRUE``.
         """
-        if len(codes) >= KERNEL_ROWS_MIN and (found := self._by_kernel(codes)) is not None:
+        if len(codes) >= KERNEL_ROWS_MIN and (found := self._test_with_arrow(codes)) is not None:
             self._outcomes[codes] = found + np.uint8(_FALSE)
             return
         texts = self.dictionary.heap.values.take(codes).tolist()
@@ -190,7 +201,7 @@ class TextSearch:
         passed = map(test, texts if case is None else map(case, texts), repeat(self._text))
         self._outcomes[codes] = np.fromiter(passed, np.bool_, len(codes)) + np.uint8(_FALSE)
 
-    def _by_kernel(self, codes: IntArray) -> BoolArray | None:
+    def _test_with_arrow(self, codes: IntArray) -> BoolArray | None:
         """Test the strings whose case the search of their page could not change."""
         if self.dictionary.case is None or not self._pages or not self.dictionary.is_large:
             return None
@@ -198,7 +209,7 @@ class TextSearch:
         return None if texts is None else tested(texts, self._operator, self._text)
 
 
-def _passing(operator: str, offsets: IntArray, data: Bytes, wanted: bytes) -> IntArray:
+def _passing_strings(operator: str, offsets: IntArray, data: Bytes, wanted: bytes) -> IntArray:
     """Return the indexes of the strings in a page for which ``string <operator> wanted`` holds.
 
     In ``data``, each string is followed by a zero byte.
@@ -207,33 +218,39 @@ def _passing(operator: str, offsets: IntArray, data: Bytes, wanted: bytes) -> In
     ends = offsets[1:] - 1
     if operator == "CONTAINS":
         positions = _occurrences(data, wanted)
-        places = offsets.searchsorted(positions, "right") - 1
+        string_indexes = offsets.searchsorted(positions, "right") - 1
         # Discard the occurrences that reach beyond the end of their string.
-        passing: IntArray = places[positions + len(wanted) <= ends[places]]
+        passing: IntArray = string_indexes[positions + len(wanted) <= ends[string_indexes]]
         return passing
     sizes = ends - starts
-    places = np.flatnonzero(sizes == len(wanted) if operator == "=" else sizes >= len(wanted))
-    positions = ends[places] - len(wanted) if operator == "ENDS_WITH" else starts[places]
-    return offsets.searchsorted(_matching(data, positions, [*enumerate(wanted)]), "right") - 1
+    string_indexes = np.flatnonzero(
+        sizes == len(wanted) if operator == "=" else sizes >= len(wanted)
+    )
+    positions = (
+        ends[string_indexes] - len(wanted) if operator == "ENDS_WITH" else starts[string_indexes]
+    )
+    return (
+        offsets.searchsorted(_filter_by_bytes(data, positions, [*enumerate(wanted)]), "right") - 1
+    )
 
 
 def _occurrences(data: Bytes, wanted: bytes) -> IntArray:
     """Return all offsets in ``data`` at which the bytes ``wanted`` occur."""
     count = max(len(data) - len(wanted), 0)
     # Neighbouring letters tend to occur together, so the ends and the middle are compared first.
-    places = dict.fromkeys((0, len(wanted) - 1, len(wanted) // 2, *range(len(wanted))))
-    rest = [(place, wanted[place]) for place in places]
-    may_match = data[:count] == rest.pop(0)[1]
-    while rest and np.count_nonzero(may_match) * _PLACES_PER_CANDIDATE > count:
-        place, byte = rest.pop(0)
-        may_match &= data[place : place + count] == byte
-    return _matching(data, np.flatnonzero(may_match), rest)
+    check_order = dict.fromkeys((0, len(wanted) - 1, len(wanted) // 2, *range(len(wanted))))
+    unchecked_bytes = [(offset, wanted[offset]) for offset in check_order]
+    may_match = data[:count] == unchecked_bytes.pop(0)[1]
+    while unchecked_bytes and np.count_nonzero(may_match) * _PLACES_PER_CANDIDATE > count:
+        offset, byte = unchecked_bytes.pop(0)
+        may_match &= data[offset : offset + count] == byte
+    return _filter_by_bytes(data, np.flatnonzero(may_match), unchecked_bytes)
 
 
-def _matching(data: Bytes, positions: IntArray, wanted: list[tuple[int, int]]) -> IntArray:
+def _filter_by_bytes(data: Bytes, positions: IntArray, wanted: list[tuple[int, int]]) -> IntArray:
     """Keep each position ``p`` where ``data[p + offset] == byte`` for all pairs in ``wanted``."""
-    for place, byte in wanted:
+    for offset, byte in wanted:
         if not len(positions):
             break
-        positions = positions.take(np.flatnonzero(data[place:].take(positions) == byte))
+        positions = positions.take(np.flatnonzero(data[offset:].take(positions) == byte))
     return positions

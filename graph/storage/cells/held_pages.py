@@ -7,6 +7,10 @@ serve them, and a checkpoint only copies them.
 A *heap* is the append-only store of a column's strings and objects (``heap.py``). A *page* has the
 bytes of up to 4,096 consecutive values, and the *kind* of each says how it is encoded. A *held*
 page is one whose block is still in memory, and not yet in a file.
+
+For example, the strings "a" and "bc" become a page of these bytes::
+
+    u32 offsets 0, 2, 5;   kinds STRING_KIND, STRING_KIND;   "a", 0, "b", "c", 0
 """
 
 from bisect import bisect_right
@@ -31,20 +35,22 @@ class PageValues(Struct, frozen=True):
 
     @staticmethod
     def of_kind(kind: int, strings: ByteStrings) -> PageValues:
+        """Wrap values that all have the same ``kind``."""
         return PageValues(np.full(len(strings), kind, np.uint8), strings)
 
     @staticmethod
     def of_page(page: ValuePage) -> PageValues:
+        """View the values of an existing page."""
         return PageValues(page.kinds(), ByteStrings(*page.value_bytes()))
 
     @staticmethod
     def of_objects(values: list[Any]) -> Iterator[PageValues]:
         """Encode ``values``, and yield those of one page at a time."""
-        done = 0
-        while done < len(values):
-            data, count = encode_page(values[done : done + stored_values.PAGE_VALUES_MAX])
+        position = 0
+        while position < len(values):
+            data, count = encode_page(values[position : position + stored_values.PAGE_VALUES_MAX])
             yield PageValues.of_page(held_page(data, 0, count))
-            done += count
+            position += count
 
     @staticmethod
     def joined(parts: Sequence[PageValues]) -> PageValues:
@@ -63,17 +69,21 @@ class PageValues(Struct, frozen=True):
         """Encode one page of the values from ``start`` on. Returns it and their count."""
         offsets = self.strings.offsets[start : start + stored_values.PAGE_VALUES_MAX + 1]
         fitting = int(offsets.searchsorted(offsets[0] + stored_values.PAGE_BYTES, "right"))
-        some = self.slice(start, start + min(fitting, len(offsets) - 1))
-        parts = some.strings.offsets.astype("<u4").data, some.kinds.data, some.strings.data.data
-        return b"".join(parts), len(some)
+        page_values = self.slice(start, start + min(fitting, len(offsets) - 1))
+        parts = (
+            page_values.strings.offsets.astype("<u4").data,
+            page_values.kinds.data,
+            page_values.strings.data.data,
+        )
+        return b"".join(parts), len(page_values)
 
     def held(self, first: int) -> Iterator[ValuePage]:
         """Cut the values into pages in memory. The first value gets the heap number ``first``."""
-        done = 0
-        while done < len(self):
-            data, count = self.page(done)
-            yield held_page(data, first + done, count)
-            done += count
+        position = 0
+        while position < len(self):
+            data, count = self.page(position)
+            yield held_page(data, first + position, count)
+            position += count
 
 
 def held_page(data: bytes, first: int, count: int) -> ValuePage:
@@ -83,8 +93,10 @@ def held_page(data: bytes, first: int, count: int) -> ValuePage:
 
 def values_between(pages: Sequence[ValuePage], start: int, stop: int) -> Iterator[PageValues]:
     """Yield each page's part of the values with the heap numbers in ``range(start, stop)``."""
-    for place in range(max(bisect_right(pages, start, key=attrgetter("first")) - 1, 0), len(pages)):
-        page = pages[place]
+    for page_index in range(
+        max(bisect_right(pages, start, key=attrgetter("first")) - 1, 0), len(pages)
+    ):
+        page = pages[page_index]
         low = max(start - page.first, 0)
         high = min(stop - page.first, page.count)
         if low >= high:

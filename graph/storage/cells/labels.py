@@ -44,9 +44,11 @@ class Labels(CellTable[Bitmap]):
         return Bitmap(epoch)
 
     def _suits_array(self, name: int, number: int, count: int) -> bool:
+        """Whether the label ``name`` gets a bitmap in the chunk ``number``, for ``count`` nodes."""
         return name < _ALWAYS_DENSE or super()._suits_array(name, number, count)
 
     def _is_thin(self, name: int) -> bool:
+        """Whether the label's bitmap is so empty that compaction should make it sparse."""
         return name >= _ALWAYS_DENSE and super()._is_thin(name)
 
     def __getitem__(self, label: int) -> Bitmap | SparseMembers | PackedMembers:
@@ -68,18 +70,23 @@ class Labels(CellTable[Bitmap]):
             return self.own_array(label).add(parts)
         return len(ids) - self.write(label, ids, Vector.constant(True, len(ids)), parts)
 
-    def of_one(self, node: int, texts: Sequence[str]) -> tuple[str, ...]:
-        """Return one node's labels in catalog order. ``texts`` maps label numbers to names."""
+    def of_one(self, node: int, label_names: Sequence[str]) -> tuple[str, ...]:
+        """Return one node's labels in catalog order.
+
+        ``label_names`` maps label numbers to names.
+        """
         if node < self.packing.stop:
             node = self.packing.slot(node)
         bitmaps = self.arrays
         dense = self.dense_in(node >> CHUNK_BITS)
         if self.sparse.totals and (row := self.sparse.row(node)):
             labels = sorted([*row, *[label for label in dense if node in bitmaps[label]]])
-            return tuple([texts[label] for label in labels])
-        return tuple([texts[label] for label in dense if node in bitmaps[label]])
+            return tuple([label_names[label] for label in labels])
+        return tuple([label_names[label] for label in dense if node in bitmaps[label]])
 
-    def sets(self, ids: IntArray, texts: Sequence[str]) -> tuple[IntArray, list[tuple[str, ...]]]:
+    def sets(
+        self, ids: IntArray, label_names: Sequence[str]
+    ) -> tuple[IntArray, list[tuple[str, ...]]]:
         """Dictionary-encode the label sets of the nodes ``ids``.
 
         Returns an index for each node, and the list of distinct label sets that it refers to.
@@ -91,7 +98,7 @@ class Labels(CellTable[Bitmap]):
         # The fast way below needs one short list of bitmaps for all nodes, and no sparse cells.
         (dense, _), *others = self._dense_groups(slots)
         if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(slots), None):
-            return self._sets_of_cells(ids, texts)
+            return self._sets_of_cells(ids, label_names)
         if not len(ids):
             return ids, []
         masks = [self.arrays[label].mask(slots) for label in dense]
@@ -99,19 +106,19 @@ class Labels(CellTable[Bitmap]):
         masks = [mask for mask in masks if 0 < np.count_nonzero(mask) < len(ids)]
         bits: IntArray = np.zeros(len(ids), dtype=np.int64)
         if not masks:
-            return bits, [self.of_one(ids.item(0), texts)]
+            return bits, [self.of_one(ids.item(0), label_names)]
         # Give each node an integer with one bit for each label. Adding it to itself shifts it.
         for mask in masks:
             bits += bits
             bits += mask
-        found, numbers = numbered(bits)
+        distinct_bits, numbers = numbered(bits)
         # Read the label names of one example node for each distinct integer.
-        examples = np.empty_like(found)
+        examples = np.empty_like(distinct_bits)
         examples[numbers] = ids
-        return numbers, [self.of_one(node, texts) for node in examples.tolist()]
+        return numbers, [self.of_one(node, label_names) for node in examples.tolist()]
 
     def _sets_of_cells(
-        self, ids: IntArray, texts: Sequence[str]
+        self, ids: IntArray, label_names: Sequence[str]
     ) -> tuple[IntArray, list[tuple[str, ...]]]:
         """Compute ``sets`` for any number of labels, dense or sparse.
 
@@ -135,7 +142,7 @@ class Labels(CellTable[Bitmap]):
             next_code = next_code + len(distinct_pairs)
             unfinished = unfinished[counts[unfinished] > position]
         _, first, numbers = np.unique(codes, return_index=True, return_inverse=True)
-        listed = tuple(texts_of(labels[spans(starts[first], counts[first])], texts))
+        listed = tuple(texts_of(labels[spans(starts[first], counts[first])], label_names))
         return numbers, [listed[a:b] for a, b in pairwise([0, *counts[first].cumsum().tolist()])]
 
 
@@ -185,27 +192,29 @@ class SparseMembers:
         return self._sparse.cell(self._label, node)[0] != NULL
 
     def mask(self, ids: IntArray) -> BoolArray:
-        held: BoolArray = self._sparse.gather(self._label, ids)[0] != NULL
-        return held | self._bitmap.mask(ids) if self._bitmap.count else held
+        is_sparse_member: BoolArray = self._sparse.gather(self._label, ids)[0] != NULL
+        return is_sparse_member | self._bitmap.mask(ids) if self._bitmap.count else is_sparse_member
 
     def scan(self, start: int, limit: int) -> tuple[IntArray, int | None]:
-        listed = self._sparse.listed(self._label).ids
-        ids = listed[listed.searchsorted(start) :][: limit + 1]
-        following = None
+        """Return up to ``limit`` nodes from ``start`` on, and the next start or None."""
+        sparse_ids = self._sparse.listed(self._label).ids
+        ids = sparse_ids[sparse_ids.searchsorted(start) :][: limit + 1]
+        next_start = None
         if self._bitmap.count:
-            dense, following = self._bitmap.scan(start, limit)
-            # The bitmap has more members from ``following`` on, so the sparse ids must stop there
+            dense, next_start = self._bitmap.scan(start, limit)
+            # The bitmap has more members from ``next_start`` on, so the sparse ids must stop there
             # too.
-            if following is not None:
-                ids = ids[: ids.searchsorted(following)]
+            if next_start is not None:
+                ids = ids[: ids.searchsorted(next_start)]
             ids = np.sort(np.concatenate([ids, dense]), kind="stable")
-        return ids[:limit].copy(), ids.item(limit) if len(ids) > limit else following
+        return ids[:limit].copy(), ids.item(limit) if len(ids) > limit else next_start
 
     def spread(self, limit: int) -> IntArray:
-        listed = self._sparse.listed(self._label).ids
+        """Return an even sample of at most ``limit`` nodes."""
+        sparse_ids = self._sparse.listed(self._label).ids
         dense = self._bitmap.spread(limit)
         # Sample the sparse members at the same rate as the dense ones.
         step = self._bitmap.count // len(dense) if len(dense) else 1
-        ids = np.sort(np.concatenate([listed[::step], dense]))
+        ids = np.sort(np.concatenate([sparse_ids[::step], dense]))
         # Thin the sample to at most ``limit``. ``-(-a // b)`` is ``a / b`` rounded up.
         return ids[:: -(-len(ids) // limit)]

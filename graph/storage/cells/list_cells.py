@@ -7,6 +7,10 @@ An encoded list is a *head* (a tag byte and a 4-byte count) followed by its elem
 one zero byte. Lists of integers or floats have tags of their own, and 8 bytes for each element. In
 other lists each element has its own tag, and a string has a head with its length in bytes.
 ``list_bytes`` encodes a column, and ``decoded_lists`` decodes one.
+
+For example, the three rows ``[1, 2]``, null and ``[]`` are::
+
+    INTS_TAG, u32 2, i64 1, i64 2,   0,   LIST_TAG, u32 0
 """
 
 import struct
@@ -47,30 +51,33 @@ _LENGTH_MAX = min(LIST_LENGTH_MAX, VALUE_BYTES_MAX // (4 * TEXT_BYTES_MAX))
 _HEAD = np.dtype([("tag", "u1"), ("count", "<u4")])
 _HEAD_BYTES = _HEAD.itemsize
 _read_head = struct.Struct("<BI").unpack_from
-_NUMBERS = {INTS_TAG: (Kind.INT, "<i8"), FLOATS_TAG: (Kind.FLOAT, "<f8")}
-_NUMBER_TAGS = {kind: tag for tag, (kind, _) in _NUMBERS.items()}
+_KIND_AND_DTYPE_OF_TAG = {INTS_TAG: (Kind.INT, "<i8"), FLOATS_TAG: (Kind.FLOAT, "<f8")}
+_TAG_OF_NUMBER_KIND = {kind: tag for tag, (kind, _) in _KIND_AND_DTYPE_OF_TAG.items()}
 
 
 def is_plain_lists(vector: Vector) -> bool:
     """Whether a column has many lists in buffers, each of which is a valid value of a property."""
-    if (found := _flat(vector)) is None:
+    if (found := _sizes_and_elements(vector)) is None:
         return False
-    elements = found[1]
+    _, elements = found
     if isinstance(elements, TemporalVector):
         return is_ordinary(elements)
-    return elements.kind in (Kind.BOOL, *_NUMBER_TAGS) or text_array(elements) is not None
+    return elements.kind in (Kind.BOOL, *_TAG_OF_NUMBER_KIND) or text_array(elements) is not None
 
 
 def list_bytes(vector: Vector) -> ByteStrings | None:
     """Encode the rows that are not null."""
-    if (found := _flat(vector)) is None or (encoded := _element_bytes(found[1])) is None:
+    if (found := _sizes_and_elements(vector)) is None:
         return None
     sizes, elements = found
-    tags = np.where(sizes, _NUMBER_TAGS.get(elements.kind, LIST_TAG), LIST_TAG)
-    return encoded.grouped(sizes).with_heads(_heads(tags, sizes))
+    if (encoded := _element_bytes(elements)) is None:
+        return None
+    # An empty list always has the general tag.
+    tags = np.where(sizes, _TAG_OF_NUMBER_KIND.get(elements.kind, LIST_TAG), LIST_TAG)
+    return encoded.grouped(sizes).with_heads(_encode_heads(tags, sizes))
 
 
-def _flat(vector: Vector) -> tuple[IntArray, Vector] | None:
+def _sizes_and_elements(vector: Vector) -> tuple[IntArray, Vector] | None:
     """Return the sizes and the concatenated elements of the lists that are not null.
 
     Returns None if the lists are few, too long, contain a null, or are stored as packed floats.
@@ -89,8 +96,10 @@ def _flat(vector: Vector) -> tuple[IntArray, Vector] | None:
 
 def _element_bytes(elements: Vector) -> ByteStrings | None:
     """Encode each element; None if their type has no bulk encoding."""
-    if elements.kind in _NUMBER_TAGS:
-        numbers = elements.data.astype(_NUMBERS[_NUMBER_TAGS[elements.kind]][1])
+    if elements.kind in _TAG_OF_NUMBER_KIND:
+        numbers = elements.data.astype(
+            _KIND_AND_DTYPE_OF_TAG[_TAG_OF_NUMBER_KIND[elements.kind]][1]
+        )
         return ByteStrings.of_rows(numbers[:, None].view(np.uint8))
     if elements.kind is Kind.BOOL:
         return ByteStrings.of_rows(
@@ -101,10 +110,10 @@ def _element_bytes(elements: Vector) -> ByteStrings | None:
     if (array := text_array(elements)) is None:
         return None
     texts = ByteStrings(*text_buffers(array))
-    return texts.with_heads(_heads(STRING_TAG, texts.sizes))
+    return texts.with_heads(_encode_heads(STRING_TAG, texts.sizes))
 
 
-def _heads(tags: IntArray | int, counts: IntArray) -> Bytes:
+def _encode_heads(tags: IntArray | int, counts: IntArray) -> Bytes:
     """Return a byte matrix with one head (tag and count) in each row."""
     heads = np.empty(len(counts), _HEAD)
     heads["tag"] = tags
@@ -117,47 +126,54 @@ def decoded_lists(data: bytes, start: int, rows: int) -> tuple[ListVector, int] 
 
     Raises what ``read_value`` does.
     """
-    if rows < KERNEL_ROWS_MIN or (first := _first_filled(data, start, rows)) is None:
+    if rows < KERNEL_ROWS_MIN or (first := _first_nonempty_list(data, start, rows)) is None:
         return None
     # Guess the type of all elements from the first one, and locate the rows under that guess.
     tag = data[first]
-    width = 8 if tag in _NUMBERS else _element_width(data, first + _HEAD_BYTES)
-    if width is None or (found := _positions(data, start, rows, tag, width)) is None:
+    width = 8 if tag in _KIND_AND_DTYPE_OF_TAG else _element_width(data, first + _HEAD_BYTES)
+    if (
+        width is None
+        or (located := _locate_rows_and_strings(data, start, rows, tag, width)) is None
+    ):
         return None
-    starts, strings, end = found
+    starts, strings, end = located
     raw = np.frombuffer(data, np.uint8, end - start, start)
-    places = np.fromiter(starts, np.int64, rows) - start
-    present = raw.take(places) != 0
+    row_starts = np.fromiter(starts, np.int64, rows) - start
+    present = raw.take(row_starts) != 0
     sizes = np.zeros(rows, np.int64)
-    sizes[present] = _counts(raw, places[present])
+    sizes[present] = _counts_in_heads(raw, row_starts[present])
     # Long lists of floats, such as embeddings, are not handled here.
     if tag == FLOATS_TAG and int(sizes.max()) in MATRIX_WIDTHS:
         return None
-    heads = np.fromiter(strings, np.int64, len(strings)) - start
-    lengths = _counts(raw, heads)
-    if (raw.take(heads) != STRING_TAG).any() or lengths.max(initial=0) > TEXT_BYTES_MAX:
+    string_starts = np.fromiter(strings, np.int64, len(strings)) - start
+    string_lengths = _counts_in_heads(raw, string_starts)
+    if (raw.take(string_starts) != STRING_TAG).any() or string_lengths.max(
+        initial=0
+    ) > TEXT_BYTES_MAX:
         return None
     # Without the nulls and the heads, only the bytes of the elements remain.
-    body = _without(raw, places[~present], np.append(places[present], heads))
-    if tag in _NUMBERS:
-        kind, dtype = _NUMBERS[tag]
+    body = _strip_nulls_and_heads(
+        raw, row_starts[~present], np.append(row_starts[present], string_starts)
+    )
+    if tag in _KIND_AND_DTYPE_OF_TAG:
+        kind, dtype = _KIND_AND_DTYPE_OF_TAG[tag]
         elements: Vector | None = Vector(kind, body.view(dtype))
     elif width:
-        elements = _of_width(body.reshape(-1, width))
+        elements = _decode_fixed_width(body.reshape(-1, width))
     else:
-        texts = ByteStrings.of_sizes(lengths, body)
+        texts = ByteStrings.of_sizes(string_lengths, body)
         elements = ArrowTexts.of_utf8(texts.offsets, texts.data)
     if elements is None:
         return None
     return ListVector.of_elements(sizes, elements, None if present.all() else present), end
 
 
-def _first_filled(data: bytes, position: int, rows: int) -> int | None:
+def _first_nonempty_list(data: bytes, position: int, rows: int) -> int | None:
     """Find the first list that is not empty, if only nulls and empty lists are before it."""
     for _ in range(rows):
         if not data[position]:
             position += 1
-        elif data[position] not in (LIST_TAG, *_NUMBERS):
+        elif data[position] not in (LIST_TAG, *_KIND_AND_DTYPE_OF_TAG):
             return None
         elif _read_head(data, position)[1]:
             return position
@@ -174,7 +190,7 @@ def _element_width(data: bytes, position: int) -> int | None:
     return end - position if type(value) is bool or temporal_type(value) is not None else None
 
 
-def _positions(
+def _locate_rows_and_strings(
     data: bytes, position: int, rows: int, list_tag: int, width: int
 ) -> tuple[list[int], list[int], int] | None:
     """Return where each row begins, where each string begins, and where the last row ends.
@@ -183,7 +199,7 @@ def _positions(
     """
     starts: list[int] = []
     strings: list[int] = []
-    room = _ELEMENTS_MAX
+    elements_left = _ELEMENTS_MAX
     try:
         for _ in range(rows):
             starts.append(position)
@@ -191,8 +207,8 @@ def _positions(
                 position += 1
                 continue
             tag, count = _read_head(data, position)
-            room -= count
-            if tag != (list_tag if count else LIST_TAG) or room < 0:
+            elements_left -= count
+            if tag != (list_tag if count else LIST_TAG) or elements_left < 0:
                 return None
             position += _HEAD_BYTES + width * count
             while count and not width:
@@ -205,7 +221,7 @@ def _positions(
     return (starts, strings, position) if position <= len(data) else None
 
 
-def _without(raw: Bytes, nulls: IntArray, heads: IntArray) -> Bytes:
+def _strip_nulls_and_heads(raw: Bytes, nulls: IntArray, heads: IntArray) -> Bytes:
     """Remove the nulls and the heads that begin at these positions."""
     is_kept = np.ones(len(raw), np.bool_)
     is_kept[nulls] = False
@@ -214,12 +230,12 @@ def _without(raw: Bytes, nulls: IntArray, heads: IntArray) -> Bytes:
     return raw[is_kept]
 
 
-def _counts(raw: Bytes, heads: IntArray) -> IntArray:
+def _counts_in_heads(raw: Bytes, heads: IntArray) -> IntArray:
     """Read the count in each of the heads that begin at the positions ``heads``."""
     return at_any_byte(raw, "<u4")[heads + 1].astype(np.int64)
 
 
-def _of_width(rows: Bytes) -> Vector | None:
+def _decode_fixed_width(rows: Bytes) -> Vector | None:
     """Decode one element from each row: a Boolean if it is one byte, else a temporal value."""
     if rows.shape[1] > 1:
         return decoded_rows(rows)

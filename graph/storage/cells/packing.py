@@ -89,6 +89,7 @@ class Pack:
         return (self.first << CHUNK_BITS) + offset if is_listed else NO_SLOT
 
     def slots(self, ids: IntArray) -> IntArray:
+        """Return the ``slot`` of each of ``ids``."""
         listed = self.ids
         slots = listed.searchsorted(ids)
         are_missing = listed.take(slots, mode="clip") != ids
@@ -123,10 +124,10 @@ class Packing:
         "__weakref__",
         "_bound_array",
         "_bounds",
-        "_debt",
-        "_hashed",
+        "_hash_table",
         "_last",
-        "_ordered",
+        "_search_cost",
+        "_sorted_packs",
         "block_names",
         "packs",
         "size",
@@ -134,40 +135,44 @@ class Packing:
     )
 
     def __init__(self, packs: Iterable[Pack] = ()) -> None:
-        self._ordered = sorted(packs, key=lambda pack: pack.first)
-        self.packs = {pack.first: pack for pack in self._ordered}
+        self._sorted_packs = sorted(packs, key=lambda pack: pack.first)
+        self.packs = {pack.first: pack for pack in self._sorted_packs}
         # The block names of the packs that were stored when this packing was made.
-        self.block_names = {pack.first: pack.block.name for pack in self._ordered if pack.block}
+        self.block_names = {
+            pack.first: pack.block.name for pack in self._sorted_packs if pack.block
+        }
         # The start and stop of each pack's id range, in one sorted list. An id lies in a pack's
         # range if bisecting this list gives an odd index.
         self._bounds = [
-            number << CHUNK_BITS for pack in self._ordered for number in (pack.first, pack.last + 1)
+            number << CHUNK_BITS
+            for pack in self._sorted_packs
+            for number in (pack.first, pack.last + 1)
         ]
         self._bound_array = np.array(self._bounds, dtype=np.int64)
         self.stop = self._bounds[-1] if self._bounds else 0
-        self.size = sum([pack.size for pack in self._ordered])
-        # The cost of the searches so far, in id lookups. It decides when ``_hashed`` is built.
-        self._debt = 0
+        self.size = sum([pack.size for pack in self._sorted_packs])
+        # The cost of the searches so far, in id lookups. It decides when ``_hash_table`` is built.
+        self._search_cost = 0
         # The last id translated and its slot, in one tuple so that threads see both change
         # together.
         self._last = NO_SLOT, NO_SLOT
         # The hash table: the position of each packed id, and the slot at each position.
-        self._hashed: tuple[Numbering, IntArray] | None = None
+        self._hash_table: tuple[Numbering, IntArray] | None = None
 
     def covering(self, id: int) -> Pack | None:
         """Return the pack whose id range contains ``id``, or None."""
-        place = bisect_right(self._bounds, id)
+        bound_index = bisect_right(self._bounds, id)
         # The odd index ``2 * n + 1`` lies between the start and the stop of pack ``n``.
-        return self._ordered[place >> 1] if place & 1 else None
+        return self._sorted_packs[bound_index >> 1] if bound_index & 1 else None
 
     def slot(self, id: int) -> int:
         """The slot of an id, or ``NO_SLOT``."""
         last_id, slot = self._last
         if id != last_id:  # a statement often accesses one entity several times in a row
-            place = bisect_right(self._bounds, id)
-            if not place & 1:
+            bound_index = bisect_right(self._bounds, id)
+            if not bound_index & 1:
                 return id
-            slot = self._ordered[place >> 1].slot(id)
+            slot = self._sorted_packs[bound_index >> 1].slot(id)
             self._last = id, slot
         return slot
 
@@ -182,10 +187,11 @@ class Packing:
         # All ids lie in one gap between packs, where slots equal ids.
         if low == high and not low & 1:
             return ids
-        if (hashed := self._hashed) is None:
-            return self._search(ids)
-        positions = hashed[0][ids]
-        slots = hashed[1].take(positions)
+        if (hash_table := self._hash_table) is None:
+            return self._translate_by_pack(ids)
+        numbering, slot_at_position = hash_table
+        positions = numbering[ids]
+        slots = slot_at_position.take(positions)
         # An id that no pack lists has no slot if it lies in a pack's range (an odd index).
         # Otherwise it is its own slot.
         if len(rows := (positions < 0).nonzero()[0]):
@@ -194,14 +200,14 @@ class Packing:
             slots[rows] = unlisted
         return slots
 
-    def _search(self, ids: IntArray) -> IntArray:
+    def _translate_by_pack(self, ids: IntArray) -> IntArray:
         """Translate ``ids`` pack by pack, and build the hash table once that would be cheaper."""
         slots = ids.astype(np.int64)
         for pack, rows in self.by_pack(ids):
             slots[rows] = pack.slots(ids.take(rows))
-            self._debt += _IDS_PER_PACK + len(rows)
-        if self._debt > self.size:
-            self._debt = 0
+            self._search_cost += _IDS_PER_PACK + len(rows)
+        if self._search_cost > self.size:
+            self._search_cost = 0
             if COPIES.has_room(_HASHED_BYTES * self.size):
                 self._build_hash_table()
         return slots
@@ -209,26 +215,28 @@ class Packing:
     def by_pack(self, ids: IntArray) -> Iterator[tuple[Pack, IntArray]]:
         """Yield each pack that covers some of ``ids``, with the positions of those in ``ids``."""
         # Keep the rows with an odd index in the bounds, sort them by it, and cut where it changes.
-        places = self._bound_array.searchsorted(ids, "right")
-        rows = (places & 1).nonzero()[0]
-        rows = rows.take(places.take(rows).argsort(kind="stable"))
-        places = places.take(rows)
-        for start, stop in pairwise([*np.diff(places, prepend=0).nonzero()[0].tolist(), len(rows)]):
-            yield self._ordered[places.item(start) >> 1], rows[start:stop]
+        bound_indexes = self._bound_array.searchsorted(ids, "right")
+        rows = (bound_indexes & 1).nonzero()[0]
+        rows = rows.take(bound_indexes.take(rows).argsort(kind="stable"))
+        bound_indexes = bound_indexes.take(rows)
+        for start, stop in pairwise(
+            [*np.diff(bound_indexes, prepend=0).nonzero()[0].tolist(), len(rows)]
+        ):
+            yield self._sorted_packs[bound_indexes.item(start) >> 1], rows[start:stop]
 
     def _build_hash_table(self) -> None:
         try:
-            ids = np.concatenate([pack.ids for pack in self._ordered])
+            ids = np.concatenate([pack.ids for pack in self._sorted_packs])
         except CorruptionError:  # only the readers of the damaged pack get the error
             return
-        slots = [np.arange(pack.size) + (pack.first << CHUNK_BITS) for pack in self._ordered]
+        slots = [np.arange(pack.size) + (pack.first << CHUNK_BITS) for pack in self._sorted_packs]
         numbering = Numbering(ids)
-        self._hashed = numbering, np.concatenate(slots)
+        self._hash_table = numbering, np.concatenate(slots)
         COPIES.add(self, numbering.size_bytes + 2 * ids.nbytes)
 
     def drop(self) -> None:
         """Free the hash table. The cache ``COPIES`` calls this when it needs room."""
-        self._hashed = None
+        self._hash_table = None
 
     def ids(self, slots: IntArray) -> IntArray:
         """Translate ascending ``slots`` to ids. Each slot must belong to an id."""
@@ -241,7 +249,7 @@ class Packing:
         stop = high + 1 >> 1
         cuts = slots.searchsorted(self._bound_array[2 * first : 2 * stop]).reshape(-1, 2)
         ids = slots.copy()
-        for pack, (start, end) in zip(self._ordered[first:stop], cuts.tolist(), strict=True):
+        for pack, (start, end) in zip(self._sorted_packs[first:stop], cuts.tolist(), strict=True):
             if start < end:
                 ids[start:end] = pack.ids.take(slots[start:end] & CHUNK_MASK)
         return ids
@@ -256,15 +264,20 @@ class Packing:
         pack = self.covering(id)
         return id if pack is None else (pack.first << CHUNK_BITS) + int(pack.ids.searchsorted(id))
 
-    def scanned(self, slots: IntArray, following: int | None) -> tuple[IntArray, int | None]:
+    def scanned(self, slots: IntArray, next_start: int | None) -> tuple[IntArray, int | None]:
         """Translate a page of a scan to ids, and also the slot at which the next page begins."""
-        if following is not None and (pack := self.packs.get(following >> CHUNK_BITS)) is not None:
-            following = pack.ids.item(following & CHUNK_MASK)
-        return self.ids(slots), following
+        if (
+            next_start is not None
+            and (pack := self.packs.get(next_start >> CHUNK_BITS)) is not None
+        ):
+            next_start = pack.ids.item(next_start & CHUNK_MASK)
+        return self.ids(slots), next_start
 
     def replaced(self, numbers: range, packs: Sequence[Pack]) -> Packing:
         """Return a copy in which ``packs`` replace those starting in the chunks ``numbers``."""
-        return Packing([*[pack for pack in self._ordered if pack.first not in numbers], *packs])
+        return Packing(
+            [*[pack for pack in self._sorted_packs if pack.first not in numbers], *packs]
+        )
 
     def differences(self, other: Packing) -> set[int]:
         """The chunks whose slots stand for different ids in two packings."""

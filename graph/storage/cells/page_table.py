@@ -12,6 +12,10 @@ A *chunk* has the cells of 4,096 ids, in one array for each *field* of a cell. I
 cells that override those arrays. ``CellPages.gather`` reads the arrays through the windows, and
 then overwrites the rows that are patched. Ids that are patched after the table was built are only
 *marked*, and the caller (``chunked.py``) reads those from their chunks.
+
+For example, let the values of the chunks 0 and 1 lie 5,000 array elements apart in one file. They
+share a window, in which they start at the positions 0 and 5,000. The id 4,100 is at offset 4 of
+chunk 1, and so is read from position 5,004.
 """
 
 from collections.abc import Mapping, Sequence
@@ -76,7 +80,7 @@ def _window_over(buffer: Any, chunks: dict[int, Sequence[Array]]) -> _Window:
     return window
 
 
-def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
+def _build_windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
     """Build windows that cover all ``chunks``. The window with the most chunks comes first."""
     # Group the chunks by their buffer and by their item size, which is smaller in narrow blocks.
     groups: dict[tuple[int, int], dict[int, Sequence[Array]]] = {}
@@ -98,7 +102,7 @@ def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
     return sorted(windows, key=lambda window: -len(window[0][1]))
 
 
-class _Exceptions:
+class _PatchedIds:
     """The sorted ids whose cells are in patches, which override the values in their blocks."""
 
     __slots__ = ("_filter", "_ids")
@@ -117,9 +121,9 @@ class _Exceptions:
         rows = self._filter.take(ids & (len(self._filter) - 1)).nonzero()[0]
         if not len(rows):
             return None
-        suspects = ids.take(rows)
-        places = self._ids.searchsorted(suspects)
-        hits = self._ids.take(places, mode="clip") == suspects
+        candidates = ids.take(rows)
+        places = self._ids.searchsorted(candidates)
+        hits = self._ids.take(places, mode="clip") == candidates
         return rows[hits], places[hits]
 
 
@@ -130,7 +134,7 @@ class CellPages:
 
     def __init__(self, dtypes: Sequence[Any], chunks: Mapping[int, Layers], bits: int) -> None:
         self._bits = bits
-        windows = _windows(chunks, bits)
+        windows = _build_windows(chunks, bits)
         windows.append([(_zeros(np.dtype(dtype), 1 << bits), {}) for dtype in dtypes])
         self._index = ChunkIndex(sorted(chunks), PAGES_SPARSENESS_MAX)
         length = self._index.count + 2
@@ -139,16 +143,19 @@ class CellPages:
         # For each field: its array in each window, and each chunk's start in its window.
         self._fields: list[tuple[list[Array], IntArray]] = []
         for field in zip(*windows, strict=True):
-            table = np.zeros(length, dtype=np.int64)
-            for place, (_, positions) in enumerate(field[:-1]):
+            chunk_starts = np.zeros(length, dtype=np.int64)
+            for window_number, (_, positions) in enumerate(field[:-1]):
                 indexes = self._index.rows(np.array(list(positions)))
-                self._window_of[indexes], table[indexes] = place, list(positions.values())
-            self._fields.append(([array for array, _ in field], table))
+                self._window_of[indexes], chunk_starts[indexes] = (
+                    window_number,
+                    list(positions.values()),
+                )
+            self._fields.append(([array for array, _ in field], chunk_starts))
         patches = {n: patch for n in sorted(chunks) if (patch := chunks[n][0]) is not None}
         ids, self._patched_cells = (
             joined_patches(patches, bits) if patches else (np.empty(0, np.int64), ())
         )
-        self._patched = _Exceptions(ids)
+        self._patched = _PatchedIds(ids)
         self._marks = np.zeros(1 << (_MARKS_PER_CHUNK * len(chunks)).bit_length(), dtype=np.bool_)
 
     def mark(self, ids: IntArray | int) -> None:
@@ -164,35 +171,35 @@ class CellPages:
 
     def gather(self, ids: IntArray, fields: slice = slice(None)) -> tuple[Array, ...]:
         """Read the cells at ``ids`` into one new array for each of ``fields``."""
-        numbers = self._index.rows(ids.astype(np.int64, copy=False) >> self._bits)
+        chunk_rows = self._index.rows(ids.astype(np.int64, copy=False) >> self._bits)
         offsets = ids & ((1 << self._bits) - 1)
-        windows = self._window_of.take(numbers, mode="clip")
-        others = (windows != 0).nonzero()[0]  # the rows that the first window does not have
-        # Sort those rows by window. ``spans`` gets (window, slice of ``others``) for each one.
+        windows = self._window_of.take(chunk_rows, mode="clip")
+        other_rows = (windows != 0).nonzero()[0]  # the rows that the first window does not have
+        # Sort those rows by window. ``spans`` gets (window, slice of ``other_rows``) for each one.
         spans = []
-        if len(others):
-            windows = windows.take(others)
+        if len(other_rows):
+            windows = windows.take(other_rows)
             order = windows.argsort(kind="stable")
-            others = others.take(order)
+            other_rows = other_rows.take(order)
             windows = windows.take(order)
-            cuts = [0, *((windows[1:] != windows[:-1]).nonzero()[0] + 1).tolist(), len(others)]
+            cuts = [0, *((windows[1:] != windows[:-1]).nonzero()[0] + 1).tolist(), len(other_rows)]
             spans = [(windows.item(start), slice(start, stop)) for start, stop in pairwise(cuts)]
-        out = []
-        for arrays, table in self._fields[fields]:
-            positions = table.take(numbers, mode="clip")
+        gathered = []
+        for arrays, chunk_starts in self._fields[fields]:
+            positions = chunk_starts.take(chunk_rows, mode="clip")
             positions += offsets
             # All rows are first read from the first window. Rows of other windows read position 0
             # there, and are overwritten below.
             if spans:
-                elsewhere = positions.take(others)
-                positions[others] = 0
+                other_positions = positions.take(other_rows)
+                positions[other_rows] = 0
             # A window of narrow blocks has smaller types than the last one, which has the zeros.
-            out.append(arrays[0].take(positions).astype(arrays[-1].dtype, copy=False))
+            gathered.append(arrays[0].take(positions).astype(arrays[-1].dtype, copy=False))
             if spans:
-                parts = [arrays[window].take(elsewhere[span]) for window, span in spans]
-                out[-1][others] = np.concatenate(parts)
+                parts = [arrays[window].take(other_positions[span]) for window, span in spans]
+                gathered[-1][other_rows] = np.concatenate(parts)
         if (patched := self._patched.among(ids)) is not None:
             rows, places = patched
-            for target, cells in zip(out, self._patched_cells[fields], strict=True):
+            for target, cells in zip(gathered, self._patched_cells[fields], strict=True):
                 target[rows] = cells[places]
-        return tuple(out)
+        return tuple(gathered)

@@ -2,6 +2,10 @@
 
 A column may hold very large strings or lists. Scans, digests and diffs use the sizes that the heap
 (``heap.py``) has recorded, so that they never decode too many bytes at once.
+
+A *heap* is the store of a column's strings and lists, which have consecutive numbers. The older
+ones lie encoded in *pages*. For example, five values of 1 MiB each are split into the rows 0 to 1,
+2 to 3, and 4.
 """
 
 from bisect import bisect_right
@@ -26,17 +30,18 @@ def sizes_of(heap: Heap, numbers: IntArray) -> IntArray:
 
     A value in a page counts as the average size there, and an object as its length.
     """
-    blocks = HeapBlocks(heap.pages)
+    paged = HeapBlocks(heap.pages)
     sizes = np.zeros(len(numbers), dtype=np.int64)
-    if blocks.pages and len(numbers):
+    if paged.pages and len(numbers):
         # Only the pages between the least and the greatest number are looked at.
         low, high = (
-            bisect_right(blocks.pages, n, key=_FIRST) for n in (numbers.min(), numbers.max())
+            bisect_right(paged.pages, n, key=_FIRST) for n in (numbers.min(), numbers.max())
         )
-        pages = blocks.pages[max(low - 1, 0) : high]
-        averages = np.array([0, *[page.size // page.count for page in pages]])
-        sizes = averages[np.searchsorted(list(map(_FIRST, pages)), numbers, "right")]
-    if len(rows := np.flatnonzero(numbers >= blocks.count)):
+        pages = paged.pages[max(low - 1, 0) : high]
+        average_sizes = np.array([0, *[page.size // page.count for page in pages]])
+        sizes = average_sizes[np.searchsorted(list(map(_FIRST, pages)), numbers, "right")]
+    # The newest values are in no page yet, but are Python objects.
+    if len(rows := np.flatnonzero(numbers >= paged.count)):
         lengths = map(length_hint, heap.peek(numbers[rows]).tolist())
         sizes[rows] = np.fromiter(lengths, np.int64, len(rows))
     return sizes

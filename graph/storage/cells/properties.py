@@ -9,8 +9,8 @@ column there, and *sparse* otherwise. ``properties[key]`` returns the plain ``Co
 possible. ``SparseColumn`` adds the sparse cells to it, and ``PackedColumn`` translates ids to
 *slots*, their storage positions after compaction. Their methods are documented in ``columns.py``.
 
-``owner`` is the id of an entity. ``tags >= STRING`` selects the cells whose values lie in a *heap*,
-the store of strings and objects.
+``entity`` is the id of an entity. ``tags >= STRING`` selects the cells whose values lie in a
+*heap*, the store of strings and objects.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -62,10 +62,11 @@ class Properties(CellTable[Column]):
 
     def __getitem__(self, key: int) -> Column | SparseColumn | PackedColumn:
         """Return a view of a key's values, which is valid until the table is changed."""
-        column = self._by_slot(key)
+        column = self._view_by_slot(key)
         return PackedColumn(column, self.packing) if self.packing.stop else column
 
-    def _by_slot(self, key: int) -> Column | SparseColumn:
+    def _view_by_slot(self, key: int) -> Column | SparseColumn:
+        """Return a view of a key's dense and sparse values that takes slots, and not ids."""
         column = self.arrays.get(key, _NO_VALUES)
         sparse = self.sparse
         return SparseColumn(column, sparse, key) if sparse.totals and sparse.total(key) else column
@@ -87,18 +88,18 @@ class Properties(CellTable[Column]):
         """Return the dense columns and the sparse cells, each of which has its own heap."""
         return [*self.arrays.values(), self.sparse]
 
-    def trimmed(self, ids: IntArray, end: int | None) -> tuple[IntArray, int | None]:
+    def trimmed(self, ids: IntArray, next_start: int | None) -> tuple[IntArray, int | None]:
         """Shorten a page of a scan if its stored values would take much memory when decoded.
 
-        ``end`` is the id at which the next page starts, or None. Returns the new ``ids`` and
-        ``end``.
+        ``next_start`` is the id at which the next page starts, or None. Returns the new ``ids`` and
+        ``next_start``.
         """
-        large = [column for column in self._columns_of(ids) if column.heap.has_large]
-        if len(ids) < 2 or not (large or self.sparse.heap.has_large):
-            return ids, end
+        large_columns = [column for column in self._columns_of(ids) if column.heap.has_large]
+        if len(ids) < 2 or not (large_columns or self.sparse.heap.has_large):
+            return ids, next_start
         sizes = np.zeros(len(ids), dtype=np.int64)
         slots = self.packing.slots(ids)
-        for column in large:
+        for column in large_columns:
             tags, cells = column.gather(slots)
             rows = np.flatnonzero(tags >= STRING)
             sizes[rows] += sizes_of(column.heap, cells[rows])
@@ -108,7 +109,7 @@ class Properties(CellTable[Column]):
                     sizes, rows[tags >= STRING], sizes_of(self.sparse.heap, cells[tags >= STRING])
                 )
         count = int(sizes.cumsum().searchsorted(_PAGE_BYTES)) + 1
-        return (ids, end) if count >= len(ids) else (ids[:count], ids.item(count))
+        return (ids, next_start) if count >= len(ids) else (ids[:count], ids.item(count))
 
     def rows_as_objects(self, ids: IntArray, keys: Iterable[int] | None) -> int:
         """Return how many leading ``ids`` can have ``keys`` (None: all) decoded at once.
@@ -137,25 +138,28 @@ class Properties(CellTable[Column]):
         groups = self._dense_groups(self.packing.slots(ids))
         return [self.arrays[k] for k in {k for keys, _ in groups for k in keys}]
 
-    def of_one(self, owner: int, texts: Sequence[str]) -> dict[str, Any]:
-        """Return one entity's properties in catalog order. ``texts`` maps key numbers to names."""
-        if owner < self.packing.stop:
-            owner = self.packing.slot(owner)
+    def of_one(self, entity: int, key_names: Sequence[str]) -> dict[str, Any]:
+        """Return one entity's properties in catalog order.
+
+        ``key_names`` maps key numbers to names.
+        """
+        if entity < self.packing.stop:
+            entity = self.packing.slot(entity)
         columns = self.arrays
         sparse = self.sparse
         values = {}
-        for key in (dense := self.dense_in(owner >> CHUNK_BITS)):
-            if (value := columns[key].value(owner)) is not None:
-                values[texts[key]] = value
-        if not sparse.totals or not (row := sparse.row(owner)):
+        for key in (dense := self.dense_in(entity >> CHUNK_BITS)):
+            if (value := columns[key].value(entity)) is not None:
+                values[key_names[key]] = value
+        if not sparse.totals or not (row := sparse.row(entity)):
             return values
         for key, cell in row.items():
-            values[texts[key]] = sparse.value_of(*cell)
-        keys = map(texts.__getitem__, sorted({*dense, *row}))
+            values[key_names[key]] = sparse.value_of(*cell)
+        keys = map(key_names.__getitem__, sorted({*dense, *row}))
         return {text: values[text] for text in keys if text in values}
 
-    def of_many(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
-        """Return the property map of each of ``ids``. ``texts`` maps key numbers to names."""
+    def of_many(self, ids: IntArray, key_names: Sequence[str]) -> list[dict[str, Any]]:
+        """Return the property map of each of ``ids``. ``key_names`` maps key numbers to names."""
         ids = self.packing.slots(ids)
         decode = self.sparse.decode
         # Collect (rows, keys, values) of the sparse cells and of each column. Sorting them by row
@@ -164,18 +168,20 @@ class Properties(CellTable[Column]):
             (rows, keys, decode(tags, cells)) for rows, keys, tags, cells in self.sparse.rows(ids)
         ]
         if not parts:
-            return self._of_columns(ids, texts)
+            return self._maps_from_dense_columns(ids, key_names)
         for dense, rows in self._dense_groups(ids):
-            some = ids[rows]
+            group_ids = ids[rows]
             for key in dense:
-                tags, cells = self.arrays[key].gather(some)
-                if len(held := tags.nonzero()[0]):
-                    values = self.arrays[key].decode(tags[held], cells[held])
-                    parts.append((rows[held], np.full(len(held), key), values))
+                tags, cells = self.arrays[key].gather(group_ids)
+                if len(rows_with_value := tags.nonzero()[0]):
+                    values = self.arrays[key].decode(tags[rows_with_value], cells[rows_with_value])
+                    parts.append(
+                        (rows[rows_with_value], np.full(len(rows_with_value), key), values)
+                    )
         rows, keys, values = map(np.concatenate, zip(*parts, strict=True))
         del parts
         order, spans = by_row(rows, keys, len(ids))
-        items = zip(texts_of(keys[order], texts), values[order], strict=True)
+        items = zip(texts_of(keys[order], key_names), values[order], strict=True)
         return [dict(islice(items, stop - start)) for start, stop in spans]
 
     def texts(self, ids: IntArray, texts: Sequence[str]) -> Iterator[tuple[str, list[Any]]]:
@@ -185,24 +191,26 @@ class Properties(CellTable[Column]):
         """
         slots = self.packing.slots(ids)
         for key in distinct(self.held(ids)[1]).tolist():
-            column = self._by_slot(key)
+            column = self._view_by_slot(key)
             if isinstance(column, SparseColumn) or column.counts[STRING]:
                 yield texts[key], column.vector(slots).to_list()
             elif column.counts[OBJECT]:
                 yield texts[key], column.stored(slots)
 
-    def _of_columns(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
+    def _maps_from_dense_columns(
+        self, ids: IntArray, key_names: Sequence[str]
+    ) -> list[dict[str, Any]]:
         """Do the work of ``of_many`` for slots that have no sparse cells."""
         result: list[dict[str, Any]] = [{} for _ in range(len(ids))]
         for keys, rows in self._dense_groups(ids):
-            some = ids
+            group_ids = ids
             maps = result
             if len(rows) < len(ids):
-                some = ids[rows]
+                group_ids = ids[rows]
                 maps = list(map(result.__getitem__, rows.tolist()))
             for key in keys:
-                text = texts[key]
-                values = self.arrays[key].vector(some).to_list()
+                text = key_names[key]
+                values = self.arrays[key].vector(group_ids).to_list()
                 for properties, value in zip(maps, values, strict=True):
                     if value is not None:
                         properties[text] = value
@@ -222,8 +230,8 @@ class PackedColumn:
     def count(self) -> int:
         return self._column.count
 
-    def value(self, owner: int) -> Any:
-        return self._column.value(self._packing.slot(owner))
+    def value(self, entity: int) -> Any:
+        return self._column.value(self._packing.slot(entity))
 
     def vector(self, ids: IntArray) -> Vector:
         return self._column.vector(self._packing.slots(ids))
@@ -256,13 +264,14 @@ class SparseColumn:
     def count(self) -> int:
         return self._column.count + self._sparse.total(self._key)
 
-    def value(self, owner: int) -> Any:
-        if owner >> CHUNK_BITS in self._column.chunks:
-            return self._column.value(owner)
-        tag, cell = self._sparse.cell(self._key, owner)
+    def value(self, entity: int) -> Any:
+        if entity >> CHUNK_BITS in self._column.chunks:
+            return self._column.value(entity)
+        tag, cell = self._sparse.cell(self._key, entity)
         return self._sparse.value_of(tag, cell) if tag else None
 
     def vector(self, ids: IntArray) -> Vector:
+        """Return the values of ``ids``, from the dense column and from the sparse cells."""
         if len(ids) == 1:
             return Vector.from_values([self.value(ids.item(0))])
         column = self._column
@@ -289,6 +298,7 @@ class SparseColumn:
         return self._column.matrix(ids, checksums) if self._column.chunks else None
 
     def stored(self, ids: IntArray) -> list[Any]:
+        """Return the heap objects of ``ids``, with None for other values."""
         found = self._column.stored(ids) if self._column.chunks else [None] * len(ids)
         tags, cells = self._sparse.gather(self._key, ids)
         rows = np.flatnonzero(tags == OBJECT)
@@ -299,6 +309,7 @@ class SparseColumn:
         return found
 
     def counted(self, members: Chunked) -> tuple[Vector, IntArray] | None:
+        """Count the nodes in ``members`` by their value; None if that needs a scan."""
         if not self._column.chunks:
             return None
         # The column's counts are right only if no member has a sparse cell of this key.
@@ -307,6 +318,7 @@ class SparseColumn:
         return self._column.counted(members)
 
     def holders(self, value: int | str) -> Iterator[IntArray] | None:
+        """Yield the sorted ids whose value equals ``value``; None if raw cells cannot tell."""
         heap = self._sparse.heap
         dense = self._column.holders(value)
         ids, tags, cells = self._sparse.listed(self._key)

@@ -50,15 +50,16 @@ class Relocation(NamedTuple):
     def dense_chunks(self, array: Chunked, numbers: list[int]) -> Iterator[tuple[int, CellChunk]]:
         """Yield (number, chunk) for the new chunks that replace the chunks ``numbers``."""
         offsets = []
-        parts = []
+        cells_by_chunk = []
         for number in numbers:
             arrays = array.chunks[number].arrays
+            # A cell exists if its first field is not zero.
             offsets.append((arrays[0] != 0).nonzero()[0])
-            parts.append([field.take(offsets[-1]) for field in arrays])
+            cells_by_chunk.append([field.take(offsets[-1]) for field in arrays])
         if not sum(map(len, offsets)):
             return
         slots = self.new_slots(numbers, offsets)
-        fields = [np.concatenate(field) for field in zip(*parts, strict=True)]
+        fields = [np.concatenate(field) for field in zip(*cells_by_chunk, strict=True)]
         for number, rows, _, _ in split_by_chunk(slots):
             cells = tuple([field[rows] for field in fields])
             yield number, _new_chunk(array, slots[rows] & CHUNK_MASK, cells)
@@ -71,9 +72,12 @@ class Relocation(NamedTuple):
         slots = self.new_slots(numbers, [part.offsets for part in parts])
         joined = CellArrays(*map(np.concatenate, zip(*parts, strict=True)))
         for number, rows, _, _ in split_by_chunk(slots):
-            some = joined.take(rows)
-            names = some.names.astype(np.int64)
-            yield number, CellArrays.of(names, slots[rows] & CHUNK_MASK, some.tags, some.cells)
+            chunk_cells = joined.take(rows)
+            names = chunk_cells.names.astype(np.int64)
+            yield (
+                number,
+                CellArrays.of(names, slots[rows] & CHUNK_MASK, chunk_cells.tags, chunk_cells.cells),
+            )
 
     def move(self, array: Chunked) -> None:
         """Move the cells of ``array``, which the caller must own, to their new slots."""
@@ -101,8 +105,8 @@ def chunks_by_id(array: Chunked, packing: Packing) -> Iterator[tuple[int, Arrays
     """Yield the chunks that an array would have without packs, in order and one at a time."""
     for number in array.order():
         if number in packing.packs:
-            for plain, chunk in _unpacking(packing).dense_chunks(array, [number]):
-                yield plain, chunk.arrays
+            for unpacked_number, chunk in _unpacking(packing).dense_chunks(array, [number]):
+                yield unpacked_number, chunk.arrays
         else:
             yield number, array.chunks[number].arrays
 

@@ -8,8 +8,12 @@ are cached as lists, ordered by id. A write marks its chunk in the name's list, 
 fetches that chunk again.
 
 A *cell* is a type tag and a 64-bit value, which may be the number of a string or object in the
-*heap* (``tagged_cells.py``). ``owner`` is the slot of the entity that has the cell, which is
-usually its id. ``number`` is the number of a chunk of 4,096 slots, and ``offset`` a position in it.
+*heap* (``tagged_cells.py``). A *slot* is an entity's position in storage, which is usually its id.
+``number`` is the number of a chunk of 4,096 slots, and ``offset`` a position in it.
+
+For example, if only the nodes 3 and 9,000 have the key number 40, then the chunks 0 and 2 have one
+cell each, ``total(40)`` is 2, and ``listed(40).ids`` is ``[3, 9000]``. ``tables.py`` decides which
+names are stored here.
 """
 
 from array import array
@@ -61,7 +65,7 @@ _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 _NO_LIST = CellList(_NO_IDS, np.empty(0, dtype=np.uint8), _NO_IDS)
 
 
-def _joined(parts: list[CellList]) -> CellList:
+def _concatenate_lists(parts: list[CellList]) -> CellList:
     return CellList(*map(np.concatenate, zip(_NO_LIST, *parts, strict=True)))
 
 
@@ -79,16 +83,16 @@ class SparseCells(TaggedCells):
         self.totals: dict[int, array[int]] = {}
         self._own_pages: set[int] = set()
         # Maps a key or label id to (cached list of its cells, chunks for which that list is stale).
-        self._lists: dict[int, tuple[CellList, frozenset[int]]] = {}
+        self._cached_lists: dict[int, tuple[CellList, frozenset[int]]] = {}
 
     def copy(self, epoch: Epoch) -> SparseCells:
-        twin = SparseCells.__new__(SparseCells)
-        twin._share_heap(self)
-        twin.epoch = epoch
-        twin.chunks = forked_chunks(self.chunks)
-        twin.totals = self.totals.copy()
-        twin._own_pages, twin._lists = set(), self._lists.copy()
-        return twin
+        duplicate = SparseCells.__new__(SparseCells)
+        duplicate._share_heap(self)
+        duplicate.epoch = epoch
+        duplicate.chunks = forked_chunks(self.chunks)
+        duplicate.totals = self.totals.copy()
+        duplicate._own_pages, duplicate._cached_lists = set(), self._cached_lists.copy()
+        return duplicate
 
     # reads
 
@@ -105,14 +109,14 @@ class SparseCells(TaggedCells):
         names = np.flatnonzero(totals)
         return names, totals.take(names)
 
-    def cell(self, name: int, owner: int) -> Cell:
-        chunk = self.chunks.get(owner >> CHUNK_BITS)
-        return NO_CELL if chunk is None else chunk.cell(owner & CHUNK_MASK, name)
+    def cell(self, name: int, slot: int) -> Cell:
+        chunk = self.chunks.get(slot >> CHUNK_BITS)
+        return NO_CELL if chunk is None else chunk.cell(slot & CHUNK_MASK, name)
 
-    def row(self, owner: int) -> dict[int, Cell]:
+    def row(self, slot: int) -> dict[int, Cell]:
         """Return one entity's sparse cells, as an unordered map from key or label id to cell."""
-        chunk = self.chunks.get(owner >> CHUNK_BITS)
-        return {} if chunk is None else chunk.row(owner & CHUNK_MASK)
+        chunk = self.chunks.get(slot >> CHUNK_BITS)
+        return {} if chunk is None else chunk.row(slot & CHUNK_MASK)
 
     def rows(self, ids: IntArray) -> Iterator[tuple[IntArray, IntArray, TagArray, IntArray]]:
         """Yield all cells of ``ids`` in batches of (rows in ``ids``, names, tags, cell values)."""
@@ -141,23 +145,27 @@ class SparseCells(TaggedCells):
     def gather(self, name: int, ids: IntArray) -> tuple[TagArray, IntArray]:
         """Return the tag and the cell value of ``name`` for each of ``ids``."""
         if len(ids) <= _FEW_IDS:
-            pairs = np.array([self.cell(name, owner) for owner in ids.tolist()], dtype=np.int64)
+            pairs = np.array([self.cell(name, slot) for slot in ids.tolist()], dtype=np.int64)
             return pairs.ravel()[0::2].astype(np.uint8), pairs.ravel()[1::2].copy()
         # Build the name's whole list only if the read touches enough chunks to pay for it.
-        touched = None if name in self._lists else distinct(ids >> CHUNK_BITS).tolist()
-        if touched is not None and _LISTED_CHUNKS_DIVISOR * len(touched) < len(self.chunks):
-            found = self.in_chunks(name, touched)
+        touched_chunks = (
+            None if name in self._cached_lists else distinct(ids >> CHUNK_BITS).tolist()
+        )
+        if touched_chunks is not None and _LISTED_CHUNKS_DIVISOR * len(touched_chunks) < len(
+            self.chunks
+        ):
+            cell_list = self.in_chunks(name, touched_chunks)
         else:
-            found = self.listed(name)
+            cell_list = self.listed(name)
         tags = np.zeros(len(ids), dtype=np.uint8)
         cells = np.zeros(len(ids), dtype=np.int64)
-        if len(found.ids):
-            rows = ((ids >= found.ids[0]) & (ids <= found.ids[-1])).nonzero()[0]
-            positions = found.ids.searchsorted(ids[rows])
-            hits = found.ids[positions] == ids[rows]
+        if len(cell_list.ids):
+            rows = ((ids >= cell_list.ids[0]) & (ids <= cell_list.ids[-1])).nonzero()[0]
+            positions = cell_list.ids.searchsorted(ids[rows])
+            hits = cell_list.ids[positions] == ids[rows]
             rows = rows[hits]
             positions = positions[hits]
-            tags[rows], cells[rows] = found.tags[positions], found.cells[positions]
+            tags[rows], cells[rows] = cell_list.tags[positions], cell_list.cells[positions]
         return tags, cells
 
     def in_chunks(self, name: int, numbers: Iterable[int]) -> CellList:
@@ -172,41 +180,43 @@ class SparseCells(TaggedCells):
                 ids = found.offsets + (number << CHUNK_BITS)
                 parts.append(CellList(ids, found.tags, found.cells))
                 remaining -= found.size
-        return _joined(parts)
+        return _concatenate_lists(parts)
 
     def listed(self, name: int) -> CellList:
         """Return all cells of the key or label ``name``. The result is cached: do not modify it."""
-        found, stale = self._lists.get(name, (None, ()))
-        if found is None:
-            found = self.in_chunks(name, sorted(self.chunks))
-        elif stale:
+        cell_list, stale_chunks = self._cached_lists.get(name, (None, ()))
+        if cell_list is None:
+            cell_list = self.in_chunks(name, sorted(self.chunks))
+        elif stale_chunks:
             # Keep the cached list between the stale chunks, and read only those chunks again.
             parts = []
             start = 0
-            for number in sorted(stale):
-                bounds = found.ids.searchsorted([number << CHUNK_BITS, number + 1 << CHUNK_BITS])
-                parts.append(found.part(start, bounds.item(0)))
+            for number in sorted(stale_chunks):
+                bounds = cell_list.ids.searchsorted(
+                    [number << CHUNK_BITS, number + 1 << CHUNK_BITS]
+                )
+                parts.append(cell_list.part(start, bounds.item(0)))
                 parts.append(self.in_chunks(name, [number]))
                 start = bounds.item(1)
-            found = _joined([*parts, found.part(start, len(found.ids))])
+            cell_list = _concatenate_lists([*parts, cell_list.part(start, len(cell_list.ids))])
         else:
-            return found
-        size_bytes = sum([field.nbytes for field in found])
-        if len(self._lists) >= _LISTS_MAX or not SPARE_MEMORY.has_room(size_bytes):
-            self._lists = {}
-        self._lists[name] = found, frozenset()
-        return found
+            return cell_list
+        size_bytes = sum([field.nbytes for field in cell_list])
+        if len(self._cached_lists) >= _LISTS_MAX or not SPARE_MEMORY.has_room(size_bytes):
+            self._cached_lists = {}
+        self._cached_lists[name] = cell_list, frozenset()
+        return cell_list
 
     # writes (by the root that owns this epoch)
 
-    def put(self, name: int, owner: int, cell: Cell) -> tuple[bool, bool]:
+    def put(self, name: int, slot: int, cell: Cell) -> tuple[bool, bool]:
         """Write one cell.
 
         Returns whether the cell existed before, and whether the write caused the chunk's pending
         edits to be merged into its rows.
         """
-        number = owner >> CHUNK_BITS
-        offset = owner & CHUNK_MASK
+        number = slot >> CHUNK_BITS
+        offset = slot & CHUNK_MASK
         tag = cell[0]
         chunk = self.chunks.get(number)
         old = NO_CELL if chunk is None else chunk.cell(offset, name)
@@ -219,12 +229,12 @@ class SparseCells(TaggedCells):
         chunk.put(offset, name, cell)
         added = (tag != NULL) - (old[0] != NULL)
         chunk.size += added
-        self._note(name, number, added)
+        self._record_write(name, number, added)
         # Merge the edits into the rows when they are many. An empty chunk is dropped here, too.
-        if folds := not chunk.size or chunk.edit_count >= chunk.edits_max:
+        if merges_edits := not chunk.size or chunk.edit_count >= chunk.edits_max:
             self._set_chunk(number, chunk.arrays())
         self._count_change(old[0], tag)
-        return old[0] != NULL, folds
+        return old[0] != NULL, merges_edits
 
     def takes_singly(self, number: int, count: int) -> bool:
         """Whether ``put`` is faster than ``merge`` for writing ``count`` cells of a chunk."""
@@ -243,8 +253,8 @@ class SparseCells(TaggedCells):
         new = changes.take(changes.tags != NULL)
         if old.size or new.size:
             self._set_chunk(number, arrays.changed(changes))
-            self._count(number, old, -1)
-            self._count(number, new, 1)
+            self._update_counters(number, old, -1)
+            self._update_counters(number, new, 1)
         if new.size:
             self._sweep()
         return old.size
@@ -255,7 +265,7 @@ class SparseCells(TaggedCells):
 
     def replace_chunks(self, numbers: list[int], chunks: dict[int, CellArrays]) -> None:
         """Replace some chunks by others that hold the same cells in different slots."""
-        self._lists = {}
+        self._cached_lists = {}
         for number in numbers:
             del self.chunks[number]
         for number, arrays in chunks.items():
@@ -268,7 +278,7 @@ class SparseCells(TaggedCells):
         else:
             del self.chunks[number]
 
-    def _count(self, number: int, cells: CellArrays, sign: int) -> None:
+    def _update_counters(self, number: int, cells: CellArrays, sign: int) -> None:
         """Update the counters after a chunk has gained (``sign`` 1) or lost (-1) ``cells``."""
         if not cells.size:
             return
@@ -278,9 +288,9 @@ class SparseCells(TaggedCells):
             self._lost += by_tag[STRING] + by_tag[OBJECT]
         names, counts = np.unique(cells.names, return_counts=True)
         for name, count in zip(names.tolist(), counts.tolist(), strict=True):
-            self._note(name, number, sign * count)
+            self._record_write(name, number, sign * count)
 
-    def _note(self, name: int, number: int, added: int) -> None:
+    def _record_write(self, name: int, number: int, added: int) -> None:
         """Adjust a key's or label's cell count, and mark the chunk as stale in its cached list."""
         if added:
             page = name >> _PAGE_BITS
@@ -288,10 +298,10 @@ class SparseCells(TaggedCells):
                 self.totals[page] = array("q", self.totals.get(page) or bytes(8 * PAGE_NAMES))
                 self._own_pages.add(page)
             self.totals[page][name % PAGE_NAMES] += added
-        if name in self._lists:
-            found, stale = self._lists.pop(name)
-            if len(stale) < _STALE_CHUNKS_MAX:
-                self._lists[name] = found, stale | {number}
+        if name in self._cached_lists:
+            cell_list, stale_chunks = self._cached_lists.pop(name)
+            if len(stale_chunks) < _STALE_CHUNKS_MAX:
+                self._cached_lists[name] = cell_list, stale_chunks | {number}
 
     def _all_cells(self) -> Iterator[tuple[TagArray, IntArray]]:
         for chunk in list(self.chunks.values()):
@@ -299,7 +309,7 @@ class SparseCells(TaggedCells):
             yield arrays.tags, arrays.cells
 
     def _renumber(self, numbers: IntArray) -> None:
-        self._lists = {}
+        self._cached_lists = {}
         for number, chunk in list(self.chunks.items()):
             arrays = chunk.arrays()
             rows = np.flatnonzero(arrays.tags >= STRING)

@@ -77,6 +77,7 @@ class CellArrays(NamedTuple):
         return CellArrays(places, tags, np.frombuffer(data[: 8 * size], np.int64))
 
     def encode(self) -> bytes:
+        """Return the stored form: all values (8 bytes each), all places (4), and all tags (1)."""
         return b"".join([self.cells.data, self.places.data, self.tags.data])
 
     @property
@@ -242,12 +243,16 @@ class SparseChunk:
         place = offset << _NAME_BITS | name
         if self.edit_count:
             places, tags, cells = self._edits
-            at = bisect_left(places, place)
-            if at < len(places) and places[at] == place:
-                return tags[at], cells[at]
+            index = bisect_left(places, place)
+            if index < len(places) and places[index] == place:
+                return tags[index], cells[index]
         places, tags, cells = self.rows.load()[1]
-        at = bisect_left(places, place)
-        return (tags[at], cells[at]) if at < len(places) and places[at] == place else NO_CELL
+        index = bisect_left(places, place)
+        return (
+            (tags[index], cells[index])
+            if index < len(places) and places[index] == place
+            else NO_CELL
+        )
 
     def row(self, offset: int) -> dict[int, Cell]:
         """Return one entity's cells, as an unordered map from key or label id to cell."""
@@ -299,13 +304,13 @@ class SparseChunk:
             self._edits = array("I"), array("B"), array("q")
         places, tags, cells = self._edits
         place = offset << _NAME_BITS | name
-        at = bisect_left(places, place)
-        if at < len(places) and places[at] == place:
-            tags[at], cells[at] = cell
+        index = bisect_left(places, place)
+        if index < len(places) and places[index] == place:
+            tags[index], cells[index] = cell
         else:
-            cells.insert(at, cell[1])
-            tags.insert(at, cell[0])
-            places.insert(at, place)
+            cells.insert(index, cell[1])
+            tags.insert(index, cell[0])
+            places.insert(index, place)
             self.edit_count += 1
         self.counts = None
         self.is_hashed = False
@@ -314,8 +319,8 @@ class SparseChunk:
 def _row_of(offset: int, places: Any, tags: Any, cells: Any) -> dict[int, Cell]:
     """Return the cells of the entity at ``offset`` in the given parallel arrays, by name."""
     row: dict[int, Cell] = {}
-    for at in range(bisect_left(places, offset << _NAME_BITS), len(places)):
-        if (place := places[at]) >> _NAME_BITS != offset:
+    for index in range(bisect_left(places, offset << _NAME_BITS), len(places)):
+        if (place := places[index]) >> _NAME_BITS != offset:
             break
-        row[place & _NAME_MASK] = tags[at], cells[at]
+        row[place & _NAME_MASK] = tags[index], cells[index]
     return row

@@ -57,10 +57,10 @@ _STRINGS_PER_SINGLE = 8  # tuning only; tests vary it from 1 to 64
 # Up to this many values, fetching one by one is faster.
 _FEW_VALUES = 64  # tuning only; tests vary it from 0 to 4
 # The maximum number of array slots that a heap's cache allocates per decoded value.
-_PLACES_PER_DECODED = 64  # tuning only; tests vary it from 1 to 16
+_SLOTS_PER_DECODED = 64  # tuning only; tests vary it from 1 to 16
 # The cache allocates slots for a *slab* of ``2 ** _SLAB_BITS`` consecutive values at a time.
 _SLAB_BITS = 8  # tuning only; tests vary it from 1 to 3
-_NO_PLACE = 2**62
+_NO_SLOT = 2**62
 # Sizes in bytes: a dictionary entry, a string without its characters, and an object like a date.
 _ITEM_BYTES = 90
 _STRING_BYTES = 60
@@ -89,13 +89,15 @@ def encode_page(values: list[Any]) -> tuple[bytes, int]:
             type(v) is array and v.typecode == first.typecode and len(v) == len(first) for v in rows
         ):
             offsets = np.arange(0, width * len(rows) + 1, width, dtype="<u4").tobytes()
-            return b"".join([offsets, bytes([_encoded(first)[0]]) * len(rows), *rows]), len(rows)
+            return b"".join(
+                [offsets, bytes([_encode_value_for_page(first)[0]]) * len(rows), *rows]
+            ), len(rows)
     # The general case: encode one value after the other, until the page is full.
     kinds = bytearray()
     parts = []
     size = 0
     for value in values:
-        kind, data = _encoded(value)
+        kind, data = _encode_value_for_page(value)
         kinds.append(kind)
         parts.append(data)
         size += len(data)
@@ -105,7 +107,7 @@ def encode_page(values: list[Any]) -> tuple[bytes, int]:
     return b"".join([offsets, kinds, *parts]), len(parts)
 
 
-def _encoded(value: Any) -> tuple[int, bytes]:
+def _encode_value_for_page(value: Any) -> tuple[int, bytes]:
     """Return the kind and the bytes of one value in a page."""
     if type(value) is str:
         return _STRING, value.encode("utf-8", "surrogatepass") + b"\0"
@@ -334,9 +336,13 @@ class Decoded:
     def __init__(self) -> None:
         self.bytes_max = 128 * 1024 * 1024
         self._caches: WeakSet[Cache] = WeakSet()
-        self._held = 0  # an upper bound of the cached bytes: some caches may have been freed
-        self._refused = 0  # bytes decoded but not cached since the caches were last cleared
-        self._counted = 0  # the value of ``_refused`` when ``_held`` was last recomputed
+        self._cached_bytes_bound = (
+            0  # an upper bound of the cached bytes: some caches may have been freed
+        )
+        self._refused_bytes = 0  # bytes decoded but not cached since the caches were last cleared
+        self._counted = (
+            0  # the value of ``_refused_bytes`` when ``_cached_bytes_bound`` was last recomputed
+        )
         self._lock = threading.Lock()
 
     @property
@@ -354,20 +360,20 @@ class Decoded:
         if (share := _share.get()) is not None:
             if share.left_bytes <= 0:
                 return False
-            fits = self._held + size_bytes <= self.bytes_max
+            fits = self._cached_bytes_bound + size_bytes <= self.bytes_max
             share.left_bytes -= size_bytes if fits else decoded_bytes
         with self._lock:
-            if self._held + size_bytes <= self.bytes_max:
+            if self._cached_bytes_bound + size_bytes <= self.bytes_max:
                 if not cache.cached_bytes:
                     self._caches.add(cache)
-                self._held += size_bytes
+                self._cached_bytes_bound += size_bytes
                 cache.cached_bytes += size_bytes
                 return True
-            self._refused += decoded_bytes
-            if self._refused - self._counted > self.bytes_max // 64:
-                self._counted = self._refused
-                self._held = sum([each.cached_bytes for each in self._caches])
-            if self._refused <= 2 * self.bytes_max:
+            self._refused_bytes += decoded_bytes
+            if self._refused_bytes - self._counted > self.bytes_max // 64:
+                self._counted = self._refused_bytes
+                self._cached_bytes_bound = sum([each.cached_bytes for each in self._caches])
+            if self._refused_bytes <= 2 * self.bytes_max:
                 return False
         self.clear()
         return False
@@ -377,7 +383,7 @@ class Decoded:
         with self._lock:
             caches = list(self._caches)
             self._caches = WeakSet()
-            self._held = self._refused = self._counted = 0
+            self._cached_bytes_bound = self._refused_bytes = self._counted = 0
         for cache in caches:
             cache.forget()
 
@@ -385,7 +391,7 @@ class Decoded:
 DECODED = Decoded()
 
 
-class _Taken(NamedTuple):
+class _SlabCache(NamedTuple):
     """A cache of decoded values, allocated in *slabs* of consecutive heap numbers.
 
     Only the slabs in use have slots. A value's index in ``objects`` is its heap number plus the
@@ -403,29 +409,29 @@ class _Taken(NamedTuple):
         places: IntArray = self.shifts.take(numbers >> _SLAB_BITS, mode="clip") + numbers
         return places
 
-    def with_room(self, length: int) -> _Taken:
+    def with_room(self, length: int) -> _SlabCache:
         """Return a copy whose arrays have ``length`` slots."""
         objects = np.empty(length, dtype=object)
         known = np.zeros(length, dtype=np.bool_)
         objects[: len(self.known)], known[: len(self.known)] = self.objects, self.known
-        return _Taken(self.shifts, objects, known, self.used)
+        return _SlabCache(self.shifts, objects, known, self.used)
 
-    def with_slabs(self, slabs: IntArray) -> _Taken:
+    def with_slabs(self, slabs: IntArray) -> _SlabCache:
         """Return a copy that also assigns slots to the sorted ``slabs`` (ranges of numbers).
 
         The arrays must already be large enough.
         """
-        shifts = np.full(max(len(self.shifts), slabs.item(-1) + 2), _NO_PLACE)
+        shifts = np.full(max(len(self.shifts), slabs.item(-1) + 2), _NO_SLOT)
         shifts[: len(self.shifts)] = self.shifts
         shifts[slabs] = self.used + ((np.arange(len(slabs)) - slabs) << _SLAB_BITS)
         return self._replace(shifts=shifts, used=self.used + (len(slabs) << _SLAB_BITS))
 
 
 # The empty cache. Null has heap number 0, so its slab always occupies the first slots.
-_ONLY_NULL = _Taken(
-    np.array([0, _NO_PLACE]), np.full(2, None), np.array([True, False]), 1 << _SLAB_BITS
+_ONLY_NULL = _SlabCache(
+    np.array([0, _NO_SLOT]), np.full(2, None), np.array([True, False]), 1 << _SLAB_BITS
 )
-_keeping = threading.Lock()
+_bulk_cache_lock = threading.Lock()
 
 
 class StoredValues(dict[int, Any]):
@@ -433,11 +439,19 @@ class StoredValues(dict[int, Any]):
 
     Like an array of objects, it can be indexed by one number, and has ``take`` for many. Values
     read one at a time are cached in the dictionary itself, so a hit needs no Python call. Values
-    read in bulk are cached in ``_taken``. The value of a number never changes, so neither cache
-    needs invalidation.
+    read in bulk are cached in ``_bulk_cache``. The value of a number never changes, so neither
+    cache needs invalidation.
     """
 
-    __slots__ = ("__weakref__", "_decoded", "_keeps", "_parts", "_room", "_taken", "cached_bytes")
+    __slots__ = (
+        "__weakref__",
+        "_bulk_cache",
+        "_bulk_misses",
+        "_caches_single_reads",
+        "_parts",
+        "_reserved_bytes_left",
+        "cached_bytes",
+    )
     __hash__, __eq__ = object.__hash__, object.__eq__  # type: ignore[assignment]
 
     def __init__(self, pages: Sequence[ValuePage], newest: ObjectArray) -> None:
@@ -457,94 +471,97 @@ class StoredValues(dict[int, Any]):
 
     def forget(self) -> None:
         """Free the decoded values."""
-        self._taken = _ONLY_NULL
-        # ``_keeps`` says whether the last reservation for single reads was granted, and ``_room``
-        # how many of its bytes are left. ``_decoded`` counts the cache misses of ``take``.
-        self._keeps = False
-        self.cached_bytes = self._decoded = self._room = 0
+        self._bulk_cache = _ONLY_NULL
+        # ``_caches_single_reads`` says whether the last reservation for single reads was granted,
+        # and ``_reserved_bytes_left`` how many of its bytes are left. ``_bulk_misses`` counts the
+        # cache misses of ``take``.
+        self._caches_single_reads = False
+        self.cached_bytes = self._bulk_misses = self._reserved_bytes_left = 0
         self.clear()
 
     def __missing__(self, number: int) -> Any:
         """Decode a value that is not in the dictionary, and cache it there if there is room."""
-        pages, firsts, count, newest = self._parts
-        if number >= count:
-            return newest[number - count]
+        pages, firsts, first_newest, newest = self._parts
+        if number >= first_newest:
+            return newest[number - first_newest]
         if number <= 0:
             return None
         value = pages[bisect_right(firsts, number) - 1].value(number)
         size = _STRING_BYTES + len(value) if type(value) is str else _object_bytes(value)
-        self._room = room = self._room - size - _ITEM_BYTES
+        self._reserved_bytes_left = room = self._reserved_bytes_left - size - _ITEM_BYTES
         if room < 0:
             portion = _PORTION_BYTES - room
-            self._room = _PORTION_BYTES
-            self._keeps = DECODED.admits(self, portion, portion)
-        if self._keeps:
+            self._reserved_bytes_left = _PORTION_BYTES
+            self._caches_single_reads = DECODED.admits(self, portion, portion)
+        if self._caches_single_reads:
             self[number] = value
         return value
 
     def take(self, numbers: IntArray) -> ObjectArray:
         """The values with these numbers, in a new array."""
-        taken = self._taken
-        cache_places = numbers if taken is _ONLY_NULL else taken.places(numbers)
-        are_known = taken.known.take(cache_places, mode="clip")
-        values: ObjectArray = taken.objects.take(cache_places, mode="clip")
+        cache = self._bulk_cache
+        cache_places = numbers if cache is _ONLY_NULL else cache.places(numbers)
+        are_known = cache.known.take(cache_places, mode="clip")
+        values: ObjectArray = cache.objects.take(cache_places, mode="clip")
         if np.count_nonzero(are_known) == len(numbers):
             return values
         rows = np.flatnonzero(~are_known)
-        self._decoded += len(rows)
-        if len(rows) <= _FEW_VALUES and not self._deserves(self._parts[2]):
+        self._bulk_misses += len(rows)
+        # ``_parts[2]`` is the number of values in pages. A few misses do not justify a cache for
+        # them all.
+        if len(rows) <= _FEW_VALUES and not self._justifies_cache(self._parts[2]):
             singles = map(self.__getitem__, numbers[rows].tolist())
             values[rows] = np.fromiter(singles, object, len(rows))
             return values
-        wanted, places = _distinct(numbers[rows])
-        decoded = self._ascending(wanted)
-        with _keeping:
-            self._keep(wanted, decoded)
+        wanted, places = _distinct_with_indexes(numbers[rows])
+        decoded = self._decode_ascending(wanted)
+        with _bulk_cache_lock:
+            self._add_to_bulk_cache(wanted, decoded)
         values[rows] = decoded if places is None else decoded[places]
         return values
 
-    def _deserves(self, places: int) -> bool:
+    def _justifies_cache(self, places: int) -> bool:
         """Whether enough values have been decoded to justify a cache with ``places`` slots."""
-        return self._decoded * _PLACES_PER_DECODED >= places
+        return self._bulk_misses * _SLOTS_PER_DECODED >= places
 
-    def _keep(self, numbers: IntArray, values: ObjectArray) -> None:
+    def _add_to_bulk_cache(self, numbers: IntArray, values: ObjectArray) -> None:
         """Cache ``values`` under their ascending heap ``numbers``, if there is room."""
-        taken = self._taken
+        cache = self._bulk_cache
         sample = values[:: len(values) // 4 + 1].tolist()
         size = sum(map(_object_bytes, sample)) * len(values) // len(sample)
         # Find the slabs that have no slots yet, and grow the arrays if those do not fit.
-        new_slabs = distinct(numbers[taken.places(numbers) >= _NO_PLACE] >> _SLAB_BITS)
-        needed = length = taken.used + (len(new_slabs) << _SLAB_BITS) + 1
-        if needed > len(taken.known):
-            if not self._deserves(needed):
+        new_slabs = distinct(numbers[cache.places(numbers) >= _NO_SLOT] >> _SLAB_BITS)
+        needed = length = cache.used + (len(new_slabs) << _SLAB_BITS) + 1
+        if needed > len(cache.known):
+            if not self._justifies_cache(needed):
                 return
-            length = max(needed, min(2 * len(taken.known), self._parts[2] * 9 // 8))
-        added_slots = max(length - len(taken.known), 0)
+            length = max(needed, min(2 * len(cache.known), self._parts[2] * 9 // 8))
+        added_slots = max(length - len(cache.known), 0)
         # A slot takes 9 bytes: a pointer in ``objects`` and a flag in ``known``.
         if not DECODED.admits(self, 9 * added_slots + size, size):
             return
-        taken = taken.with_room(length) if added_slots else taken
-        self._taken = taken = taken.with_slabs(new_slabs) if len(new_slabs) else taken
-        places = taken.places(numbers)
-        taken.objects[places] = values  # set before ``known``, for concurrent readers
-        taken.known[places] = True
+        cache = cache.with_room(length) if added_slots else cache
+        self._bulk_cache = cache = cache.with_slabs(new_slabs) if len(new_slabs) else cache
+        places = cache.places(numbers)
+        cache.objects[places] = values  # set before ``known``, for concurrent readers
+        cache.known[places] = True
 
     def peek(self, numbers: IntArray) -> ObjectArray:
         """Read values as ``take`` does, without caching them."""
-        wanted, places = _distinct(numbers)
-        found = self._ascending(wanted)
+        wanted, places = _distinct_with_indexes(numbers)
+        found = self._decode_ascending(wanted)
         return found if places is None else found[places]
 
-    def _ascending(self, numbers: IntArray) -> ObjectArray:
+    def _decode_ascending(self, numbers: IntArray) -> ObjectArray:
         """Decode the values with the sorted, distinct heap ``numbers``, bypassing the caches."""
-        pages, firsts, count, newest = self._parts
+        pages, firsts, first_newest, newest = self._parts
         listed = numbers.tolist()
-        if listed and not 0 <= listed[0] <= listed[-1] < count + len(newest):
+        if listed and not 0 <= listed[0] <= listed[-1] < first_newest + len(newest):
             raise CorruptionError(
                 "a property in the stored graph refers to a value that is not stored"
             )
         start = bisect_left(listed, 1)
-        stop = bisect_left(listed, count)
+        stop = bisect_left(listed, first_newest)
         decoded: list[Any] = [None] * start
         while start < stop:
             page = pages[bisect_right(firsts, listed[start]) - 1]
@@ -555,11 +572,11 @@ class StoredValues(dict[int, Any]):
                 decoded += page.values(listed[start:end])
             start = end
         if stop < len(listed):
-            decoded += newest[numbers[stop:] - count].tolist()
+            decoded += newest[numbers[stop:] - first_newest].tolist()
         return np.fromiter(decoded, object, len(decoded))
 
 
-def _distinct(numbers: IntArray) -> tuple[IntArray, IntArray | None]:
+def _distinct_with_indexes(numbers: IntArray) -> tuple[IntArray, IntArray | None]:
     """Return the sorted distinct numbers, and the index of each input number among them.
 
     The indexes are None if the input is already sorted and distinct.

@@ -1,9 +1,13 @@
 """Implements the table that maps (entity, key or label) to a cell, for properties and labels.
 
-In each chunk of 4,096 ids a name is *dense* or *sparse*. A dense name has a chunk in an array
-of its own, a column or a bitmap. The cells of all other names lie together, ordered by entity
-(``sparse_cells.py``). So an entity's cells are in a few arrays and one row. A name that is dense
-nowhere has no object at all.
+``Properties`` and ``Labels`` are its subclasses. If all persons have ``name`` and three have
+``nickname``, then ``name`` gets a column, while the three nicknames are stored with other rare
+values.
+
+In each chunk of 4,096 ids, a key or label (a *name*) is *dense* or *sparse*. A dense name has a
+chunk in an array of its own, a column or a bitmap. The cells of all other names lie together,
+ordered by entity (``sparse_cells.py``). So an entity's cells are in a few arrays and one row. A
+name that is dense nowhere has no object at all.
 
 A name becomes dense in a chunk when an eighth of the chunk's ids have it, or earlier if that is
 likely to happen (``_suits_array``). Compaction makes the names of thin arrays sparse again. Where a
@@ -14,8 +18,8 @@ its arrays and its sparse cells take slots, and chunk numbers and pieces refer t
 
 In the code, a *name* is the catalog number of a property key or a label, and a *cell* is one
 entity's value for it. A *slot* is an entity's storage position, which is its id unless compaction
-has moved it (``packing.py``). ``owner`` is one id or slot, ``number`` is the number of a chunk, and
-``parts`` are slots grouped by chunk (``split_by_chunk``).
+has moved it (``packing.py``). ``entity`` is one id or slot, ``number`` is the number of a chunk,
+and ``parts`` are slots grouped by chunk (``split_by_chunk``).
 """
 
 from collections.abc import Iterator, MutableMapping, Sequence
@@ -38,11 +42,11 @@ from rayft.graph.storage.cells.tagged_cells import encode_vector
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 DENSE_CELLS_MIN = CHUNK_IDS // 8  # tuning only; tests vary it from 4 to 16
-# While a table has fewer than ``_FREE_CHUNKS`` dense chunks, the first ``_FREE_NAMES`` keys or
-# labels in each chunk are stored densely, however rare they are. That takes up to 2.4 MB, and a
+# While a table has fewer than ``_FREE_CHUNKS`` dense chunks, the first ``_SMALL_TABLE_NAMES`` keys
+# or labels in each chunk are stored densely, however rare they are. That takes up to 2.4 MB, and a
 # typical small graph then needs no sparse storage.
 _FREE_CHUNKS = 64  # tuning only; tests vary it from 0 to 4
-_FREE_NAMES = 32  # tuning only; tests vary it from 0 to 4
+_SMALL_TABLE_NAMES = 32  # tuning only; tests vary it from 0 to 4
 # The allowance of ``_FREE_CHUNKS`` ends once the catalog has more keys, or labels, than this.
 MANY_NAMES = 256  # tuning only; tests vary it from 0 to 8
 # A key or label that is frequent in the whole graph is stored densely from its first cell in a
@@ -67,9 +71,9 @@ class CellTable[Dense: (Column, Bitmap)]:
     """
 
     __slots__ = (
-        "_dense",
-        "_lineage",
-        "_owns_dense",
+        "_dense_names",
+        "_owns_dense_names",
+        "_shared_by_copies",
         "arrays",
         "epoch",
         "has_many_names",
@@ -83,18 +87,23 @@ class CellTable[Dense: (Column, Bitmap)]:
         self.sparse = _NO_CELLS
         self.packing = NO_PACKS
         self.has_many_names = False  # whether the catalog is large, so most names are rare
-        self._dense: _DenseNames | None = None  # built on first use
-        self._owns_dense = False
-        self._lineage = _Lineage()
+        self._dense_names: _DenseNames | None = None  # built on first use
+        self._owns_dense_names = False
+        self._shared_by_copies = _SharedByCopies()
 
     def copy(self, epoch: Epoch) -> Self:
-        # Build ``_dense`` before copying, so that the copy inherits it. Otherwise, if each table is
-        # read only after its successor was copied from it, every table would build its own.
-        if self._dense is None and self._lineage.uses_dense_names:
-            self._index_arrays()
+        # Build ``_dense_names`` before copying, so that the copy inherits it. Otherwise, if each
+        # table is read only after its successor was copied from it, every table would build its
+        # own.
+        if self._dense_names is None and self._shared_by_copies.uses_dense_names:
+            self._build_dense_names()
         twin = type(self)(epoch)
-        twin._lineage = self._lineage
-        twin.arrays, twin.sparse, twin._dense = forked(self.arrays), self.sparse, self._dense
+        twin._shared_by_copies = self._shared_by_copies
+        twin.arrays, twin.sparse, twin._dense_names = (
+            forked(self.arrays),
+            self.sparse,
+            self._dense_names,
+        )
         twin.has_many_names, twin.packing = self.has_many_names, self.packing
         return twin
 
@@ -117,18 +126,18 @@ class CellTable[Dense: (Column, Bitmap)]:
 
     def dense_in(self, number: int) -> tuple[int, ...]:
         """Return the sorted ids of the keys or labels stored densely in the chunk ``number``."""
-        return (self._dense or self._index_arrays()).by_chunk.get(number, ())
+        return (self._dense_names or self._build_dense_names()).by_chunk.get(number, ())
 
-    def _index_arrays(self) -> _DenseNames:
-        """Build and cache ``_dense``, the list of the dense names in each chunk."""
-        self._lineage.uses_dense_names = True
+    def _build_dense_names(self) -> _DenseNames:
+        """Build and cache ``_dense_names``, the list of the dense names in each chunk."""
+        self._shared_by_copies.uses_dense_names = True
         by_chunk: dict[int, list[int]] = {}
         for name in sorted(self.arrays):
             for number in self.arrays[name].chunks:
                 by_chunk.setdefault(number, []).append(name)
         # Chunks with the same names share one tuple.
         shared = {names: names for names in map(tuple, by_chunk.values())}
-        dense = self._dense = _DenseNames(
+        dense = self._dense_names = _DenseNames(
             {number: shared[tuple(names)] for number, names in by_chunk.items()},
             sum(map(len, by_chunk.values())),
         )
@@ -159,10 +168,10 @@ class CellTable[Dense: (Column, Bitmap)]:
         ids = self.packing.slots(ids)
         parts = [(_NO_IDS, _NO_IDS), *[part[:2] for part in self.sparse.rows(ids)]]
         for names, rows in self._dense_groups(ids):
-            some = ids[rows]
+            group_ids = ids[rows]
             for name in names:
-                found = rows[self.arrays[name].gather(some, FIRST_FIELD)[0] != 0]
-                parts.append((found, np.full(len(found), name)))
+                rows_with_name = rows[self.arrays[name].gather(group_ids, FIRST_FIELD)[0] != 0]
+                parts.append((rows_with_name, np.full(len(rows_with_name), name)))
         all_rows, all_names = map(np.concatenate, zip(*parts, strict=True))
         return all_rows, all_names
 
@@ -195,8 +204,8 @@ class CellTable[Dense: (Column, Bitmap)]:
     def copied_bytes(self, parts: list[ChunkRows]) -> int:
         """Estimate the bytes of the chunks that ``erase`` copies if a fork shares them."""
         size = 0
-        for name, some in self._by_dense_name(parts).items():
-            size += len(self.arrays[name].copied_chunks(some)) * self.arrays[name].chunk_bytes
+        for name, name_parts in self._by_dense_name(parts).items():
+            size += len(self.arrays[name].copied_chunks(name_parts)) * self.arrays[name].chunk_bytes
         if self.sparse.chunks:
             for number, _, _, count in parts:
                 if count < CHUNK_IDS and (chunk := self.sparse.chunks.get(number)) is not None:
@@ -250,7 +259,7 @@ class CellTable[Dense: (Column, Bitmap)]:
 
     def array_to_load(self, name: int) -> Dense:
         """Return a key's or label's dense array, for a loader that adds chunks to it directly."""
-        self._dense = None
+        self._dense_names = None
         return self.own_array(name)
 
     def own_sparse(self) -> SparseCells:
@@ -261,37 +270,37 @@ class CellTable[Dense: (Column, Bitmap)]:
             sparse = self.sparse = SparseCells(self.epoch) if is_new else sparse.copy(self.epoch)
         return sparse
 
-    def put(self, name: int, owner: int, value: Any) -> bool:
+    def put(self, name: int, entity: int, value: Any) -> bool:
         """Set one cell, or remove it with None. Returns whether there was one before."""
-        if owner < self.packing.stop:
-            owner = self.packing.slot(owner)
-        return self._put(name, owner, value)
+        if entity < self.packing.stop:
+            entity = self.packing.slot(entity)
+        return self._put(name, entity, value)
 
-    def _put(self, name: int, owner: int, value: Any) -> bool:
-        """Do the work of ``put`` for the slot ``owner``."""
-        number = owner >> CHUNK_BITS
+    def _put(self, name: int, entity: int, value: Any) -> bool:
+        """Do the work of ``put`` for the slot ``entity``."""
+        number = entity >> CHUNK_BITS
         array = self.arrays.get(name)
         if array is None or number not in array.chunks:
             if value is None or not self._suits_array(name, number, 1):
-                return self._put_sparse(name, owner, value)
+                return self._put_sparse(name, entity, value)
             self._make_dense(number, [name])
             array = self.arrays[name]
         elif array.epoch is not self.epoch:
             array = self.arrays[name] = array.copy(self.epoch)
-        had = array.put(owner, value)
+        existed = array.put(entity, value)
         if value is None and number not in array.chunks:
             self._forget_dropped(name, [number])
-        return had
+        return existed
 
-    def _put_sparse(self, name: int, owner: int, value: Any) -> bool:
+    def _put_sparse(self, name: int, entity: int, value: Any) -> bool:
         """Write one sparse cell. If that merges the chunk's edits, frequent names become dense."""
         if value is None and not self.sparse.total(name):
             return False
         sparse = self.own_sparse()
-        had, has_folded = sparse.put(name, owner, sparse.cell_of(value))
-        if has_folded:
-            self._promote(owner >> CHUNK_BITS)
-        return had
+        existed, has_merged_edits = sparse.put(name, entity, sparse.cell_of(value))
+        if has_merged_edits:
+            self._make_frequent_names_dense(entity >> CHUNK_BITS)
+        return existed
 
     def write(
         self,
@@ -346,21 +355,25 @@ class CellTable[Dense: (Column, Bitmap)]:
             if self.sparse.takes_singly(part.chunk, part.length):
                 small_parts.append(part)
             else:
-                replaced += self._merge(name, part.chunk, ids[part.rows], values.take(part.rows))
-                self._promote(part.chunk)
+                replaced += self._merge_into_sparse_chunk(
+                    name, part.chunk, ids[part.rows], values.take(part.rows)
+                )
+                self._make_frequent_names_dense(part.chunk)
         rows = _mask_of(small_parts, len(ids))
         sparse = self.own_sparse()
         folded = []
-        for owner, value in zip(ids[rows].tolist(), values.take(rows).to_list(), strict=True):
-            existed, has_folded = sparse.put(name, owner, sparse.cell_of(value))
+        for entity, value in zip(ids[rows].tolist(), values.take(rows).to_list(), strict=True):
+            existed, has_merged_edits = sparse.put(name, entity, sparse.cell_of(value))
             replaced += existed
-            if has_folded:
-                folded.append(owner >> CHUNK_BITS)
+            if has_merged_edits:
+                folded.append(entity >> CHUNK_BITS)
         for number in folded:  # not sooner, since the name may become dense
-            self._promote(number)
+            self._make_frequent_names_dense(number)
         return replaced
 
-    def _merge(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
+    def _merge_into_sparse_chunk(
+        self, name: int, number: int, ids: IntArray, values: Vector
+    ) -> int:
         """Write ``values`` into the sparse chunk ``number``, and return how many they replace."""
         sparse = self.own_sparse()
         tags, cells = encode_vector(values, sparse.heap)
@@ -390,15 +403,15 @@ class CellTable[Dense: (Column, Bitmap)]:
         self._forget_dropped(name, numbers)
         return removed
 
-    def erase_one(self, owner: int) -> None:
+    def erase_one(self, entity: int) -> None:
         """Remove all cells of one entity."""
-        if owner < self.packing.stop:
-            owner = self.packing.slot(owner)
-        for name in self.dense_in(owner >> CHUNK_BITS):
-            if owner in self.arrays[name]:
-                self._put(name, owner, None)
-        for name in self.sparse.row(owner):
-            self._put(name, owner, None)
+        if entity < self.packing.stop:
+            entity = self.packing.slot(entity)
+        for name in self.dense_in(entity >> CHUNK_BITS):
+            if entity in self.arrays[name]:
+                self._put(name, entity, None)
+        for name in self.sparse.row(entity):
+            self._put(name, entity, None)
 
     def erase(self, parts: list[ChunkRows]) -> None:
         """Remove all cells of distinct entities."""
@@ -406,8 +419,8 @@ class CellTable[Dense: (Column, Bitmap)]:
             for part in parts:
                 if (chunk := self.sparse.chunks.get(part.chunk)) is not None:
                     self._erase_sparse(chunk, part)
-        for name, some in self._by_dense_name(parts).items():
-            self._clear_array(name, some)
+        for name, name_parts in self._by_dense_name(parts).items():
+            self._clear_array(name, name_parts)
 
     def _erase_sparse(self, chunk: SparseChunk, part: ChunkRows) -> None:
         offsets = _OFFSETS[part.offsets]
@@ -425,45 +438,54 @@ class CellTable[Dense: (Column, Bitmap)]:
 
         A key or label is stored densely in each new chunk that receives any of its dense cells.
         """
-        dense: dict[int, list[int]] = {}
+        dense_by_chunk: dict[int, list[int]] = {}
         for name in sorted(self.arrays):
-            if before := relocation.within(self.arrays[name].order()):
-                dense |= {number: [] for number in before if number not in dense}
+            if old_chunks := relocation.within(self.arrays[name].order()):
+                dense_by_chunk |= {
+                    number: [] for number in old_chunks if number not in dense_by_chunk
+                }
                 relocation.move(array := self.own_array(name))
                 for number in relocation.within(array.order()):
-                    dense.setdefault(number, []).append(name)
+                    dense_by_chunk.setdefault(number, []).append(name)
                 if not array.chunks:
                     del self.arrays[name]
-        for number, names in dense.items():
+        for number, names in dense_by_chunk.items():
             self._set_dense(number, names)
         if numbers := relocation.within(sorted(self.sparse.chunks)):
             moved = dict(relocation.sparse_chunks(self.sparse, numbers))
             self.own_sparse().replace_chunks(numbers, moved)
             for number in moved:
                 self._move_to_arrays(number, self.dense_in(number))
-                self._promote(number)
+                self._make_frequent_names_dense(number)
 
     # choosing between dense and sparse storage
 
     def _suits_array(self, name: int, number: int, count: int) -> bool:
         """Whether to store a key or label densely in a chunk where it will get ``count`` cells."""
-        dense = self._dense or self._index_arrays()
-        others = len(dense.by_chunk.get(number, ()))
+        dense = self._dense_names or self._build_dense_names()
+        dense_name_count = len(dense.by_chunk.get(number, ()))
         # A small table can afford to store every name densely.
-        is_free = dense.count < _FREE_CHUNKS and others < _FREE_NAMES and not self.has_many_names
-        if is_free or count >= DENSE_CELLS_MIN:
+        is_small_table = (
+            dense.count < _FREE_CHUNKS
+            and dense_name_count < _SMALL_TABLE_NAMES
+            and not self.has_many_names
+        )
+        if is_small_table or count >= DENSE_CELLS_MIN:
             return True
         # Otherwise, predict from the past: the name must be frequent in its other chunks. In a
         # chunk with many dense names, it must also be frequent in the chunk before.
         array = self.arrays.get(name)
         if array is None or array.count < DENSE_CELLS_MIN * len(array.chunks):
             return False
-        if others < _EXPECTED_NAMES:
+        if dense_name_count < _EXPECTED_NAMES:
             return True
-        before = array.chunks.get(number - 1)
-        return before is not None and int(np.count_nonzero(before.first_array)) >= DENSE_CELLS_MIN
+        previous_chunk = array.chunks.get(number - 1)
+        return (
+            previous_chunk is not None
+            and int(np.count_nonzero(previous_chunk.first_array)) >= DENSE_CELLS_MIN
+        )
 
-    def _promote(self, number: int) -> None:
+    def _make_frequent_names_dense(self, number: int) -> None:
         """Move the keys or labels that have become frequent in a chunk to dense storage."""
         chunk = self.sparse.chunks.get(number)
         if chunk is not None and chunk.size >= DENSE_CELLS_MIN:
@@ -486,9 +508,9 @@ class CellTable[Dense: (Column, Bitmap)]:
         arrays = chunk.arrays()
         moved = arrays.take(np.isin(arrays.names, names))
         for name, rows in by_name(np.arange(moved.size), moved.names.astype(np.int64)):
-            some = moved.take(rows)
-            part = ChunkRows(number, slice(None), some.offsets, some.size)
-            values = self.sparse.vector_of(some.tags, some.cells)
+            name_cells = moved.take(rows)
+            part = ChunkRows(number, slice(None), name_cells.offsets, name_cells.size)
+            values = self.sparse.vector_of(name_cells.tags, name_cells.cells)
             self.arrays[name].write([part], values, fresh=True)
         if moved.size:
             self.own_sparse().remove(number, moved)
@@ -507,10 +529,10 @@ class CellTable[Dense: (Column, Bitmap)]:
 
     def _set_dense(self, number: int, names: list[int]) -> None:
         """Record that exactly ``names`` are dense in the chunk ``number``."""
-        dense = self._dense or self._index_arrays()
-        if not self._owns_dense:
-            dense = self._dense = _DenseNames(dense.by_chunk.copy(), dense.count)
-            self._owns_dense = True
+        dense = self._dense_names or self._build_dense_names()
+        if not self._owns_dense_names:
+            dense = self._dense_names = _DenseNames(dense.by_chunk.copy(), dense.count)
+            self._owns_dense_names = True
         dense.count += len(names) - len(dense.by_chunk.pop(number, ()))
         if names:
             dense.by_chunk[number] = tuple(names)
@@ -538,10 +560,10 @@ class CellTable[Dense: (Column, Bitmap)]:
         for number, rows, _, count in parts:
             values = array.vector(ids[rows])
             if sparse.takes_singly(number, count):
-                for owner, value in zip(ids[rows].tolist(), values.to_list(), strict=True):
-                    sparse.put(name, owner, sparse.cell_of(value))
+                for entity, value in zip(ids[rows].tolist(), values.to_list(), strict=True):
+                    sparse.put(name, entity, sparse.cell_of(value))
             else:
-                self._merge(name, number, ids[rows], values)
+                self._merge_into_sparse_chunk(name, number, ids[rows], values)
         array, numbers = self.own_array(name), array.order()
         array.clear(parts)
         # Also drop the chunks that had no cell at all.
@@ -567,7 +589,7 @@ class CellTable[Dense: (Column, Bitmap)]:
             self.sparse = equal.sparse
 
 
-class _Lineage:
+class _SharedByCopies:
     """The state that a table shares with all its copies."""
 
     uses_dense_names = False  # whether one of them has built its ``_DenseNames``

@@ -10,6 +10,10 @@ grows. Values that no cell refers to are *garbage*, and are removed by copying t
 heap and renumbering the cells. A write does that if most values are garbage (``_sweep``).
 Compaction asks ``may_have_garbage``, which only estimates, and then calls ``compact``, which scans
 the cells.
+
+For example, 30 is ``(INTEGER, 30)``, and "Ada" is ``(STRING, 17)`` if it is value 17 of the heap.
+``cell_of`` and ``value_of`` convert one value, and ``encode_vector`` and ``vector_of`` convert a
+column. ``Column`` and ``SparseCells`` are the subclasses that store the cells.
 """
 
 from array import array
@@ -151,15 +155,15 @@ class TaggedCells:
 
     def vector_of(self, tags: TagArray, cells: IntArray) -> Vector:
         """Decode cells to a vector of the most specific kind that holds them all."""
-        present = [tag for tag in range(1, TAGS) if self.counts[tag]]
-        if len(present) > 1:
+        occurring_tags = [tag for tag in range(1, TAGS) if self.counts[tag]]
+        if len(occurring_tags) > 1:
             seen = np.bincount(tags, minlength=TAGS)
-            present = [tag for tag in present if seen.item(tag)]
-            if len(present) > 1:
+            occurring_tags = [tag for tag in occurring_tags if seen.item(tag)]
+            if len(occurring_tags) > 1:
                 return Vector(Kind.OBJECT, self.decode(tags, cells))
-        if not present:
+        if not occurring_tags:
             return Vector.nulls(Kind.OBJECT, len(tags))
-        return self.typed(present[0], tags != NULL, cells)
+        return self.typed(occurring_tags[0], tags != NULL, cells)
 
     def typed(self, tag: int, valid: BoolArray, cells: IntArray) -> Vector:
         """Decode cells of the single type ``tag`` to a vector, with null where not ``valid``."""
@@ -175,7 +179,7 @@ class TaggedCells:
             is_stored = len(cells) >= KERNEL_ROWS_MIN and self.heap.pages
             if is_stored and (lists := heap_columns.stored_lists(self.heap, cells)):
                 return lists
-            return Vector(Kind.OBJECT, self._taken(tag, cells))
+            return Vector(Kind.OBJECT, self._heap_objects(tag, cells))
         if tag == STRING:
             return TextVector(cells, HeapTexts(self.heap))
         mask = None if valid.all() else valid
@@ -185,7 +189,7 @@ class TaggedCells:
             return Vector(Kind.FLOAT, cells.view(np.float64), mask)
         return Vector(Kind.BOOL, cells != 0, mask)
 
-    def _taken(self, tag: int, cells: IntArray) -> ObjectArray:
+    def _heap_objects(self, tag: int, cells: IntArray) -> ObjectArray:
         """Fetch the heap values ``cells``, with packed floats turned into lists."""
         values: ObjectArray = self.heap.values.take(cells)
         return unpacked(values) if tag == OBJECT and self.heap.packs else values
@@ -201,7 +205,7 @@ class TaggedCells:
                 continue
             part = cells[rows]
             if tag >= STRING:
-                out[rows] = self._taken(tag, part)
+                out[rows] = self._heap_objects(tag, part)
             elif tag == FLOAT:
                 out[rows] = part.view(np.float64).astype(object)
             else:
@@ -236,33 +240,35 @@ class TaggedCells:
         size = heap.size_bytes * live // heap.count
         return not heap.pages or size < _SMALL_HEAP_BYTES or SPARE_MEMORY.has_room(size)
 
-    def may_have_garbage(self, part: float) -> bool:
-        """Whether more than the fraction ``part`` of the heap may be garbage by now."""
+    def may_have_garbage(self, fraction: float) -> bool:
+        """Whether more than the fraction ``fraction`` of the heap may be garbage by now."""
         heap = self.heap
         # Suspect all bytes added since the last scan, plus the share of the older bytes that
         # corresponds to the references dropped since then.
-        cells = self.counts[STRING] + self.counts[OBJECT] + self._lost
-        lost_bytes = self._searched_bytes * self._lost // max(cells, 1)
-        suspect = heap.size_bytes - self._searched_bytes + lost_bytes
-        if not part and self._lost:
-            suspect = heap.size_bytes
-        is_suspect = heap.retired or suspect > max(part * heap.size_bytes, _GARBAGE_BYTES_MIN)
+        references = self.counts[STRING] + self.counts[OBJECT] + self._lost
+        lost_bytes = self._searched_bytes * self._lost // max(references, 1)
+        suspected_bytes = heap.size_bytes - self._searched_bytes + lost_bytes
+        if not fraction and self._lost:
+            suspected_bytes = heap.size_bytes
+        is_suspect = heap.retired or suspected_bytes > max(
+            fraction * heap.size_bytes, _GARBAGE_BYTES_MIN
+        )
         return is_suspect and self._has_room_to_rebuild()
 
-    def compact(self, part: float, pause: Callable[[], None] = lambda: None) -> None:
-        """Move the values to a new heap if more than the fraction ``part`` of it is garbage."""
+    def compact(self, fraction: float, pause: Callable[[], None] = lambda: None) -> None:
+        """Move the values to a new heap if more than the fraction ``fraction`` of it is garbage."""
         heap = self.heap
         size = self.heap.size_bytes
         used = self.used_tags()
         # Estimate the garbage from a sample of the unused values. Number 0 is null, and is skipped.
         unused = np.flatnonzero(used == NULL)[1:]
         sample = heap.peek(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
-        garbage = sum(map(value_bytes, sample)) * len(unused) // max(len(sample), 1)
-        if heap.retired or garbage > part * size:
+        garbage_bytes = sum(map(value_bytes, sample)) * len(unused) // max(len(sample), 1)
+        if heap.retired or garbage_bytes > fraction * size:
             self._rebuild_heap(used, retire=True, pause=pause)
         else:  # half of the garbage found counts toward the next scan
             self._lost = 0
-            self._searched_bytes = size - garbage // 2
+            self._searched_bytes = size - garbage_bytes // 2
 
     def used_heap_bytes(self) -> int:
         """Estimate the bytes of the heap values that these cells refer to. Scans all cells."""
@@ -299,8 +305,8 @@ class TaggedCells:
         """
         old = self.heap
         heap = Heap()
-        # ``numbers`` maps each old heap number to the new one.
-        numbers = np.zeros(len(used), dtype=np.int64)
+        # ``new_numbers`` maps each old heap number to the new one.
+        new_numbers = np.zeros(len(used), dtype=np.int64)
         kept = np.flatnonzero(used)
         # A retired heap may have a string twice, so its values are added with a lookup.
         may_repeat = old.retired
@@ -312,12 +318,12 @@ class TaggedCells:
             values = old.peek(batch)
             are_strings = used[batch] == STRING
             if may_repeat:
-                numbers[batch] = _encode_objects(values.tolist(), heap)[1]
+                new_numbers[batch] = _encode_objects(values.tolist(), heap)[1]
                 continue
-            numbers[batch] = np.arange(heap.count, heap.count + len(batch))
+            new_numbers[batch] = np.arange(heap.count, heap.count + len(batch))
             heap.extend(values, are_strings)
         heap.packs = old.packs
-        self._renumber(numbers)
+        self._renumber(new_numbers)
         self.heap = heap
         self._lost, self._searched_bytes = 0, heap.size_bytes
 
@@ -372,9 +378,9 @@ def _string_codes(vector: Vector, heap: Heap) -> IntArray:
     codes = np.zeros(len(vector), dtype=np.int64)
     step = SLICE_ARRAY_KEYS if vector.own_bytes() <= KERNEL_BYTES_MAX else SLICE_KEYS
     for start in range(0, len(vector), step):  # other threads run between two slices
-        some = vector.slice(start, start + step)
-        present = ~some.null_mask()
-        texts = some if present.all() else some.take(present)
+        batch = vector.slice(start, start + step)
+        present = ~batch.null_mask()
+        texts = batch if present.all() else batch.take(present)
         codes[start : start + step][present] = _array_codes(texts, heap)
     return codes
 

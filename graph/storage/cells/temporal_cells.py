@@ -12,6 +12,10 @@ stores a column's objects by number (``heap.py``), the older ones encoded in pag
 ``temporal_cells`` reads from a heap, ``temporal_bytes`` encodes a vector, and ``decoded_cells``
 decodes the bytes of a write set. These are shortcuts: they return None for anything unusual, and
 the caller then handles the values one by one.
+
+For example, the record of a date has five bytes: its tag, and the day's ordinal as an i32. A
+date-time adds an i64 with its nanoseconds of the day, and then its zone (``base/zone_codec.py``). A
+*presumed* zone belongs to a value of an old release, whose UTC offset may still be corrected.
 """
 
 from bisect import bisect_right
@@ -71,15 +75,16 @@ _VALUES_PER_PAGE_MIN = 8  # tuning only; tests vary it from 1 to 4
 _RECORD_BYTES = 52
 _OFFSET_BYTES = 4  # the UTC offset, which follows the name of a zone
 _NULL = 0  # null is encoded as this single byte
-_CLOCK = ((TICKS, 8),)
-_DATE = ((DAY, 4),)
+_NO_BYTES: Bytes = np.empty(0, np.uint8)
+_TIME_FIELDS = ((TICKS, 8),)
+_DATE_FIELDS = ((DAY, 4),)
 # The encoded fields after the tag byte, each as (column in the typed cells, size in bytes).
 _FIELDS = {
-    TemporalType.DATE: _DATE,
-    TemporalType.LOCAL_TIME: _CLOCK,
-    TemporalType.ZONED_TIME: _CLOCK,
-    TemporalType.LOCAL_DATETIME: _DATE + _CLOCK,
-    TemporalType.ZONED_DATETIME: _DATE + _CLOCK,
+    TemporalType.DATE: _DATE_FIELDS,
+    TemporalType.LOCAL_TIME: _TIME_FIELDS,
+    TemporalType.ZONED_TIME: _TIME_FIELDS,
+    TemporalType.LOCAL_DATETIME: _DATE_FIELDS + _TIME_FIELDS,
+    TemporalType.ZONED_DATETIME: _DATE_FIELDS + _TIME_FIELDS,
     TemporalType.DURATION: ((MONTHS, 8), (DAYS, 8), (SECONDS, 8), (NANOS, 4)),
 }
 
@@ -95,36 +100,36 @@ def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
     is_scan = type is not None and len(numbers) >= KERNEL_ROWS_MIN and heap.pages
     if is_scan and (cached := _cached_cells(heap, numbers, present)) is not None:
         return cached
-    records = None if type is None else _records(heap, np.where(present, numbers, example))
+    records = None if type is None else _records_in_heap(heap, np.where(present, numbers, example))
     if type is None or records is None:
         return None
     # ``numbers`` is copied below, since it may be a view of cells that a later write changes.
     objects = heap.values
     source = (objects, numbers.copy()) if isinstance(objects, np.ndarray) else None
-    return _of_records(type, records, present, source)
+    return _decode_records(type, records, present, source)
 
 
 def uncached_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
     """Like ``temporal_cells``, for values without nulls. Those in pages are not cached."""
     type = temporal_type(heap.peek(numbers[:1])[0])
-    records = None if type is None else _records(heap, numbers)
+    records = None if type is None else _records_in_heap(heap, numbers)
     if type is None or records is None:
         return None
-    return _of_records(type, records, np.ones(len(numbers), np.bool_))
+    return _decode_records(type, records, np.ones(len(numbers), np.bool_))
 
 
-def _joined(parts: list[TemporalVector]) -> Vector | None:
+def _concatenate(parts: list[TemporalVector]) -> Vector | None:
     return Vector.concat(parts) if len({part.type for part in parts}) == 1 else None
 
 
-_CELLS = Form(uncached_cells, _joined, TemporalVector.slice)
+_TEMPORAL_FORM = Form(uncached_cells, _concatenate, TemporalVector.slice)
 
 
 def _cached_cells(heap: Heap, numbers: IntArray, present: BoolArray) -> TemporalVector | None:
     """Read through the cache of ``heap_segments.py``, and put the nulls back in."""
     is_full = present.all()
-    filled = numbers if is_full else numbers.compress(present)
-    found: TemporalVector | None = heap_column(heap, filled, _CELLS)
+    non_null = numbers if is_full else numbers.compress(present)
+    found: TemporalVector | None = heap_column(heap, non_null, _TEMPORAL_FORM)
     if found is None or is_full:
         return found
     return found.take(present.cumsum() - 1).with_nulls(present)
@@ -153,17 +158,17 @@ def temporal_bytes(vector: TemporalVector) -> ByteStrings | None:
     """
     if len(vector) < _VALUES_MIN or any(isinstance(zone, PresumedZone) for zone in vector.zones):
         return None
-    filled = vector if vector.present is None else vector.take(vector.present)
-    if not len(filled) or not is_ordinary(filled):
+    non_null = vector if vector.present is None else vector.take(vector.present)
+    if not len(non_null) or not is_ordinary(non_null):
         return None
-    cells = filled.cells
+    cells = non_null.cells
     is_duration = vector.type is TemporalType.DURATION
     zones = np.zeros(len(cells), np.int64) if is_duration else cells[:, ZONE]
     # Encode one example value for each zone, and copy it to all rows of that zone as a template.
     # Then overwrite the fields, and the UTC offset where the template has one.
     example_rows = np.zeros(len(vector.zones), np.int64)
     example_rows[zones] = np.arange(len(zones))
-    templates = list(map(encode_value, filled.take(example_rows).data.tolist()))
+    templates = list(map(encode_value, non_null.take(example_rows).data.tolist()))
     records = (
         np.array(templates, f"S{max(map(len, templates))}")[:, None].view(np.uint8).take(zones, 0)
     )
@@ -197,15 +202,15 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
     first = next((at for at in range(start, min(start + count, len(data))) if data[at]), None)
     if first is None or data[first] not in TEMPORAL_TAGS:
         return None
-    model, end = read_value(data, first)
-    type = temporal_type(model)
+    example, end = read_value(data, first)
+    type = temporal_type(example)
     assert type is not None
     width = end - first
     raw = np.frombuffer(data, np.uint8)
     end = start + count * width
     # Without nulls and with equal widths, the bytes are a matrix of records already.
     if end <= len(data) and _NULL not in data[start:end:width]:
-        vector = _of_even_records(type, raw[start:end].reshape(count, width))
+        vector = _decode_equal_length_records(type, raw[start:end].reshape(count, width))
         if vector is not None:
             return vector, end
     # Otherwise, locate each value and copy it into a row that is padded with zeros.
@@ -217,7 +222,7 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
     columns = np.arange(sizes.max())
     records = raw.take(starts[:, None] + columns, mode="clip")
     records[columns >= sizes[:, None]] = 0
-    if (vector := _of_unchecked_records(type, records)) is None:
+    if (vector := _decode_and_check_records(type, records)) is None:
         return None
     if not present.all():
         vector = vector.take(present.cumsum() - 1).with_nulls(present)
@@ -227,7 +232,7 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
 def decoded_rows(records: Bytes) -> TemporalVector | None:
     """Decode rows of bytes; None unless each is as long as the first, which is a temporal value."""
     type = temporal_type(read_value(records[0].tobytes(), 0)[0])
-    return None if type is None else _of_even_records(type, records)
+    return None if type is None else _decode_equal_length_records(type, records)
 
 
 def _fields_end(type: TemporalType) -> int:
@@ -235,20 +240,22 @@ def _fields_end(type: TemporalType) -> int:
     return 1 + sum([size for _, size in _FIELDS[type]])
 
 
-def _of_even_records(type: TemporalType, records: Bytes) -> TemporalVector | None:
+def _decode_equal_length_records(type: TemporalType, records: Bytes) -> TemporalVector | None:
     """Decode rows that were cut on the guess that all values are as long as the first.
 
     Returns None unless each row has the same kind of zone as the first, and so the same length.
     """
     zone = records[:, _fields_end(type) :]
     if zone.size:
+        # Compare the zone's tag, and for a named zone also the two bytes with the length of the
+        # name.
         zone = zone[:, : 3 if zone[0, 0] in (NAME_ALONE, NAME_AND_OFFSET) else 1]
-    return None if (zone != zone[0]).any() else _of_unchecked_records(type, records)
+    return None if (zone != zone[0]).any() else _decode_and_check_records(type, records)
 
 
-def _of_unchecked_records(type: TemporalType, records: Bytes) -> TemporalVector | None:
-    """Like ``_of_records``, but also returns None if a value is out of range."""
-    vector = _of_records(type, records, np.ones(len(records), np.bool_))
+def _decode_and_check_records(type: TemporalType, records: Bytes) -> TemporalVector | None:
+    """Like ``_decode_records``, but also returns None if a value is out of range."""
+    vector = _decode_records(type, records, np.ones(len(records), np.bool_))
     if vector is None or not is_ordinary(vector):
         return None
     is_clock = type is not TemporalType.DURATION
@@ -273,7 +280,7 @@ def _record_bounds(data: bytes, position: int, count: int, type: TemporalType) -
     return found if position <= len(data) and np.diff(found).max() <= _RECORD_BYTES else None
 
 
-def _of_records(
+def _decode_records(
     type: TemporalType,
     records: Bytes,
     present: BoolArray,
@@ -281,8 +288,8 @@ def _of_records(
 ) -> TemporalVector | None:
     """Decode records to a vector, with null where not ``present``.
 
-    Returns None if their tags differ, or if ``_zones`` cannot handle their zones. ``source`` has
-    the heap's objects and the rows' numbers in it, if the values exist as objects.
+    Returns None if their tags differ, or if ``_decode_zones`` cannot handle their zones. ``source``
+    has the heap's objects and the rows' numbers in it, if the values exist as objects.
     """
     if (records[:, 0] != records[0, 0]).any():
         return None
@@ -294,15 +301,15 @@ def _of_records(
     if type is TemporalType.DURATION:
         carry, cells[:, NANOS] = np.divmod(cells[:, NANOS], NANOS_PER_SECOND)
         cells[:, SECONDS] += carry
-    elif _FIELDS[type] is not _CLOCK:
+    elif _FIELDS[type] is not _TIME_FIELDS:
         cells[:, DAY] -= UNIX_EPOCH_ORDINAL
-    zones = (None,) if records.shape[1] == start else _zones(type, records, start, cells)
+    zones = (None,) if records.shape[1] == start else _decode_zones(type, records, start, cells)
     if zones is None:
         return None
     return TemporalVector(type, cells, None if present.all() else present, zones, source=source)
 
 
-def _zones(
+def _decode_zones(
     type: TemporalType, records: Bytes, start: int, cells: IntArray
 ) -> tuple[tzinfo | None, ...] | None:
     """Return the distinct time zones, which are encoded from byte ``start`` of each record.
@@ -310,26 +317,26 @@ def _zones(
     Each row's UTC offset and the index of its zone are written into ``cells``.
     """
     encoded = records[:, start:]
-    # Group the rows by the bytes of their zone. ``firsts`` has one example row for each group, and
-    # only that row is decoded.
-    firsts: Any = [0]
+    # Group the rows by the bytes of their zone. ``example_rows`` has one example row for each
+    # group, and only that row is decoded.
+    example_rows: Any = [0]
     groups = np.zeros(len(records), np.int64)
     if not _are_equal(encoded):
         if _are_equal(encoded[:, :-_OFFSET_BYTES]) and encoded.shape[1] > _OFFSET_BYTES:
             keys = encoded[:, -_OFFSET_BYTES:].view("<i4")[:, 0]  # numbers are sorted faster
         else:
             keys = encoded.view(f"S{encoded.shape[1]}")[:, 0]
-        _, firsts, groups = np.unique(keys, return_index=True, return_inverse=True)
+        _, example_rows, groups = np.unique(keys, return_index=True, return_inverse=True)
     zones: dict[tzinfo | None, int] = {}
-    for group, first in enumerate(firsts):
-        record = records[first].tobytes()
+    for group, example_row in enumerate(example_rows):
+        record = records[example_row].tobytes()
         value, end = read_value(record, 0)
         if isinstance(getattr(value, "tzinfo", None), PresumedZone):
             return None
         has_offset = record[start] != NAME_ALONE
         if temporal_type(value) is not type or (has_offset and encode_value(value) != record[:end]):
             return None
-        rows = np.flatnonzero(groups == group) if len(firsts) > 1 else slice(None)
+        rows = np.flatnonzero(groups == group) if len(example_rows) > 1 else slice(None)
         name = zone_name(value.tzinfo) if type is TemporalType.ZONED_DATETIME else None
         cells[rows, OFFSET] = offset_seconds(value) or 0
         if name is None or name in RULELESS:
@@ -359,22 +366,24 @@ def _are_equal(rows: Bytes) -> bool:
     return bool(rows.tobytes() == rows[0].tobytes() * len(rows))
 
 
-def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
+def _records_in_heap(heap: Heap, numbers: IntArray) -> Bytes | None:
     """Return the encoded heap values as zero-padded rows of a byte matrix.
 
     Returns None if a value cannot be temporal, or if the values are spread over too many pages.
     """
-    pages, first, objects = heap.parts()
-    if numbers.min() >= first:
-        return _newest(heap, first, objects, numbers - first)
+    pages, first_object, objects = heap.parts()
+    if numbers.min() >= first_object:
+        return _records_of_objects(heap, first_object, objects, numbers - first_object)
     order = None if (numbers[1:] >= numbers[:-1]).all() else stable_order([numbers])
     ascending = numbers if order is None else numbers[order]
     parts: list[tuple[slice, Bytes]] = []
     start = 0
     while start < len(numbers):
-        if ascending[start] >= first:
+        if ascending[start] >= first_object:
             stop = len(numbers)
-            part = _newest(heap, first, objects, ascending[start:] - first)
+            part = _records_of_objects(
+                heap, first_object, objects, ascending[start:] - first_object
+            )
         else:
             page = pages[bisect_right(pages, ascending.item(start), key=attrgetter("first")) - 1]
             stop = int(ascending.searchsorted(page.first + page.count))
@@ -393,30 +402,32 @@ def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
     return records.take(places, axis=0)
 
 
-def _kept_records(heap: Heap, first: int, count: int) -> tuple[Bytes, Bytes]:
+def _record_cache(heap: Heap, first_object: int, count: int) -> tuple[Bytes, Bytes]:
     """Return the heap's cache of encoded values, and their lengths (0: not cached yet).
 
-    The cache is grown to hold ``count`` values from the heap number ``first`` on.
+    The cache is grown to hold ``count`` values from the heap number ``first_object`` on.
     """
-    # The cache is (first heap number, records, lengths). It is void if the first number has
-    # changed.
-    kept = heap.records
-    if kept is not None and kept[0] == first and len(kept[2]) >= count:
-        return kept[1:]
+    # The cache is void if the objects now start at another heap number.
+    cached_first, old_records, old_lengths = heap.records or (None, _NO_BYTES, _NO_BYTES)
+    is_valid = cached_first == first_object
+    if is_valid and len(old_lengths) >= count:
+        return old_records, old_lengths
     records = np.zeros((count, _RECORD_BYTES), np.uint8)
     lengths = np.zeros(count, np.uint8)
-    if kept is not None and kept[0] == first:
+    if is_valid:
         # Copy the lengths first, since other threads may add records in the meantime.
-        lengths[: len(kept[2])] = kept[2]
-        records[: len(kept[2])] = kept[1]
-    heap.records = first, records, lengths
+        lengths[: len(old_lengths)] = old_lengths
+        records[: len(old_lengths)] = old_records
+    heap.records = first_object, records, lengths
     return records, lengths
 
 
-def _newest(heap: Heap, first: int, objects: ObjectArray, places: IntArray) -> Bytes | None:
+def _records_of_objects(
+    heap: Heap, first_object: int, objects: ObjectArray, object_indexes: IntArray
+) -> Bytes | None:
     """Return the encodings of in-memory heap values, and cache those that were missing."""
-    records, lengths = _kept_records(heap, first, len(objects))
-    missing = distinct(places[lengths[places] == 0])
+    records, lengths = _record_cache(heap, first_object, len(objects))
+    missing = distinct(object_indexes[lengths[object_indexes] == 0])
     if len(missing):
         values = objects[missing].tolist()
         if any(temporal_type(value) is None for value in values):
@@ -430,5 +441,5 @@ def _newest(heap: Heap, first: int, objects: ObjectArray, places: IntArray) -> B
         records[missing] = np.array(encoded, f"S{_RECORD_BYTES}")[:, None].view(np.uint8)
         # Set the lengths last: concurrent readers take them to mean that the records are complete.
         lengths[missing] = list(map(len, encoded))
-    found: Bytes = records.take(places, axis=0)[:, : lengths.take(places).max()]
+    found: Bytes = records.take(object_indexes, axis=0)[:, : lengths.take(object_indexes).max()]
     return found

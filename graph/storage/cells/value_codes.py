@@ -10,6 +10,10 @@ is written. A statement that only counts can then add up these cached counts. Fo
 nodes, that makes the statement above over ten times as fast.
 
 Codes are local to one column in one process, so no result may depend on their order.
+
+A *chunk* has a column's values for 4,096 ids, each as a type tag and a 64-bit *cell*. For the
+cities "Oslo", null, "Rome", "Oslo", the codes could be 1, 0, 2, 1. ``Column.counted`` calls
+``member_counts`` for each chunk, and adds up the results.
 """
 
 import threading
@@ -49,17 +53,23 @@ class ValueCodes:
     def numbers(self, cells: IntArray) -> Codes | None:
         """The codes of some distinct cells, adding new ones; None if there are too many."""
         with self._lock:
-            known = self._numbers
-            new = [cell for cell in cells.tolist() if cell not in known]
-            if len(known) + len(new) > VALUES_MAX:
+            code_of_cell = self._numbers
+            new_cells = [cell for cell in cells.tolist() if cell not in code_of_cell]
+            if len(code_of_cell) + len(new_cells) > VALUES_MAX:
                 self.full = True
                 return None
-            known.update(zip(new, range(len(known) + 1, len(known) + len(new) + 1), strict=True))
-            self.cells = np.concatenate((self.cells, np.array(new, dtype=np.int64)))
-            return np.array([known[cell] for cell in cells.tolist()], dtype=np.uint16)
+            code_of_cell.update(
+                zip(
+                    new_cells,
+                    range(len(code_of_cell) + 1, len(code_of_cell) + len(new_cells) + 1),
+                    strict=True,
+                )
+            )
+            self.cells = np.concatenate((self.cells, np.array(new_cells, dtype=np.int64)))
+            return np.array([code_of_cell[cell] for cell in cells.tolist()], dtype=np.uint16)
 
 
-def _chunk_codes(chunk: Any, values: ValueCodes) -> Codes | None:
+def _chunk_codes(chunk: Any, dictionary: ValueCodes) -> Codes | None:
     """Return the dictionary codes of a chunk's cells, and cache them.
 
     Returns None for the first ``USES`` calls, and if there are too many distinct values.
@@ -68,7 +78,7 @@ def _chunk_codes(chunk: Any, values: ValueCodes) -> Codes | None:
     (dictionary, code of each cell, cached results of ``member_counts``).
     """
     cached = chunk.codes
-    if type(cached) is tuple and cached[0] is values:
+    if type(cached) is tuple and cached[0] is dictionary:
         codes: Codes = cached[1]
         return codes
     uses = cached + 1 if type(cached) is int else 1
@@ -77,22 +87,23 @@ def _chunk_codes(chunk: Any, values: ValueCodes) -> Codes | None:
         return None
     tags, cells = chunk.arrays
     distinct_cells, places = np.unique(cells, return_inverse=True)
-    numbers = values.numbers(distinct_cells) if len(distinct_cells) <= VALUES_MAX // 4 else None
+    numbers = dictionary.numbers(distinct_cells) if len(distinct_cells) <= VALUES_MAX // 4 else None
     if numbers is None:
-        values.full = True
+        dictionary.full = True
         return None
     codes = numbers[places]
+    # The tag 0 marks a null.
     codes[tags == 0] = 0
-    chunk.codes = (values, codes, {})
+    chunk.codes = (dictionary, codes, {})
     return codes
 
 
-def member_counts(chunk: Any, members: Any, values: ValueCodes) -> Counts | None:
+def member_counts(chunk: Any, members: Any, dictionary: ValueCodes) -> Counts | None:
     """Count a column chunk's values among the nodes in the bitmap chunk ``members``.
 
     Returns (dictionary codes, counts), or None if the chunk is not dictionary-encoded.
     """
-    codes = _chunk_codes(chunk, values)
+    codes = _chunk_codes(chunk, dictionary)
     if codes is None:
         return None
     if members.codes is None:
@@ -100,13 +111,16 @@ def member_counts(chunk: Any, members: Any, values: ValueCodes) -> Counts | None
     # A root with another dictionary may share the chunk, and may have replaced its codes.
     cached = chunk.codes
     counts_by_members: dict[Any, Counts] = (
-        cached[2] if type(cached) is tuple and cached[0] is values else {}
+        cached[2] if type(cached) is tuple and cached[0] is dictionary else {}
     )
     counts = counts_by_members.get(members.codes)
     if counts is None:
-        of_members = codes[members.arrays[0]]
-        numbers = np.array(list(dict.fromkeys(of_members.tolist())), dtype=np.int64)
-        counts = numbers, np.bincount(of_members, minlength=len(values.cells))[numbers]
+        member_codes = codes[members.arrays[0]]
+        distinct_codes = np.array(list(dict.fromkeys(member_codes.tolist())), dtype=np.int64)
+        counts = (
+            distinct_codes,
+            np.bincount(member_codes, minlength=len(dictionary.cells))[distinct_codes],
+        )
         if len(counts_by_members) >= LABELS_MAX:
             counts_by_members.clear()  # cachetools would need a lock between threads
         counts_by_members[members.codes] = counts

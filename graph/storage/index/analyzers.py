@@ -7,6 +7,9 @@ stop words (``standard-no-stop-words`` keeps them).
 
 Case is folded as in Lucene (``case_folding.py``). A query term that is not tokenized, such as
 ``İst*``, is only *normalised*, by the analyzer's own rule.
+
+``find_analyzer`` is the entry point: ``find_analyzer("english")("The running dogs")`` gives
+``["run", "dog"]``. To add an analyzer, add an entry to ``ANALYZERS``.
 """
 
 import re
@@ -120,22 +123,22 @@ _FOLDINGS: Final = {
 _NORMALISERS: Final = {**_FOLDINGS, "german": case_folding.lower_german}
 
 
-def _tokens(text: str) -> list[str]:
+def _split_into_words(text: str) -> list[str]:
     """Split a text into words, preserving their case."""
     if text.isascii():
         return _OUTER_PUNCTUATION.sub(" ", text.encode().translate(_ASCII_BLANKED).decode()).split()
     return _WORDS.findall(text)  # type: ignore[no-any-return]
 
 
-def _words(text: str) -> list[str]:
-    return _tokens(lower(text))
+def _lowercase_words(text: str) -> list[str]:
+    return _split_into_words(lower(text))
 
 
-def _letters(text: str) -> list[str]:
+def _letter_runs(text: str) -> list[str]:
     return _LETTERS.findall(lower(text))  # type: ignore[no-any-return]
 
 
-def _addresses(text: str) -> list[str]:
+def _words_and_addresses(text: str) -> list[str]:
     return _ADDRESSES.findall(lower(text))  # type: ignore[no-any-return]
 
 
@@ -149,41 +152,41 @@ def _identifiers(text: str) -> list[str]:
         parts = _IDENTIFIER_PARTS.findall(identifier)
         terms += map(lower, parts)
         if len(parts) > 1:
-            terms.append(_joined(identifier))
+            terms.append(_identifier_as_term(identifier))
     return terms
 
 
-def _joined(identifier: str) -> str:
+def _identifier_as_term(identifier: str) -> str:
     """Return an identifier as one term: in lower case and without underscores."""
     return lower(identifier).replace("_", "")
 
 
-def _pairs(text: str) -> list[str]:
+def _words_and_bigrams(text: str) -> list[str]:
     """Split a text into words, and Chinese, Japanese and Korean into overlapping bigrams."""
     text = case_folding.lower_narrow(text)
     found: list[str] = []
     end = 0
     for run in _CJK_RUNS.finditer(text):
-        found += _tokens(text[end : run.start()])
+        found += _split_into_words(text[end : run.start()])
         characters = run[0]
         end = run.end()
         found += [characters[i : i + 2] for i in range(max(len(characters) - 1, 1))]
-    return found + _tokens(text[end:])
+    return found + _split_into_words(text[end:])
 
 
-def _folded(text: str) -> list[str]:
+def _ascii_words(text: str) -> list[str]:
     """Split a text into words, with their Latin letters folded to ASCII."""
-    return [case_folding.ascii_letters(word) for word in _words(text)]
+    return [case_folding.ascii_letters(word) for word in _lowercase_words(text)]
 
 
-def _stemmed(language: str, algorithm: str, stop_words: frozenset[str]) -> Split:
+def _stemming_tokenizer(language: str, algorithm: str, stop_words: frozenset[str]) -> Split:
     """Build the tokenizer of a language, which folds case, strips clitics and stems words."""
     stem = Stemmer.Stemmer(algorithm).stemWords
     fold = _FOLDINGS.get(language, lower)
     clitics = _CLITICS.get(language)
 
     def split(text: str) -> list[str]:
-        words = [fold(word) for word in _tokens(text)]
+        words = [fold(word) for word in _split_into_words(text)]
         if clitics is not None:
             words = [clitics.sub("", word) for word in words]
         return stem([word for word in words if word not in stop_words])  # type: ignore[no-any-return]
@@ -205,7 +208,7 @@ class Analyzer:
     normalize: Callable[[str], str] = lower
 
 
-def _plain(split: Split) -> Callable[[], Split]:
+def _without_setup(split: Split) -> Callable[[], Split]:
     """Wrap a tokenizer that needs no setup as the ``make`` function of an ``Analyzer``."""
     return lambda: split
 
@@ -251,50 +254,61 @@ ANALYZERS: Final = {
         Analyzer(
             "cjk",
             "Chinese, Japanese and Korean by pairs of characters.",
-            _plain(_pairs),
+            _without_setup(_words_and_bigrams),
             normalize=case_folding.lower_narrow,
         ),
         Analyzer(
             "code",
             "Identifiers in camelCase, snake_case or with dots, and the words in them.",
-            _plain(_identifiers),
-            normalize=_joined,
+            _without_setup(_identifiers),
+            normalize=_identifier_as_term,
         ),
         Analyzer(
             "english",
             "English words by their stems, without the commonest.",
-            lambda: _stemmed("english", "porter", STOP_WORDS),
+            lambda: _stemming_tokenizer("english", "porter", STOP_WORDS),
             STOP_WORDS,
         ),
         Analyzer(
             "keyword", "The whole text as one term.", lambda: lambda text: [text], normalize=str
         ),
-        Analyzer("simple", "Runs of letters.", _plain(_letters)),
+        Analyzer("simple", "Runs of letters.", _without_setup(_letter_runs)),
         Analyzer(
-            "standard", "Words, without the commonest in English.", _plain(_words), STOP_WORDS
+            "standard",
+            "Words, without the commonest in English.",
+            _without_setup(_lowercase_words),
+            STOP_WORDS,
         ),
         Analyzer(
             "standard-folding",
             "Words without accents, and without the commonest in English.",
-            _plain(_folded),
+            _without_setup(_ascii_words),
             STOP_WORDS,
         ),
-        Analyzer(DEFAULT_ANALYZER, "Words. The default.", _plain(_words)),
+        Analyzer(DEFAULT_ANALYZER, "Words. The default.", _without_setup(_lowercase_words)),
         Analyzer(
-            "stop", "Runs of letters, without common English words.", _plain(_letters), STOP_WORDS
+            "stop",
+            "Runs of letters, without common English words.",
+            _without_setup(_letter_runs),
+            STOP_WORDS,
         ),
-        Analyzer("url_or_email", "Words; addresses stay whole.", _plain(_addresses), STOP_WORDS),
+        Analyzer(
+            "url_or_email",
+            "Words; addresses stay whole.",
+            _without_setup(_words_and_addresses),
+            STOP_WORDS,
+        ),
         Analyzer(
             "whitespace",
             "What stands between blanks, as it stands there.",
-            _plain(str.split),
+            _without_setup(str.split),
             normalize=str,
         ),
         *[
             Analyzer(
                 language,
                 f"{language.capitalize()} words by their stems.",
-                partial(_stemmed, language, algorithm, frozenset()),
+                partial(_stemming_tokenizer, language, algorithm, frozenset()),
                 normalize=_NORMALISERS.get(language, lower),
             )
             for language, algorithm in _LANGUAGES.items()

@@ -13,6 +13,11 @@ There are two estimates of the cosine between a query and a coded vector:
   the vector itself, its *alignment*. It costs about twenty times as much.
 
 Codes are the columns of a matrix of 64-bit words, so that NumPy's loops run along many vectors.
+
+A vector index stores ``codes_of(rotated_directions(vectors)[0])``: 768 bits for an embedding of 768
+floats. A search (``search/distance_bounds.py``) calls ``coarse_cosines`` for all codes, and
+``fine_cosines`` for the most promising ones. Only the best of those are then read and scored
+exactly.
 """
 
 import hashlib
@@ -88,19 +93,22 @@ def _cosine_by_differing_bits(bits: int, margin: float) -> Floats:
 
 
 def coarse_cosines(
-    codes: Codes, query_codes: Codes, margin: float, owners: npt.NDArray[np.int64] | None = None
+    codes: Codes,
+    query_codes: Codes,
+    margin: float,
+    query_columns: npt.NDArray[np.int64] | None = None,
 ) -> Floats:
     """Return upper bounds of the cosines to a query, from the Hamming distances of the codes.
 
-    ``owners`` says with which column of ``query_codes`` each code is compared. Without it, there
-    is one column.
+    ``query_columns`` says with which column of ``query_codes`` each code is compared. Without it,
+    there is one column.
     """
     step = 1 + _BATCH_BYTES // (1 + codes[0].nbytes)
     differing = np.zeros(codes.shape[1], np.uint16)
     for start in range(0, len(codes), step):
         query_words = query_codes[start : start + step]
-        if owners is not None:
-            query_words = query_words.take(owners, axis=1, mode="clip")
+        if query_columns is not None:
+            query_words = query_words.take(query_columns, axis=1, mode="clip")
         words = codes[start : start + step] ^ query_words
         # Sum in the narrowest type that cannot overflow. NumPy returns popcounts as uint8, so a
         # uint8 sum needs no conversion.
@@ -109,14 +117,16 @@ def coarse_cosines(
     return _cosine_by_differing_bits(64 * len(codes), margin).take(differing, mode="clip")
 
 
-def _signed_sums(codes: Codes, directions: Floats, owners: npt.NDArray[np.int64]) -> Floats:
-    """Return the dot product of each code's signs with its row ``directions[owners[i]]``."""
+def _signed_sums(codes: Codes, directions: Floats, direction_rows: npt.NDArray[np.int64]) -> Floats:
+    """Return the dot product of each code's signs with its row ``direction_rows[i]`` of
+    ``directions``.
+    """
     rows = np.ascontiguousarray(codes.T).view(np.uint8)
     sums = np.empty(len(rows), np.float32)
     step = _BATCH_BYTES // directions[0].nbytes
     for start in range(0, len(rows), step):
         batch = slice(start, start + step)
-        factors = directions.take(owners[batch], axis=0)
+        factors = directions.take(direction_rows[batch], axis=0)
         signs = _SIGNS_OF_BYTE.take(rows[batch], axis=0, mode="clip").reshape(factors.shape)
         sums[batch] = np.einsum("ij,ij->i", signs, factors)
     return sums
@@ -126,11 +136,11 @@ def fine_cosines(
     codes: Codes,
     alignments: Floats,
     directions: Floats,
-    owners: npt.NDArray[np.int64],
+    direction_rows: npt.NDArray[np.int64],
     margin: float,
 ) -> Floats:
     """Upper bounds of the cosines between each coded vector and its row of ``directions``."""
-    sums = _signed_sums(codes, directions, owners)
+    sums = _signed_sums(codes, directions, direction_rows)
     bits = directions.shape[1]
     # The error's deviation is proportional to the sine of the true angle. So the bound is the
     # greater solution c of: (c - estimate) ** 2 = spread * (1 - c ** 2).

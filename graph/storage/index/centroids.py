@@ -13,6 +13,9 @@ A search then reads only the lists whose directions are near its query. A *segme
 part of the index. The *members* are the entities with the index's label or type, and the
 *population* is the number of those that have a vector. An *erasure* removes all traces of deleted
 data from the files.
+
+``vectors.py`` calls ``train_centroids`` when it builds a large segment. For example, an index of a
+million vectors gets up to 1,000 lists, from a sample of about 64,000 vectors.
 """
 
 import math
@@ -86,29 +89,29 @@ class Centroids(NamedTuple):
         if population > _GROWTH_MAX * self.population:
             return False
         rows = slice(None, None, max(len(self.sample) // _SPOT_CHECKS, 1))
-        return self._changed_share(read, rows) <= _CHANGED_SHARE_MAX
+        return self._changed_fraction(read, rows) <= _CHANGED_SHARE_MAX
 
     def has_traces(self, read: ReadVectors) -> bool:
         """Whether any vector in the training sample has since been deleted or overwritten."""
         starts = range(0, len(self.sample), _BATCH_ROWS)
-        return any(self._changed_share(read, slice(at, at + _BATCH_ROWS)) for at in starts)
+        return any(self._changed_fraction(read, slice(at, at + _BATCH_ROWS)) for at in starts)
 
-    def _changed_share(self, read: ReadVectors, rows: slice) -> float:
+    def _changed_fraction(self, read: ReadVectors, rows: slice) -> float:
         """Return the fraction of the sample's ``rows`` whose vectors are deleted or changed."""
         ids = self.sample[rows]
-        owners, vectors = read(ids)
-        is_same = self.checksums[rows][ids.searchsorted(owners)] == row_checksums(vectors)
+        found_ids, vectors = read(ids)
+        is_same = self.checksums[rows][ids.searchsorted(found_ids)] == row_checksums(vectors)
         return 1 - int(is_same.sum()) / len(ids)
 
 
-def _draw(ids: IntArray, count: int) -> IntArray:
+def _random_sample(ids: IntArray, count: int) -> IntArray:
     """Choose up to ``count`` of ``ids`` at random, with a fixed seed."""
     return np.random.default_rng(0).choice(ids, min(count, len(ids)), replace=False)
 
 
 def estimate_population(read: ReadVectors, members: IntArray) -> int:
     """Estimate from a sample how many of the entities ``members`` have a vector."""
-    sample = np.sort(_draw(members, _BATCH_ROWS // 2))
+    sample = np.sort(_random_sample(members, _BATCH_ROWS // 2))
     return len(members) * len(read(sample)[0]) // len(sample)
 
 
@@ -117,37 +120,41 @@ def train_centroids(read: ReadVectors, members: IntArray, population: int) -> Ce
 
     Returns None if the first batch has no vector.
     """
-    lists = min(math.isqrt(population), _LISTS_MAX)
+    list_count = min(math.isqrt(population), _LISTS_MAX)
     members_per_vector = len(members) / population
-    drawn = _draw(members, int(_SAMPLES_PER_LIST * lists * members_per_vector))
-    batches = (read(np.sort(ids)) for ids in np.array_split(drawn, _SAMPLES_PER_LIST) if len(ids))
-    owners, vectors = next(batches)
-    if not len(owners):
+    candidates = _random_sample(members, int(_SAMPLES_PER_LIST * list_count * members_per_vector))
+    batches = (
+        read(np.sort(ids)) for ids in np.array_split(candidates, _SAMPLES_PER_LIST) if len(ids)
+    )
+    found_ids, vectors = next(batches)
+    if not len(found_ids):
         return None
-    all_owners = [owners]
+    sampled_ids = [found_ids]
     checksums = [row_checksums(vectors)]
     # The first batch gives the origin, which is its median, and the initial directions.
     origin = np.sort(vectors, axis=0)[len(vectors) // 2]
-    seeds = _draw(np.arange(len(vectors)), min(lists, _NUMBERS_MAX // len(origin)))
+    seed_rows = _random_sample(
+        np.arange(len(vectors)), min(list_count, _NUMBERS_MAX // len(origin))
+    )
     with np.errstate(all="ignore"):
-        sums = _directions(vectors[seeds] - origin)
+        sums = _unit_directions(vectors[seed_rows] - origin)
         # Each later batch adds each vector's direction to the sum of the nearest centroid.
-        for owners, vectors in batches:
-            all_owners.append(owners)
+        for found_ids, vectors in batches:
+            sampled_ids.append(found_ids)
             checksums.append(row_checksums(vectors))
-            points = _directions(vectors - origin)
-            nearest = (points @ _directions(sums).T).argmax(axis=1)
+            points = _unit_directions(vectors - origin)
+            nearest = (points @ _unit_directions(sums).T).argmax(axis=1)
             sums *= _DECAY
             for number, point in zip(nearest.tolist(), points, strict=True):
                 sums[number] += point
-    sample = np.concatenate(all_owners)
+    sample = np.concatenate(sampled_ids)
     order = sample.argsort()
     return Centroids(
-        population, sample[order], np.concatenate(checksums)[order], origin, _directions(sums)
+        population, sample[order], np.concatenate(checksums)[order], origin, _unit_directions(sums)
     )
 
 
-def _directions(vectors: Floats) -> Floats:
+def _unit_directions(vectors: Floats) -> Floats:
     """Scale vectors to unit norm. A vector that cannot be normalised becomes all zeros."""
     directions = unit_vectors(vectors)
     directions[~np.isfinite(directions).all(axis=1)] = 0

@@ -96,15 +96,15 @@ def doubt_steps(root: IndexedGraph, index: Index, entries: SortedEntries) -> Ite
         return
     # The entries are right if each entity has its entry, and there are no further entries. A count
     # of -1 never equals their size.
-    count = 0
+    matched_count = 0
     if not doubt.is_cleared:
         for keys, ids in entry_batches(root, index, _COMPARED_ROWS):
             if lineage.doubt is None or not entries.has_all(keys, ids):
-                count = -1
+                matched_count = -1
                 break
-            count += len(ids)
+            matched_count += len(ids)
             yield
-    if count == entries.size:
+    if matched_count == entries.size:
         doubt.is_cleared = True
     elif not doubt.is_cleared:
         lineage.is_wrong = True
@@ -113,7 +113,7 @@ def doubt_steps(root: IndexedGraph, index: Index, entries: SortedEntries) -> Ite
 
 
 def rebuilt_entries(
-    root: IndexedGraph, index: Index, wrong: Lineage, pieces: tuple[object, ...]
+    root: IndexedGraph, index: Index, wrong_lineage: Lineage, pieces: tuple[object, ...]
 ) -> SortedEntries:
     """Build the entries that replace wrong ones.
 
@@ -121,8 +121,8 @@ def rebuilt_entries(
     """
     with _rebuilding:
         # Another root with the very same pieces may have rebuilt these entries already.
-        if wrong.replacement is not None:
-            earlier_pieces, entries = wrong.replacement
+        if wrong_lineage.replacement is not None:
+            earlier_pieces, entries = wrong_lineage.replacement
             if all(map(operator.is_, earlier_pieces, pieces)) and not entries.lineage.is_wrong:
                 return entries
         entries = entries_of(root, index)
@@ -134,7 +134,7 @@ def rebuilt_entries(
                 if complete(root.entry_key(index, entries.ids_with(key)[0])):
                     note_duplicate(entries, key)
         entries.lineage.is_rebuilt = True
-        wrong.replacement = pieces, entries
+        wrong_lineage.replacement = pieces, entries
         return entries
 
 

@@ -39,13 +39,13 @@ from rayft.graph.values.vector import Vector
 # These types have no order in comparisons: ``<`` is never true, and ``<=`` only for equal values.
 _ONLY_EQUAL = (semantics.POINT, semantics.DURATION, semantics.IDENTIFIER)
 # The bounds of an empty range. They are inverted, so they do not widen a union of ranges.
-_NOTHING = END, b""
+_EMPTY_RANGE = END, b""
 _NULL = sort_key(None)
 # The estimate of distinct keys is renewed when this share of the entries has changed.
 _CHANGED_SHARE = 0.125
 
 
-class _Incomplete(bytes):
+class _KeyWithNull(bytes):
     """An index key that contains null or NaN, and so never counts as a duplicate."""
 
     __slots__ = ()
@@ -73,11 +73,12 @@ class RangeIndex(Index):
         self._estimate = (0, 0.0)  # (``entries.changes`` at the time, estimated distinct keys)
 
     def key(self, values: Sequence[Any]) -> bytes | None:
+        """Return the key for one entity's values of the properties; None if the first is null."""
         if (first := values[0]) is None:
             return None
         if len(values) == 1 and (type(first) is int or type(first) is str):
             return sort_key(first)
-        return equality_key(values) or _Incomplete(b"".join(map(sort_key, values)))
+        return equality_key(values) or _KeyWithNull(b"".join(map(sort_key, values)))
 
     def keys(self, columns: Sequence[Vector]) -> list[Any]:
         # The keys of each property's column, with None for a value that equals nothing, like null.
@@ -91,12 +92,9 @@ class RangeIndex(Index):
             for part, column in zip(parts, columns, strict=True)
         ]
         rows = zip(map(all, zip(*parts, strict=True)), zip(*filled_parts, strict=True), strict=True)
+        join = b"".join
         return [
-            b"".join(row)
-            if is_complete
-            else None
-            if row[0] == _NULL
-            else _Incomplete(b"".join(row))
+            join(row) if is_complete else (None if row[0] == _NULL else _KeyWithNull(join(row)))
             for is_complete, row in rows
         ]
 
@@ -160,10 +158,10 @@ class RangeShape:
 
         If a bound is a list or a map, the range includes all values of that type.
         """
-        rest = iter(values)
-        low, high = self._own_bounds(rest)
+        remaining_values = iter(values)
+        low, high = self._own_bounds(remaining_values)
         if self.branches:
-            spans = [branch._own_bounds(rest) for branch in self.branches]
+            spans = [branch._own_bounds(remaining_values) for branch in self.branches]
             low = max(low, min([span[0] for span in spans]))
             high = min(high, max([span[1] for span in spans]))
         return (low, high) if low < high else (END, END)
@@ -177,9 +175,9 @@ class RangeShape:
             low = type_range(self.ranks[0])[0]
             high = type_range(self.ranks[-1])[1]
         if self.low:
-            low, high = _side(next(values), self.low_inclusive, upper=False)
+            low, high = _range_of_comparison(next(values), self.low_inclusive, upper=False)
         if self.high:
-            least, most = _side(next(values), self.high_inclusive, upper=True)
+            least, most = _range_of_comparison(next(values), self.high_inclusive, upper=True)
             low = max(low, least)
             high = min(high, most)
         if self.prefix:
@@ -187,15 +185,13 @@ class RangeShape:
             low = string_prefix(text) if isinstance(text, str) else END
             high = low + END if low != END else END
         if self.guard and ((holds := next(values)) is None or holds is False):
-            return _NOTHING
-        return (
-            _NOTHING
-            if equal_prefix is None or low >= high
-            else (equal_prefix + low, equal_prefix + high)
-        )
+            return _EMPTY_RANGE
+        if equal_prefix is None or low >= high:
+            return _EMPTY_RANGE
+        return equal_prefix + low, equal_prefix + high
 
 
-def _side(value: Any, inclusive: bool, upper: bool) -> tuple[bytes, bytes]:
+def _range_of_comparison(value: Any, inclusive: bool, upper: bool) -> tuple[bytes, bytes]:
     """Return the index key range for ``x > value``, or for ``x < value`` if ``upper`` is set.
 
     ``inclusive`` makes that ``>=`` or ``<=``. A list or map gets the whole range of its type.
@@ -206,9 +202,9 @@ def _side(value: Any, inclusive: bool, upper: bool) -> tuple[bytes, bytes]:
         return least, most
     key = equality_key((value,))
     if key is None or rank == semantics.VECTOR:
-        return _NOTHING
+        return _EMPTY_RANGE
     if rank in _ONLY_EQUAL:
-        return (key, key + END) if inclusive else _NOTHING
+        return (key, key + END) if inclusive else _EMPTY_RANGE
     if upper:
         return least, key + END if inclusive else key
     return key if inclusive else key + END, most

@@ -86,8 +86,8 @@ def by_width_class(items: ManyKeys, more: int = 0) -> Iterator[tuple[int, IntArr
     for row, item in enumerate(items):
         classes.setdefault(width_class(len(item) + more), []).append(row)
     for number, rows in classes.items():
-        some = [items[row] for row in rows]
-        yield number, np.array(rows), np.array(some, dtype=f"S{max(map(len, some)) + more}")
+        selected = [items[row] for row in rows]
+        yield number, np.array(rows), np.array(selected, dtype=f"S{max(map(len, selected)) + more}")
 
 
 class Liveness:
@@ -194,10 +194,10 @@ class Liveness:
         occupied = bytearray(self.occupied)
         positions = np.sort(positions)
         cuts = np.flatnonzero(np.diff(positions >> _PAGE_BITS)) + 1
-        for some in np.split(positions, cuts):
-            number = some.item(0) >> _PAGE_BITS
+        for selected in np.split(positions, cuts):
+            number = selected.item(0) >> _PAGE_BITS
             marks = np.frombuffer(pages[number], dtype=np.bool_).copy()
-            marks[some - (number << _PAGE_BITS)] = False
+            marks[selected - (number << _PAGE_BITS)] = False
             pages[number] = marks.tobytes()
             occupied[number] = 1 in pages[number]
         return Liveness(pages, bytes(occupied), self.count - len(positions))
@@ -351,16 +351,18 @@ class IndexRun:
 
     def repeated_keys(self) -> Iterator[bytes]:
         """Yield each key that several entries of the run have."""
-        last = b""
+        last_key = b""
         for start in range(0, self.size, _COMPARED_ENTRIES):
             entries = self.entries[start : start + _COMPARED_ENTRIES + 1]
             cells = entries.view(np.uint8).reshape(len(entries), -1)
             # The length of the common prefix of neighbours. Their keys are equal if it reaches the
             # id.
-            shared = (cells[1:] != cells[:-1]).argmax(axis=1)
-            for row in np.flatnonzero(shared >= np.char.str_len(entries[1:]) - ID_BYTES).tolist():
-                if (key := entries.item(row)[:-ID_BYTES]) != last:
-                    yield (last := key)
+            common_prefix_lengths = (cells[1:] != cells[:-1]).argmax(axis=1)
+            for row in np.flatnonzero(
+                common_prefix_lengths >= np.char.str_len(entries[1:]) - ID_BYTES
+            ).tolist():
+                if (key := entries.item(row)[:-ID_BYTES]) != last_key:
+                    yield (last_key := key)
 
     def merged(self, live: Liveness | None, other: IndexRun) -> IndexRun:
         """Merge this run's live entries and all of ``other`` into a new run."""
@@ -372,13 +374,13 @@ class IndexRun:
         added, added_owners = other.between(0, other.size, None)
         size = len(entries) + other.size
         # An added entry comes after the smaller entries of both runs. The old ones fill the rest.
-        places = places_of_sorted(entries, added) + np.arange(other.size)
-        own = np.ones(size, dtype=np.bool_)
-        own[places] = False
+        added_positions = places_of_sorted(entries, added) + np.arange(other.size)
+        is_old = np.ones(size, dtype=np.bool_)
+        is_old[added_positions] = False
         all_entries = np.empty(size, dtype=f"S{max(self.width, other.width)}")
-        all_entries[own], all_entries[places] = entries, added
+        all_entries[is_old], all_entries[added_positions] = entries, added
         all_owners = np.empty(size, dtype=np.int64)
-        all_owners[own], all_owners[places] = owners, added_owners
+        all_owners[is_old], all_owners[added_positions] = owners, added_owners
         return IndexRun(all_entries, all_owners)
 
 
@@ -412,10 +414,12 @@ def places_of_sorted(entries: ByteArray, probes: ByteArray) -> IntArray:
     if len(probes) < _INTEGER_PROBES_MIN or not is_dense:
         return places_of(entries, probes)
     # Both arrays are sorted, so a prefix of their first and last items is a prefix of all.
-    ends = zip(*[one.item(end) for one in (entries, probes) for end in (0, -1)], strict=False)
-    prefix_length = len(list(takewhile(lambda column: len(set(column)) == 1, ends)))
+    columns_of_extremes = zip(
+        *[one.item(end) for one in (entries, probes) for end in (0, -1)], strict=False
+    )
+    prefix_length = len(list(takewhile(lambda column: len(set(column)) == 1, columns_of_extremes)))
     start = min(prefix_length, entries.itemsize - 8, probes.itemsize - 8)
-    entry_words, probe_words = (_words(one, start) for one in (entries, probes))
+    entry_words, probe_words = (_eight_bytes_as_integers(one, start) for one in (entries, probes))
     places = entry_words.searchsorted(probe_words)
     ties = np.flatnonzero(entry_words.take(places, mode="clip") == probe_words)
     ties = ties[entries.take(places.take(ties)) < probes.take(ties)]
@@ -423,7 +427,7 @@ def places_of_sorted(entries: ByteArray, probes: ByteArray) -> IntArray:
     return places
 
 
-def _words(items: ByteArray, start: int) -> npt.NDArray[np.uint64]:
+def _eight_bytes_as_integers(items: ByteArray, start: int) -> npt.NDArray[np.uint64]:
     """Eight bytes of each item from ``start`` on, as integers with the same order."""
     return np.ndarray(len(items), ">u8", items, start, items.strides).astype(np.uint64)
 
@@ -432,17 +436,17 @@ def sorted_order(items: ByteArray) -> IntArray | None:
     """Return the permutation that sorts ``items``, or None if they are sorted already."""
     if (items[1:] >= items[:-1]).all():
         return None
-    order = _rough_order(items)
+    order = _order_by_first_difference(items)
     # A stable sort is fast on nearly sorted input.
     exact: IntArray = order[np.argsort(items[order], kind="stable")]
     return exact
 
 
-def _rough_order(items: ByteArray) -> IntArray:
+def _order_by_first_difference(items: ByteArray) -> IntArray:
     """Sort ``items`` roughly, by the first eight bytes in which they differ; return the order."""
     cells = items.view(np.uint8).reshape(len(items), -1)
     first = int((cells != cells[0]).any(axis=0).argmax())
-    numbers = _words(items, min(first, items.itemsize - 8))
+    numbers = _eight_bytes_as_integers(items, min(first, items.itemsize - 8))
     return np.arange(len(items)) if (numbers[1:] >= numbers[:-1]).all() else np.argsort(numbers)
 
 
@@ -450,14 +454,14 @@ def sorted_runs(keys: ManyKeys, owners: IntArray) -> Iterator[IndexRun]:
     """Sort unordered keys and their ids into index runs, one for each width class."""
     for _, rows, array in by_width_class(keys, ID_BYTES):
         ids = owners[rows]
-        _append(array, (2 * ids + 1).astype(">u8").view(np.uint8).reshape(-1, ID_BYTES))
+        _append_in_place(array, (2 * ids + 1).astype(">u8").view(np.uint8).reshape(-1, ID_BYTES))
         if (order := sorted_order(array)) is not None:
             array = array[order]
             ids = ids[order]
         yield IndexRun(array, ids)
 
 
-def _append(keys: ByteArray, suffixes: npt.NDArray[np.uint8]) -> None:
+def _append_in_place(keys: ByteArray, suffixes: npt.NDArray[np.uint8]) -> None:
     """Append a row of bytes to each key, in place. The array has room for them."""
     cells = keys.view(np.uint8).reshape(len(keys), -1)
     length = suffixes.shape[1]
@@ -474,14 +478,14 @@ def merged_ids(parts: list[tuple[ByteArray, IntArray]]) -> IntArray:
         return parts[0][1]
     parts = sorted(parts, key=lambda part: len(part[1]))
     ids = np.empty(sum([len(owners) for _, owners in parts]), dtype=np.int64)
-    left = np.ones(len(ids), dtype=np.bool_)
+    is_unfilled = np.ones(len(ids), dtype=np.bool_)
     # An entry's position is the number of smaller entries in all parts. The largest part is not
     # searched for: it fills the positions that are left.
     for entries, owners in parts[:-1]:
-        places = np.arange(len(owners))
+        positions = np.arange(len(owners))
         for other_entries, _ in parts:
             if other_entries is not entries:
-                places += places_of(other_entries, entries)
-        ids[places], left[places] = owners, False
-    ids[left] = parts[-1][1]
+                positions += places_of(other_entries, entries)
+        ids[positions], is_unfilled[positions] = owners, False
+    ids[is_unfilled] = parts[-1][1]
     return ids

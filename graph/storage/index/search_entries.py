@@ -1,8 +1,8 @@
 """Maintains the contents of a *search index*: a text, point, full-text or vector index.
 
-They are a log-structured merge tree of segments (``segments.py``). A ``LiveSegment`` adds marks of
-the documents that are still *live*. Each entity with a key is live in exactly one segment, so a
-search verifies nothing, and its scores depend on the root's contents alone.
+The contents are a log-structured merge tree of segments (``segments.py``). A ``LiveSegment`` adds
+marks of the documents that are still *live*. Each entity with a key is live in exactly one segment,
+so a search verifies nothing, and its scores depend on the root's contents alone.
 
 *Refreshing.* A write only records which entities it has changed. A search, a checkpoint, or a write
 that finds many pending changes reads their keys from the root, makes a segment of them, and marks
@@ -22,6 +22,10 @@ Terms in this file:
 * An entity's *key* is its indexed value. The *members* are the entities with the index's label or
   type.
 * ``before_long_step`` is a callback before slow work. It may raise to make the caller give up.
+
+For example, ``SET n.bio = 'new'`` only calls ``with_changes(id)``. The next search calls
+``refreshed``, which marks the node as dead in its old segment, and adds a segment with the new
+text.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -80,7 +84,9 @@ class LiveSegment(NamedTuple):
 
     @staticmethod
     def of(segment: Segment) -> LiveSegment:
-        return LiveSegment(segment, None, segment.size, tuple(_sums(segment.documents()[1])))
+        return LiveSegment(
+            segment, None, segment.size, tuple(_term_statistics(segment.documents()[1]))
+        )
 
     @property
     def size_bytes(self) -> int:
@@ -104,10 +110,12 @@ class LiveSegment(NamedTuple):
             ids = ids[ids.searchsorted(segment.first) : ids.searchsorted(segment.last, "right")]
             if not len(ids):
                 return _NO_IDS
-        own = segment.documents()[0]
-        places: IntArray = own.searchsorted(ids)
-        found = own[places] == ids
-        kept: IntArray = places[found if self.live is None else found & self.live[places]]
+        segment_ids = segment.documents()[0]
+        places: IntArray = segment_ids.searchsorted(ids)
+        is_in_segment = segment_ids[places] == ids
+        kept: IntArray = places[
+            is_in_segment if self.live is None else is_in_segment & self.live[places]
+        ]
         return kept
 
     def without(self, ids: IntArray) -> LiveSegment:
@@ -118,14 +126,14 @@ class LiveSegment(NamedTuple):
             return self
         live = np.ones(segment.size, np.bool_) if self.live is None else self.live.copy()
         live[places] = False
-        sums = map(int.__sub__, self.sums, _sums(segment.documents()[1][:, places]))
+        sums = map(int.__sub__, self.sums, _term_statistics(segment.documents()[1][:, places]))
         return LiveSegment(segment, live, self.size - len(places), tuple(sums))
 
 
 LiveSegments = tuple[LiveSegment, ...]
 
 
-def _sums(lengths: Any) -> list[int]:
+def _term_statistics(lengths: Any) -> list[int]:
     """Return the ``sums`` of a ``LiveSegment``, from term counts with a row for each property."""
     return [int(number) for row in lengths for number in (np.count_nonzero(row), row.sum())]
 
@@ -163,7 +171,7 @@ class SearchIndex(Index):
         before_long_step: Callable[[], None],
     ) -> LiveSegments:
         """Perform a bounded amount of the due segment merges, and return the resulting segments."""
-        return _balanced(live_segments, before_long_step)
+        return _merge_due_segments(live_segments, before_long_step)
 
     def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
         """Return a test for segments with traces of deleted data, which an erasure must rewrite."""
@@ -230,7 +238,7 @@ class Filling:
         self.is_complete = False
         self._ids: list[IntArray] = []
         self._keys: list[Key | None] = []
-        self._waiting_bytes = 0
+        self._buffered_bytes = 0
 
     def add(self, index: SearchIndex, keys: Sequence[Key | None], ids: IntArray) -> None:
         """Buffer the entities that have a key, and build a segment once there are enough."""
@@ -248,8 +256,8 @@ class Filling:
             return
         self._ids.append(ids)
         self._keys += keys
-        self._waiting_bytes += size
-        if self._waiting_bytes >= _WAITING_BYTES_MAX:
+        self._buffered_bytes += size
+        if self._buffered_bytes >= _WAITING_BYTES_MAX:
             self._flush(index)
 
     def _flush(self, index: SearchIndex) -> None:
@@ -260,7 +268,7 @@ class Filling:
         keys = self._keys
         self._ids = []
         self._keys = []
-        self._waiting_bytes = 0
+        self._buffered_bytes = 0
         # A segment needs ascending ids. ``distinct`` returns its argument if they are.
         if (ids := distinct(buffered_ids)) is not buffered_ids:
             ids, rows = np.unique(buffered_ids, return_index=True)
@@ -268,7 +276,7 @@ class Filling:
         self.live_segments = (*self.live_segments, LiveSegment.of(index.segment(ids, keys)))
         if len(self.live_segments) > 1:
             with suppress(DamagedSegmentError):  # a refresh replaces the segment
-                self.live_segments = _balanced(self.live_segments)
+                self.live_segments = _merge_due_segments(self.live_segments)
 
     def finish(self, index: SearchIndex) -> LiveSegments:
         self._flush(index)
@@ -317,18 +325,19 @@ class SearchEntries:
         """Whether the pending changes, plus ``more``, are so large that a write must index them."""
         return self._pending + more >= _PENDING_MAX or self._pending_bytes >= _PENDING_BYTES_MAX
 
-    def _since_refresh(self) -> tuple[Tree, list[int | IntArray]]:
+    def _last_tree_and_changes(self) -> tuple[Tree, list[int | IntArray]]:
         """Follow the earlier states back to a tree. Return it, and the ids changed since."""
         state = self._state
         changes = []
         while not isinstance(state, Tree):
-            changes.append(state[1])
-            state = state[0]._state
+            earlier, changed_ids = state
+            changes.append(changed_ids)
+            state = earlier._state
         return state, changes
 
     def recent_segments(self) -> LiveSegments:
         """Return the segments without indexing any pending changes. No block is read."""
-        return self._since_refresh()[0].all_segments()
+        return self._last_tree_and_changes()[0].all_segments()
 
     @property
     def size_bytes(self) -> int:
@@ -348,7 +357,7 @@ class SearchEntries:
         ``before_long_step`` is called before a repair or a large merge, and may raise.
         """
         assert isinstance(index, SearchIndex), "no other index has such entries"
-        tree, changes = self._since_refresh()
+        tree, changes = self._last_tree_and_changes()
         if (
             changes
             or tree.filling
@@ -358,13 +367,13 @@ class SearchEntries:
             new_tree = None
             while new_tree is None:
                 with suppress(DamagedSegmentError):  # the retry rebuilds the damaged segment
-                    new_tree = _refreshed(tree, ids, root, index, before_long_step)
+                    new_tree = _refreshed_tree(tree, ids, root, index, before_long_step)
             self._state = tree = new_tree
             self._pending = self._pending_bytes = 0
         return tree
 
 
-def _refreshed(
+def _refreshed_tree(
     tree: Tree,
     ids: IntArray,
     root: Contents,
@@ -377,45 +386,47 @@ def _refreshed(
     # changed since it began.
     if filling is not None and filling.is_complete:
         before_long_step()
-        dead = joined_ids(changed)
+        changed_since_start = joined_ids(changed)
         filled = [
-            live_segment if live_segment.segment.is_damaged else live_segment.without(dead)
+            live_segment
+            if live_segment.segment.is_damaged
+            else live_segment.without(changed_since_start)
             for live_segment in filling.live_segments
         ]
         live_segments = (*filled, *live_segments)
         filling = None
         changed = ()
     # Mark the old documents of ``ids`` as dead, and set the damaged segments aside.
-    sound = []
+    intact = []
     damaged = []
     for live_segment in live_segments:
         if live_segment.segment.is_damaged:
             damaged.append(live_segment.segment)
         else:
-            sound.append(live_segment.without(ids))
+            intact.append(live_segment.without(ids))
     if damaged:
         before_long_step()
-        # Also index the members in a damaged segment's id range that no sound segment has.
-        lost = joined_ids(
+        # Also index the members in a damaged segment's id range that no intact segment has.
+        in_damaged_range = joined_ids(
             root.members_between(index.info, segment.first, segment.last) for segment in damaged
         )
         still_indexed = joined_ids(
             live_segment.ids(places)
-            for live_segment in sound
-            if len(places := live_segment.places(lost))
+            for live_segment in intact
+            if len(places := live_segment.places(in_damaged_range))
         )
-        ids = joined_ids([ids, lost[~among(lost, still_indexed)]])
-    fresh = Filling(Tree(tuple(sound), filling).all_segments())
+        ids = joined_ids([ids, in_damaged_range[~among(in_damaged_range, still_indexed)]])
+    new_segments = Filling(Tree(tuple(intact), filling).all_segments())
     for start in range(0, len(ids), index.batch_rows):
-        index.enter(root, ids[start : start + index.batch_rows], fresh)
+        index.enter(root, ids[start : start + index.batch_rows], new_segments)
     # Remember the ids for when the background build finishes.
     if filling is not None and len(ids):
         changed = (*changed, ids) if len(changed) < _PENDING_MAX else (joined_ids([*changed, ids]),)
-    live_segments = index.balanced(root, [*sound, *fresh.finish(index)], before_long_step)
+    live_segments = index.balanced(root, [*intact, *new_segments.finish(index)], before_long_step)
     return Tree(live_segments, filling, changed)
 
 
-def _balanced(
+def _merge_due_segments(
     live_segments: Iterable[LiveSegment], before_long_step: Callable[[], None] = lambda: None
 ) -> LiveSegments:
     """Merge adjacent segments of similar size, and rewrite the segments that are mostly dead.
@@ -426,7 +437,7 @@ def _balanced(
     newest_first = list[LiveSegment]()
     merged_bytes = 0
     for group in reversed(
-        _groups(live_segment for live_segment in live_segments if live_segment.size)
+        _merge_groups(live_segment for live_segment in live_segments if live_segment.size)
     ):
         is_due = len(group) > 1 or 2 * group[0].size < group[0].segment.size
         # The newest group comes first. Its merge is put off while its later segments are tiny.
@@ -445,7 +456,7 @@ def _balanced(
     return tuple(reversed(newest_first))
 
 
-def _groups(live_segments: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
+def _merge_groups(live_segments: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
     """Group adjacent segments, oldest first, so that each group should become one segment.
 
     A group absorbs the one before it, unless that is much larger or the result would exceed

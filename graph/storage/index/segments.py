@@ -88,6 +88,7 @@ class TermPage:
         bounds = np.frombuffer(data, np.uint32, 3 * size + 2, 4)
         # The offset in ``text`` of the separator before each term, and of the final separator.
         self.begins = bounds[: size + 1].data
+        # ``starts`` has the index in ``postings`` at which each term's postings begin, and the end.
         self.starts = bounds[size + 1 : 2 * size + 2]
         self.hashes = bounds[2 * size + 2 :].data
         self.postings: Packed = np.frombuffer(
@@ -103,12 +104,14 @@ class TermPage:
     def postings_of(self, term: bytes) -> Packed | None:
         """Look up a term by its hash, and return its postings; None if the page lacks it."""
         hashes = self.hashes
-        least = crc32(term) & ~_NUMBER_MASK
-        place = bisect_left(hashes, least)
-        while place < self.count and (number := hashes[place] - least) <= _NUMBER_MASK:
+        hash_prefix = crc32(term) & ~_NUMBER_MASK
+        hash_index = bisect_left(hashes, hash_prefix)
+        while (
+            hash_index < self.count and (number := hashes[hash_index] - hash_prefix) <= _NUMBER_MASK
+        ):
             if self.term(number) == term:
                 return self.postings[self.starts.item(number) : self.starts.item(number + 1)]
-            place += 1
+            hash_index += 1
         return None
 
     def position(self, term: bytes) -> int:
@@ -126,11 +129,11 @@ class TermPage:
         """
         text = self.text.tobytes()
         begins = self.begins
-        place = text.find(part)
-        while place >= 0:
-            following = bisect_right(begins, place)
-            yield following - 1
-            place = text.find(part, begins[following])
+        offset = text.find(part)
+        while offset >= 0:
+            next_term = bisect_right(begins, offset)
+            yield next_term - 1
+            offset = text.find(part, begins[next_term])
 
     def places(self, numbers: Sequence[int] | IntArray) -> IntArray:
         """Return the document positions in the postings of the terms ``numbers``, with repeats."""
@@ -207,8 +210,8 @@ class Segment:
     ) -> Iterator[tuple[TermPage, int, int]]:
         """Yield (page, start, stop) for the terms from ``low`` up to, but excluding, ``high``."""
         _, fences, pages = self.dictionaries[field]
-        for each in pages[bisect_right(fences, low) - 1 : bisect_left(fences, high)]:
-            page = self._view(each, TermPage)
+        for stored_page in pages[bisect_right(fences, low) - 1 : bisect_left(fences, high)]:
+            page = self._view(stored_page, TermPage)
             start = page.position(low) if low else 0
             stop = page.count if high == SEPARATOR else page.position(high)
             if start < stop:
@@ -233,41 +236,49 @@ def built[T](
         while batch := list(islice(documents, _ANALYZED_ROWS)):
             numbers += map(number_of, chain.from_iterable(batch))
             sizes += map(len, batch)
-        terms, ranks = _ranked([*map(encode, term_numbers)])
+        terms, ranks = _sort_and_rank([*map(encode, term_numbers)])
         places = np.arange(len(ids)).repeat(sizes)
         # One integer for each occurrence: the term's rank, and then the document's place. After
         # sorting, each stretch of equal integers is one posting, and its length is the frequency.
         keys = ranks[np.fromiter(numbers, np.int64)] << _TERM_SHIFT | places << FREQUENCY_BITS
         keys.sort()
-        bounds = _bounds(keys)
+        bounds = _bounds_of_equal_values(keys)
         postings = keys[bounds[:-1]] | np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX)
-        dictionaries.append(_dictionary(terms, _bounds(postings >> _TERM_SHIFT), postings))
+        dictionaries.append(
+            _build_dictionary(terms, _bounds_of_equal_values(postings >> _TERM_SHIFT), postings)
+        )
         lengths.append(sizes)
-    return _segment(ids, np.array(lengths, np.int32), dictionaries)
+    return _build_segment(ids, np.array(lengths, np.int32), dictionaries)
 
 
 def built_of_keys(ids: IntArray, keys: Sequence[bytes]) -> Segment:
     """Build a segment in which each of the sorted ``ids`` has its key as its only term."""
     places = np.fromiter(sorted(range(len(keys)), key=keys.__getitem__), np.int64, len(keys))
     terms = np.fromiter(keys, object, len(keys)).take(places)
-    starts = _bounds(terms)
-    dictionary = _dictionary(terms[starts[:-1]].tolist(), starts, places << FREQUENCY_BITS | 1)
-    return _segment(ids, np.ones((1, len(ids)), np.int32), [dictionary])
+    starts = _bounds_of_equal_values(terms)
+    dictionary = _build_dictionary(
+        terms[starts[:-1]].tolist(), starts, places << FREQUENCY_BITS | 1
+    )
+    return _build_segment(ids, np.ones((1, len(ids)), np.int32), [dictionary])
 
 
 def merged(sources: Sequence[tuple[Segment, BoolArray | None]]) -> Segment:
     """Merge the live documents of several segments, leaving no trace of the dead ones."""
     all_ids, all_lengths = zip(*[segment.documents() for segment, _ in sources], strict=True)
     ids = np.concatenate(all_ids)
-    marks = [np.ones(segment.size, np.bool_) if live is None else live for segment, live in sources]
-    kept = np.flatnonzero(np.concatenate(marks))
+    live_masks = [
+        np.ones(segment.size, np.bool_) if live is None else live for segment, live in sources
+    ]
+    kept = np.flatnonzero(np.concatenate(live_masks))
     kept = kept[np.argsort(ids[kept], kind="stable")]
-    places = np.full(len(ids), -1)
-    places[kept] = np.arange(len(kept))
+    new_places = np.full(len(ids), -1)
+    new_places[kept] = np.arange(len(kept))
     segments = [segment for segment, _ in sources]
     lengths = np.concatenate(all_lengths, axis=1)
-    dictionaries = [_merged_dictionary(segments, field, places) for field in range(len(lengths))]
-    return _segment(ids[kept], lengths[:, kept], dictionaries)
+    dictionaries = [
+        _merged_dictionary(segments, field, new_places) for field in range(len(lengths))
+    ]
+    return _build_segment(ids[kept], lengths[:, kept], dictionaries)
 
 
 def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) -> TermDictionary:
@@ -284,7 +295,7 @@ def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) ->
             numbers = np.fromiter(map(term_numbers.__getitem__, page.terms(start, stop)), np.int64)
             pieces.append((page, numbers, places[first:]))
         first += segment.size
-    terms, ranks = _ranked([*term_numbers])
+    terms, ranks = _sort_and_rank([*term_numbers])
     # Second pass: give each posting its new place and its term's rank. The place -1 of a dead
     # document makes the posting negative, and it is dropped.
     keys: list[IntArray] = [np.empty(0, np.int64)]
@@ -294,13 +305,13 @@ def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) ->
         rewritten |= np.repeat(ranks[numbers] << _TERM_SHIFT, page.starts[1:] - page.starts[:-1])
         keys.append(rewritten[rewritten >= 0])
     postings = np.sort(np.concatenate(keys), kind="stable")
-    starts = _bounds(postings >> _TERM_SHIFT)
+    starts = _bounds_of_equal_values(postings >> _TERM_SHIFT)
     if len(starts) <= len(terms):  # drop the terms that only dead documents had
         terms = [*map(terms.__getitem__, (postings[starts[:-1]] >> _TERM_SHIFT).tolist())]
-    return _dictionary(terms, starts, postings)
+    return _build_dictionary(terms, starts, postings)
 
 
-def _ranked(terms: list[bytes]) -> tuple[list[bytes], IntArray]:
+def _sort_and_rank(terms: list[bytes]) -> tuple[list[bytes], IntArray]:
     """Sort distinct terms, and also return the rank of each input term."""
     order = sorted(range(len(terms)), key=terms.__getitem__)
     ranks = np.empty(len(terms), np.int64)
@@ -308,7 +319,7 @@ def _ranked(terms: list[bytes]) -> tuple[list[bytes], IntArray]:
     return [*map(terms.__getitem__, order)], ranks
 
 
-def _bounds(values: npt.NDArray[Any]) -> IntArray:
+def _bounds_of_equal_values(values: npt.NDArray[Any]) -> IntArray:
     """Return where each run of equal values begins, and where the last one ends."""
     changes = np.empty(len(values) + 1, np.bool_)
     changes[0] = changes[-1] = True
@@ -316,14 +327,16 @@ def _bounds(values: npt.NDArray[Any]) -> IntArray:
     return changes.nonzero()[0]
 
 
-def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> TermDictionary:
+def _build_dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> TermDictionary:
     """Split sorted terms into pages. Term ``i`` has ``postings[starts[i] : starts[i + 1]]``."""
     numbers = np.arange(len(starts))
     begins = np.fromiter(chain((0,), map(len, terms)), np.int64, len(starts)).cumsum() + numbers
     cuts = [0, len(terms)] if terms else []
     # A page needs the bytes of its terms, 4 for each posting, and 12 more for each term.
     if begins.item(-1) + 4 * len(postings) + 12 * len(terms) > _PAGE_BYTES:
-        cuts = _bounds((begins + 4 * starts + 12 * numbers)[:-1] // _PAGE_BYTES).tolist()
+        cuts = _bounds_of_equal_values(
+            (begins + 4 * starts + 12 * numbers)[:-1] // _PAGE_BYTES
+        ).tolist()
     fences = []
     pages = []
     for start, stop in pairwise(cuts):
@@ -338,16 +351,17 @@ def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> Ter
         arrays = [len(page_terms)], *bounds, hashes, postings[starts[start] : starts[stop]]
         head = np.concatenate(arrays).astype(np.uint32).tobytes()
         pages.append(SegmentPage(SEPARATOR.join([head, *page_terms, b""])))
-        fences.append(_fence(terms[start - 1], terms[start]) if start else b"")
+        fences.append(_shortest_fence(terms[start - 1], terms[start]) if start else b"")
     return TermDictionary(len(terms), fences, pages)
 
 
-def _fence(before: bytes, term: bytes) -> bytes:
+def _shortest_fence(before: bytes, term: bytes) -> bytes:
     """The shortest prefix of ``term`` that is greater than ``before``."""
     return term[: bisect_right(range(len(term)), before, key=lambda length: term[:length])]
 
 
-def _segment(ids: IntArray, lengths: Lengths, dictionaries: list[TermDictionary]) -> Segment:
+def _build_segment(ids: IntArray, lengths: Lengths, dictionaries: list[TermDictionary]) -> Segment:
+    """Assemble a segment from its ids, their term counts, and one dictionary for each property."""
     assert 0 < len(ids) < 1 << (_TERM_SHIFT - FREQUENCY_BITS), "a posting has room for the place"
     head = SegmentPage(ids.astype(np.int64).tobytes() + lengths.tobytes())
     pages = chain([head], *[each.pages for each in dictionaries])

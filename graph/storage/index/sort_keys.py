@@ -12,6 +12,12 @@ properties. A key begins with a tag for the rank of its type in Cypher's total o
 A *rank* is the position of a type in that order. An *equality key* is the same as the sort key, but
 is None for a value that equals nothing, such as null or NaN. ``sort_key`` encodes one value. The
 other functions give the same bytes for whole columns, faster.
+
+For example::
+
+    "ab"    tag of strings, 0x63 0x64 (each byte of the UTF-8 plus 2), 0x01
+    30      tag of non-negative numbers, 30.0 as a big-endian float, two bytes for "no difference"
+    [30]    tag of lists, the key of 30, 0x01
 """
 
 import struct
@@ -87,10 +93,11 @@ def sort_key(value: Any) -> bytes:
     rank = rank_of(value)
     if rank == semantics.NUMBER:
         return _number_key(value)
-    return _TAGS[rank] + _body(rank, value) + _STOP
+    return _TAGS[rank] + _encode_body(rank, value) + _STOP
 
 
 def _number_key(value: float) -> bytes:
+    """Encode a number as its tag, the nearest float, and an integer's difference from that."""
     if value != value:
         return _NAN_KEY
     nearest = float(value)
@@ -106,13 +113,13 @@ def _number_key(value: float) -> bytes:
     return key[:1] + key[1:9].translate(_INVERTED) + key[9:]
 
 
-def _body(rank: int, value: Any) -> bytes:
+def _encode_body(rank: int, value: Any) -> bytes:
     """Encode the part of a value's sort key between its tag and its end."""
     if rank in _TEMPORAL_BYTES:
         parts = order_key(value)[1:]
         parts = parts[0] if type(parts[0]) is tuple else parts
         sizes = _TEMPORAL_BYTES[rank]
-        body = b"".join(map(_integer, parts, sizes))
+        body = b"".join(map(_sortable_integer, parts, sizes))
         # An additional last part is the name of the time zone.
         return body + string_prefix(parts[-1]) if len(parts) > len(sizes) else body
     if rank == semantics.BOOLEAN:
@@ -134,7 +141,7 @@ def _body(rank: int, value: Any) -> bytes:
     return b"".join(map(_number_key, (value.kind, len(value), *value.to_native())))
 
 
-def _integer(value: int, size: int) -> bytes:
+def _sortable_integer(value: int, size: int) -> bytes:
     """Encode a signed integer in ``size`` bytes, with a bias that makes the bytes sort."""
     return (value + (1 << (8 * size - 1))).to_bytes(size)
 
@@ -149,7 +156,7 @@ def type_range(rank: int) -> tuple[bytes, bytes]:
     return _TAGS[rank], _TAGS[rank + 1]
 
 
-def _may_equal(value: Any, work: Work | None = None) -> bool:
+def _can_equal_stored_value(value: Any, work: Work | None = None) -> bool:
     """Whether any stored value can equal ``value``. False if it contains a null or NaN."""
     rank = rank_of(value)
     if rank == semantics.LIST or rank == semantics.MAP:
@@ -158,11 +165,11 @@ def _may_equal(value: Any, work: Work | None = None) -> bool:
             return False
         work.enter(len(value))
         members = value.values() if rank == semantics.MAP else value
-        found = all(_may_equal(member, work) for member in members)
+        found = all(_can_equal_stored_value(member, work) for member in members)
         work.level -= 1
         return found
     if rank == semantics.POINT:
-        return all(map(_may_equal, value))
+        return all(map(_can_equal_stored_value, value))
     return bool(value == value) if rank == semantics.NUMBER else rank not in _NEVER_STORED
 
 
@@ -174,7 +181,7 @@ def equality_key(values: Sequence[Any]) -> bytes | None:
     for value in values:
         kind = type(value)
         plain = kind is int or kind is str or (kind is float and value == value)
-        if not plain and not _may_equal(value):
+        if not plain and not _can_equal_stored_value(value):
             return None
         key += sort_key(value)
     return key
@@ -182,7 +189,7 @@ def equality_key(values: Sequence[Any]) -> bytes | None:
 
 def plain_numbers(vector: Vector) -> npt.NDArray[np.float64] | None:
     """Convert a non-empty vector to floats; None unless all rows are numbers in [0, 2^53)."""
-    vector = _tightened(vector)
+    vector = _as_typed_vector(vector)
     if vector.kind not in (Kind.INT, Kind.FLOAT) or vector.null_mask().any():
         return None
     nearest = vector.data + 0.0  # the addition also turns -0.0 into 0.0
@@ -264,7 +271,7 @@ def equality_keys(columns: Sequence[Vector]) -> list[bytes | None]:
     return [b"".join(row) if all(row) else None for row in zip(*parts, strict=True)]
 
 
-def _tightened(vector: Vector) -> Vector:
+def _as_typed_vector(vector: Vector) -> Vector:
     """Convert a long vector of objects to a typed vector, if its values allow that."""
     if vector.kind is Kind.OBJECT and len(vector) >= _VECTOR_ROWS_MIN:
         with suppress(OverflowError):
@@ -282,10 +289,12 @@ def _date_time_keys(vector: TemporalVector) -> list[bytes | None] | None:
     instant_bytes, offset_bytes = _TEMPORAL_BYTES[semantics.ZONED_DATETIME]
     tag = _TAGS[semantics.ZONED_DATETIME]
     names = [string_prefix(zone_name(zone) or "") + _STOP for zone in vector.zones]
-    # The instant and the offset, as ``_integer`` encodes them, form one big integer.
+    # The instant and the offset, as ``_sortable_integer`` encodes them, form one big integer.
     size = instant_bytes + offset_bytes
     shift = 8 * offset_bytes
     bias = (1 << (8 * size - 1)) + (1 << (shift - 1))
+    rows = zip(*vector.cells.T.tolist(), vector.null_mask().tolist(), strict=True)
+    # Each key is the tag, that integer, and the name of the zone.
     return [
         None
         if is_null
@@ -294,9 +303,7 @@ def _date_time_keys(vector: TemporalVector) -> list[bytes | None] | None:
             ((day * NANOS_PER_DAY + ticks - offset * NANOS_PER_SECOND) << shift) + offset + bias
         ).to_bytes(size)
         + names[zone]
-        for day, ticks, offset, zone, is_null in zip(
-            *vector.cells.T.tolist(), vector.null_mask().tolist(), strict=True
-        )
+        for day, ticks, offset, zone, is_null in rows
     ]
 
 
@@ -304,7 +311,7 @@ def _equality_column(vector: Vector) -> list[bytes | None]:
     """Return the ``equality_key`` of each row, by the fastest way for the vector's kind."""
     if isinstance(vector, TemporalVector) and (keys := _date_time_keys(vector)) is not None:
         return keys
-    vector = _tightened(vector)
+    vector = _as_typed_vector(vector)
     if (array := key_array([vector])) is not None:
         return array.tolist()  # type: ignore[no-any-return]
     kind = vector.kind

@@ -13,6 +13,10 @@ A *root* is one version of the graph. An *entry* is an encoded key followed by t
 (``owner``) that has it. A *run* is a sorted array of entries of similar length, which form a *width
 class*. Removed entries stay in their run, and its ``Liveness`` marks them as dead; None means that
 all are live. ``key + END`` is greater than all entries with that key.
+
+For example, ``SET n.age = 31`` on node 7, whose age was 30, makes the new version
+``entries.without_one(key_30, 7).with_one(key_31, 7)``. Queries call ``ids_with`` or ``lookup`` for
+equality, and ``walk`` or ``pages`` for a range.
 """
 
 import heapq
@@ -111,9 +115,8 @@ class SortedEntries:
         self.changes = changes
         self.lineage = lineage or Lineage()
         self.stored: tuple[bytes, ...] = ()
-        self._recent_runs: list[LiveRun] | None = (
-            None  # ``recent`` as runs, cached for bulk lookups
-        )
+        # ``recent`` as runs, cached for bulk lookups.
+        self._recent_runs: list[LiveRun] | None = None
 
     def doubted(self, doubt: Doubt) -> SortedEntries:
         """Return the same entries in a lineage of their own, which has ``doubt``."""
@@ -125,7 +128,7 @@ class SortedEntries:
 
     # writes: an added entry must be absent, and removing an absent one raises ``MissingEntryError``
 
-    def _successor(
+    def _next_version(
         self, live_runs: tuple[LiveRun, ...], recent: list[bytes], added: int
     ) -> SortedEntries:
         """Make the next version, with ``added`` more entries (fewer if negative)."""
@@ -136,25 +139,27 @@ class SortedEntries:
         )
 
     def with_one(self, key: bytes, owner: int) -> SortedEntries:
+        """Return a version in which the entity ``owner`` has an entry with ``key``."""
         live_runs = self.live_runs
         recent = self.recent.copy()
         insort(recent, entry_of(key, owner))
         if len(recent) > _RECENT_MAX:
-            live_runs = _with_runs(live_runs, _runs_of(recent))
+            live_runs = _add_and_merge_runs(live_runs, _runs_of(recent))
             recent = []
-        return self._successor(live_runs, recent, 1)
+        return self._next_version(live_runs, recent, 1)
 
     def with_many(self, keys: ManyKeys, owners: IntArray) -> SortedEntries:
+        """Return a version with an entry for each of ``keys`` and its entity in ``owners``."""
         live_runs = self.live_runs
         recent = self.recent
         if len(keys) > _RECENT_MAX or sum(map(len, keys)) > _RECENT_BYTES_MAX:
-            live_runs = _with_runs(live_runs, sorted_runs(keys, owners))
+            live_runs = _add_and_merge_runs(live_runs, sorted_runs(keys, owners))
         else:
             recent = sorted(recent + entries_of(list(map(bytes, keys)), owners))
             if len(recent) > _RECENT_MAX:
-                live_runs = _with_runs(live_runs, _runs_of(recent))
+                live_runs = _add_and_merge_runs(live_runs, _runs_of(recent))
                 recent = []
-        return self._successor(live_runs, recent, len(keys))
+        return self._next_version(live_runs, recent, len(keys))
 
     def without_one(self, key: bytes, owner: int) -> SortedEntries:
         """Return a version without one entry: dropped from ``recent``, or marked as dead."""
@@ -165,24 +170,24 @@ class SortedEntries:
         if place < len(recent) and recent[place] == entry:
             recent = recent.copy()
             del recent[place]
-            return self._successor(live_runs, recent, -1)
+            return self._next_version(live_runs, recent, -1)
         for number, (run, live) in enumerate(live_runs):
             position = run.position_of(entry)
             if position is not None and (live is None or live.has(position)):
                 still_live = (live or Liveness.full(run.size)).without_one(position)
                 live_runs = (*live_runs[:number], (run, still_live), *live_runs[number + 1 :])
                 if 2 * still_live.count < run.size:
-                    live_runs = _compacted(live_runs)
-                return self._successor(live_runs, recent, -1)
+                    live_runs = _rewrite_mostly_dead(live_runs)
+                return self._next_version(live_runs, recent, -1)
         raise MissingEntryError
 
     def without_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
         """Return a version without the entries of ``keys`` and their ``owners``."""
         if len(keys) <= _FEW_ENTRIES:
-            left = self
+            remaining = self
             for key, owner in zip(keys, owners.tolist(), strict=True):
-                left = left.without_one(key, owner)
-            return left
+                remaining = remaining.without_one(key, owner)
+            return remaining
         entries = entries_of(keys, owners)
         recent = sorted(set(self.recent).difference(entries))
         live_runs = list(self.live_runs)
@@ -193,19 +198,19 @@ class SortedEntries:
         size = len(recent) + sum(map(_live_count, live_runs))
         if size != self.size - len(keys):
             raise MissingEntryError
-        return self._successor(_compacted(live_runs), recent, -len(keys))
+        return self._next_version(_rewrite_mostly_dead(live_runs), recent, -len(keys))
 
     def merged(self) -> SortedEntries:
         """Return the same entries in one run for each width class."""
-        whole: dict[int, IndexRun] = {}
+        run_by_class: dict[int, IndexRun] = {}
         for run, live in [*[(run, None) for run in _runs_of(self.recent)], *self.live_runs[::-1]]:
-            smaller = whole.get(run.width_class)
-            whole[run.width_class] = (
+            smaller = run_by_class.get(run.width_class)
+            run_by_class[run.width_class] = (
                 IndexRun(*run.between(0, run.size, live))
                 if smaller is None
                 else run.merged(live, smaller)
             )
-        return self._successor(_with_runs((), whole.values()), [], 0)
+        return self._next_version(_add_and_merge_runs((), run_by_class.values()), [], 0)
 
     # equality
 
@@ -244,24 +249,24 @@ class SortedEntries:
                     ids += self.ids_with(key, unique)
                     rows += [row] * (len(ids) - len(rows))
             return np.array(rows, dtype=np.int64), np.array(ids, dtype=np.int64)
-        return self._probed(probes_of(keys), unique)
+        return self._search_runs(probes_of(keys), unique)
 
     def lookup_rows(self, columns: Sequence[Vector], unique: bool) -> tuple[IntArray, IntArray]:
         """Like ``lookup``, but build the keys from ``columns``, one for each indexed property."""
         is_long = len(columns) == 1 and len(columns[0]) > _FEW_KEYS
         if is_long and (numbers := plain_numbers(columns[0])) is not None:
-            return self._probed([probes_of_numbers(numbers)], unique)
+            return self._search_runs([probes_of_numbers(numbers)], unique)
         keys = key_array(columns) if is_long else None
         return self.lookup(equality_keys(columns) if keys is None else keys, unique)
 
-    def _probed(self, classes: Iterable[Probes], unique: bool) -> tuple[IntArray, IntArray]:
+    def _search_runs(self, classes: Iterable[Probes], unique: bool) -> tuple[IntArray, IntArray]:
         """Search all runs for the probes, and return (key positions, ids) as ``lookup`` does."""
         rows = [_NO_IDS]
         ids = [_NO_IDS]
         for class_probes in classes:
             probes = class_probes
             width = width_class(class_probes.keys.itemsize)
-            for run, live in (*self.live_runs, *self._recent_from(probes.keys.item(0))):
+            for run, live in (*self.live_runs, *self._recent_as_runs(probes.keys.item(0))):
                 if run.width_class != width or not len(probes.rows):
                     continue
                 is_unmatched = np.ones(len(probes.rows), dtype=np.bool_)
@@ -272,9 +277,9 @@ class SortedEntries:
                 # A unique key that was found needs no search in the other runs.
                 if unique and not is_unmatched.all():
                     probes = probes.taken(is_unmatched)
-        return _ascending(np.concatenate(rows), np.concatenate(ids))
+        return _sort_by_row_and_id(np.concatenate(rows), np.concatenate(ids))
 
-    def _recent_from(self, key: bytes) -> list[LiveRun]:
+    def _recent_as_runs(self, key: bytes) -> list[LiveRun]:
         """Return the recent entries as runs, or an empty list if all are less than ``key``."""
         if not self.recent or self.recent[-1] < key:
             return []
@@ -422,7 +427,7 @@ class _RangeCursor:
         return self.run.between(start, stop, self.live)
 
 
-def _ascending(rows: IntArray, ids: IntArray) -> tuple[IntArray, IntArray]:
+def _sort_by_row_and_id(rows: IntArray, ids: IntArray) -> tuple[IntArray, IntArray]:
     """Sort pairs by row and id."""
     if (rows[1:] > rows[:-1]).all():
         return rows, ids
@@ -449,7 +454,9 @@ def _runs_of(entries: list[bytes]) -> Iterable[IndexRun]:
     return [IndexRun(array, owners[rows]) for _, rows, array in by_width_class(entries)]
 
 
-def _with_runs(live_runs: Iterable[LiveRun], runs: Iterable[IndexRun]) -> tuple[LiveRun, ...]:
+def _add_and_merge_runs(
+    live_runs: Iterable[LiveRun], runs: Iterable[IndexRun]
+) -> tuple[LiveRun, ...]:
     """Add runs to an index's runs, merging each with the runs that are not much larger."""
     kept = list(live_runs)
     for new in runs:
@@ -467,7 +474,7 @@ def _with_runs(live_runs: Iterable[LiveRun], runs: Iterable[IndexRun]) -> tuple[
     return tuple(kept)
 
 
-def _compacted(live_runs: Sequence[LiveRun]) -> tuple[LiveRun, ...]:
+def _rewrite_mostly_dead(live_runs: Sequence[LiveRun]) -> tuple[LiveRun, ...]:
     """Rewrite those of an index's runs in which more than half of the entries are dead."""
     mostly_dead = [
         live_run for live_run in live_runs if 2 * _live_count(live_run) < live_run[0].size
@@ -477,4 +484,6 @@ def _compacted(live_runs: Sequence[LiveRun]) -> tuple[LiveRun, ...]:
         for run, live in mostly_dead
         if live and live.count
     ]
-    return _with_runs([live_run for live_run in live_runs if live_run not in mostly_dead], runs)
+    return _add_and_merge_runs(
+        [live_run for live_run in live_runs if live_run not in mostly_dead], runs
+    )

@@ -4,6 +4,9 @@ The terms are sorted, which supports prefix search. A page concatenates its term
 so one search of its bytes finds substrings or suffixes.
 
 A *segment* is an immutable inverted index, which maps byte strings (*terms*) to entities.
+
+``find_strings`` serves predicates such as ``WHERE n.name ENDS WITH 'son'``. In a page, each term is
+followed by the byte ``SEPARATOR``, so that example searches for ``b"son" + SEPARATOR``.
 """
 
 from collections.abc import Iterator, Sequence
@@ -48,17 +51,17 @@ def find_strings(
     is_range = comparison == "STARTS WITH" or not text
     sought = encoded(text) + (SEPARATOR if comparison == "ENDS WITH" else b"")
     prefix = encoded(text) if is_range else b""
-    found = []
-    missing_terms = next(sizes)
+    batch = []
+    terms_until_yield = next(sizes)
     for live_segment in live_segments:
         for page, start, stop in live_segment.segment.between(0, prefix, prefix + SEPARATOR):
-            numbers = iter(range(start, stop)) if is_range else page.containing(sought)
-            while term_numbers := list(islice(numbers, missing_terms)):
-                found.append(live_segment.ids(page.places(term_numbers)))
-                missing_terms -= len(term_numbers)
-                if not missing_terms:
-                    yield joined_ids(found)
-                    found = []
-                    missing_terms = next(sizes)
-    if found:
-        yield joined_ids(found)
+            matching_terms = iter(range(start, stop)) if is_range else page.containing(sought)
+            while term_numbers := list(islice(matching_terms, terms_until_yield)):
+                batch.append(live_segment.ids(page.places(term_numbers)))
+                terms_until_yield -= len(term_numbers)
+                if not terms_until_yield:
+                    yield joined_ids(batch)
+                    batch = []
+                    terms_until_yield = next(sizes)
+    if batch:
+        yield joined_ids(batch)

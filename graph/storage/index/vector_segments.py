@@ -22,6 +22,10 @@ Its rows are then sorted into inverted lists, and the body goes on::
 A *code* has the sign bits of a rotated vector. Its *radius* is the vector's distance from its
 centre, and its *alignment* is a factor that corrects estimates from the code. An *inverted list*
 has the vectors that are nearest to one centroid. A *place* is a position in the ascending ids.
+
+``vectors.py`` builds segments with ``SegmentBuilder``, and searches read them through
+``VectorSegment.plain`` or ``VectorSegment.coded``. A vector of 768 floats takes 3,072 bytes in a
+plain body, and its record takes 112 bytes in a coded one.
 """
 
 from dataclasses import dataclass
@@ -126,13 +130,15 @@ class VectorSegment(Segment):
 
     def _parse_coded(self, data: memoryview) -> CodedVectors:
         words = np.frombuffer(data, np.uint64, (code_words(self.dimensions) + 2) * self.size)
-        count = np.frombuffer(data, np.int64, 1, words.nbytes).item()
+        centre_count = np.frombuffer(data, np.int64, 1, words.nbytes).item()
         rest = data[words.nbytes + 8 :]
-        centres = np.frombuffer(rest, np.float32, count * self.dimensions).reshape(count, -1)
+        centres = np.frombuffer(rest, np.float32, centre_count * self.dimensions).reshape(
+            centre_count, -1
+        )
         numbers = np.frombuffer(rest[centres.nbytes :], np.uint16)
-        owners, numbers = np.split(numbers, [self.size if count > 1 else 0])
+        centre_numbers, numbers = np.split(numbers, [self.size if centre_count > 1 else 0])
         lists = InvertedLists(*np.split(numbers, [self.size, 2 * self.size]))
-        return CodedVectors(words.reshape(-1, self.size), centres, owners, lists)
+        return CodedVectors(words.reshape(-1, self.size), centres, centre_numbers, lists)
 
 
 class SegmentBuilder:
@@ -184,24 +190,24 @@ class SegmentBuilder:
         if self._centres is None:
             return (vectors,)
         with np.errstate(all="ignore"):  # after an overflow, searches use the exact vector
-            owners = nearest_centres(vectors, self._centres)
-            directions, radii = rotated_directions(vectors - self._centres[owners])
+            centre_numbers = nearest_centres(vectors, self._centres)
+            directions, radii = rotated_directions(vectors - self._centres[centre_numbers])
             # The minimum of 1 affects only a vector equal to its centre, which has no direction.
             alignments = np.maximum(np.einsum("ij->i", np.abs(directions)), 1)
             lists = [] if self._centroids is None else [self._centroids.assign(vectors)]
         floats = np.column_stack([radii, alignments]).view(np.uint64)
         checksums = row_checksums(stored).view(np.uint64)
-        return np.column_stack([codes_of(directions).T, floats, checksums]), owners, *lists
+        return np.column_stack([codes_of(directions).T, floats, checksums]), centre_numbers, *lists
 
     def _end_segment(self) -> None:
         """Turn the batches collected so far into one segment."""
-        ids, *arrays = (np.concatenate(each) for each in zip(*self._batches, strict=True))
+        ids, *arrays = (np.concatenate(array) for array in zip(*self._batches, strict=True))
         self._batches = []
         self._rows = 0
         if self._centres is not None:
             arrays = self._coded_body(self._centres, *arrays)
         head = ids.astype(np.int64).tobytes()
-        body = b"".join([each.tobytes() for each in arrays])
+        body = b"".join([array.tobytes() for array in arrays])
         segment = VectorSegment(
             size=len(ids),
             first=ids.item(0),
@@ -220,7 +226,7 @@ class SegmentBuilder:
         self,
         centres: Floats,
         records: Codes,
-        owners: npt.NDArray[np.uint16],
+        centre_numbers: npt.NDArray[np.uint16],
         list_numbers: IntArray | None = None,
     ) -> list[npt.NDArray[Any]]:
         """Return the arrays of a coded body, in their stored order."""
@@ -231,6 +237,12 @@ class SegmentBuilder:
             offsets = list_numbers[places].searchsorted(all_numbers)
             lists = [np.concatenate([places, places.argsort(), offsets]).astype(np.uint16)]
             records = records[places]
-            owners = owners[places]
+            centre_numbers = centre_numbers[places]
         count = np.array([len(centres)], np.int64)
-        return [records.T, count, centres, owners if len(centres) > 1 else owners[:0], *lists]
+        return [
+            records.T,
+            count,
+            centres,
+            centre_numbers if len(centres) > 1 else centre_numbers[:0],
+            *lists,
+        ]

@@ -148,17 +148,23 @@ class VectorIndex(SearchIndex):
 
         Yields (ids, normalised vectors, stored vectors) for each group.
         """
-        asked = self.info, self.info.properties[0], ids
-        whole = root.stored_matrix(*asked, checksums)
-        groups = _by_length(ids, root.stored_values(*asked)) if whole is None else [(ids, whole)]
-        for owners, numbers in groups:
+        request = self.info, self.info.properties[0], ids
+        all_as_matrix = root.stored_matrix(*request, checksums)
+        groups = (
+            _group_by_length(ids, root.stored_values(*request))
+            if all_as_matrix is None
+            else [(ids, all_as_matrix)]
+        )
+        for group_ids, numbers in groups:
             if (length := numbers.shape[1]) <= DIMENSIONS_MAX and self.dimensions in (None, length):
                 matrix = self._normalised_rows(numbers)
                 is_valid = np.isfinite(matrix).all(axis=1)
                 rows = slice(None) if is_valid.all() else is_valid
-                yield owners[rows], matrix[rows], numbers[rows]
+                yield group_ids[rows], matrix[rows], numbers[rows]
 
-    def _read_length(self, root: Contents, length: int, ids: IntArray) -> tuple[IntArray, Floats]:
+    def _read_of_length(
+        self, root: Contents, length: int, ids: IntArray
+    ) -> tuple[IntArray, Floats]:
         """Read the normalised vectors of dimension ``length``, skipping ids outside the index."""
         for owners, vectors, _ in self.read(root, ids[root.members(self.info, ids)]):
             if vectors.shape[1] == length:
@@ -168,6 +174,9 @@ class VectorIndex(SearchIndex):
     # segments
 
     def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
+        """Add segments with the vectors of ``ids`` to ``filling``, and return how many
+        there are.
+        """
         others = filling.others + filling.live_segments
         live_segments = self._new_segments(root, ids[root.members(self.info, ids)], others)
         filling.live_segments += live_segments
@@ -179,13 +188,14 @@ class VectorIndex(SearchIndex):
         return sum([live_segment.size for live_segment in live_segments])
 
     def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
+        """Return a test for segments whose vectors or centroids stem from a deleted vector."""
         # Caches, for each page of centroids, whether a vector of its training sample has changed.
         checked: dict[SegmentPage | None, bool] = {None: False}
 
         def has_traces(live_segment: LiveSegment) -> bool:
             segment = segment_of(live_segment)
             if segment.centroid_page not in checked:
-                read = partial(self._read_length, root, segment.dimensions)
+                read = partial(self._read_of_length, root, segment.dimensions)
                 checked[segment.centroid_page] = segment.centroids().has_traces(read)
             return live_segment.live is not None or checked[segment.centroid_page]
 
@@ -194,6 +204,7 @@ class VectorIndex(SearchIndex):
     def rewritten(
         self, root: Contents, live_segments: Sequence[LiveSegment], others: Sequence[LiveSegment]
     ) -> LiveSegments:
+        """Build new segments from the live vectors of ``live_segments``, read from ``root``."""
         return self._new_segments(
             root, joined_ids(live_segment.ids() for live_segment in live_segments), others
         )
@@ -205,7 +216,7 @@ class VectorIndex(SearchIndex):
         self, root: Contents, ids: IntArray, others: Sequence[LiveSegment]
     ) -> LiveSegments:
         """Build segments from the vectors that the ascending ``ids`` have in ``root``."""
-        centres = self._centres(root, ids)
+        centres = self._choose_centres_by_length(root, ids)
         builders = dict[int, SegmentBuilder]()
         for length in centres:
             if len(ids) > (rows := segment_rows_max(length, is_coded=True)):
@@ -217,38 +228,42 @@ class VectorIndex(SearchIndex):
             for owners, vectors, stored in self.read(root, ids[start : start + BATCH_ROWS]):
                 if (length := vectors.shape[1]) not in builders:
                     is_large = length in centres and len(ids) >= _LISTED_ROWS_MIN
-                    centroids = self._centroids(root, length, others, ids) if is_large else None
+                    centroids = (
+                        self._find_or_train_centroids(root, length, others, ids)
+                        if is_large
+                        else None
+                    )
                     builders[length] = SegmentBuilder(length, centres.get(length), centroids)
                 builders[length].add(owners, vectors, stored)
         return tuple(
             [LiveSegment.of(each) for builder in builders.values() for each in builder.finish()]
         )
 
-    def _centroids(
+    def _find_or_train_centroids(
         self, root: Contents, length: int, others: Sequence[LiveSegment], ids: IntArray
     ) -> tuple[SegmentPage, Centroids] | None:
         """Find or train the centroids for a new segment of ``ids``; None if the index is small."""
         if root.live_max(self) < _LISTED_POPULATION_MIN:
             return None
-        read = partial(self._read_length, root, length)
-        alike = [
+        read = partial(self._read_of_length, root, length)
+        same_length = [
             live_segment for live_segment in others if segment_of(live_segment).dimensions == length
         ]
         # First try the existing segments' sizes as the population. That usually finds reusable
         # centroids without scanning all indexed entities.
-        if found := _current_centroids(
-            alike, read, len(ids) + sum([live_segment.size for live_segment in alike])
+        if reusable := _current_centroids(
+            same_length, read, len(ids) + sum([live_segment.size for live_segment in same_length])
         ):
-            return found
+            return reusable
         members = root.members_between(self.info, 0, sys.maxsize)
         if (population := estimate_population(read, members)) < _LISTED_POPULATION_MIN:
             return None
-        if found := _current_centroids(alike, read, population):
-            return found
+        if reusable := _current_centroids(same_length, read, population):
+            return reusable
         centroids = train_centroids(read, members, population)
         return None if centroids is None else (SegmentPage(centroids.encode()), centroids)
 
-    def _centres(self, root: Contents, ids: IntArray) -> dict[int, Floats]:
+    def _choose_centres_by_length(self, root: Contents, ids: IntArray) -> dict[int, Floats]:
         """Choose the centres of the codes from a sample, for each vector length.
 
         Lengths whose vectors are not to be quantized are omitted.
@@ -287,26 +302,25 @@ class VectorIndex(SearchIndex):
         for live_segment in sorted(live_segments, key=lambda live_segment: live_segment.size):
             if live_segment.size:
                 by_length[segment_of(live_segment).dimensions].append(live_segment)
-        found: list[LiveSegment] = []
+        result: list[LiveSegment] = []
         for length, ascending in by_length.items():
-            due = _due_segments(ascending, uses_codes=self._uses_codes(root, length))
+            due = _segments_to_merge(ascending, uses_codes=self._uses_codes(root, length))
             if sum([live_segment.size for live_segment in due]) > BATCH_ROWS:
                 before_long_step()
             replaced = {live_segment.segment for live_segment in due}
-            found += [
+            result += [
                 live_segment for live_segment in ascending if live_segment.segment not in replaced
             ]
-            found += self.rewritten(root, due, [*others, *ascending]) if due else ()
-        return tuple(found)
+            result += self.rewritten(root, due, [*others, *ascending]) if due else ()
+        return tuple(result)
 
 
 def _current_centroids(
     live_segments: Sequence[LiveSegment], read: ReadVectors, population: int
 ) -> tuple[SegmentPage, Centroids] | None:
     """Find centroids of some segment that still represent an index of ``population`` vectors."""
-    for page, segment in {
-        each.centroid_page: each for each in map(segment_of, live_segments)
-    }.items():
+    segment_by_page = {segment.centroid_page: segment for segment in map(segment_of, live_segments)}
+    for page, segment in segment_by_page.items():
         if page is not None and not segment.is_damaged:
             with suppress(DamagedSegmentError):  # a refresh replaces the segment
                 if segment.centroids().is_current(read, population):
@@ -314,7 +328,7 @@ def _current_centroids(
     return None
 
 
-def _due_segments(ascending: list[LiveSegment], *, uses_codes: bool) -> list[LiveSegment]:
+def _segments_to_merge(ascending: list[LiveSegment], *, uses_codes: bool) -> list[LiveSegment]:
     """Choose the segments to merge into one segment.
 
     ``ascending`` has the segments of one vector length, sorted by size.
@@ -351,7 +365,9 @@ def _due_segments(ascending: list[LiveSegment], *, uses_codes: bool) -> list[Liv
     return due
 
 
-def _by_length(ids: IntArray, values: Sequence[Any]) -> list[tuple[IntArray, npt.NDArray[Any]]]:
+def _group_by_length(
+    ids: IntArray, values: Sequence[Any]
+) -> list[tuple[IntArray, npt.NDArray[Any]]]:
     """Group the numeric lists in ``values`` by length, and return (ids, matrix) for each group."""
     vectors = [np.asarray(value) if type(value) is array else numbers_of(value) for value in values]
     by_length = defaultdict[int, list[int]](list)

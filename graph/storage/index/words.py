@@ -16,6 +16,10 @@ A *root* is one version of the graph. A *document* is an indexed entity, a *fiel
 property, and a *posting* says how often a term occurs in one document. Postings lie in immutable
 *segments* (``segments.py``), packed as ``place << FREQUENCY_BITS | frequency``, where the place is
 the document's position in its segment. ``info.whole`` means that the index is on ``*``.
+
+``FulltextIndex`` turns texts into segments when the graph is written. ``FulltextReader`` and
+``Field`` serve a search (``search/fulltext.py``): the scores for the word "fox" are
+``field.weighed(field.postings("fox"), field.rarity(field.count("fox")))``.
 """
 
 import math
@@ -61,9 +65,9 @@ Scores = npt.NDArray[np.float64]
 _K1: Final = 1.2
 _B: Final = 0.75
 # In an index on all properties, this separates a property's name from its text.
-_BEHIND_NAME: Final = "\0"
+_NAME_SEPARATOR: Final = "\0"
 # The maximum number of terms whose match result a pattern caches. Terms recur in each segment.
-_VERDICTS_MAX: Final = 65_536  # tuning only; tests vary it from 1 to 16
+_CACHED_MATCHES_MAX: Final = 65_536  # tuning only; tests vary it from 1 to 16
 _EMPTY: Final[IntArray] = np.empty(0, np.int64)
 
 
@@ -94,24 +98,24 @@ class Field:
     def __init__(self, live_segments: LiveSegments, place: int) -> None:
         self._live_segments = live_segments
         self._place = place
-        self._located: dict[str, list[tuple[LiveSegment, npt.NDArray[np.uint32]]]] = {}
+        self._cached_postings: dict[str, list[tuple[LiveSegment, npt.NDArray[np.uint32]]]] = {}
         # The number of documents that have the property.
         self.documents = sum([live_segment.sums[2 * place] for live_segment in live_segments])
         # The number of terms in all documents together.
         self.total = sum([live_segment.sums[2 * place + 1] for live_segment in live_segments])
 
-    def _locate(self, term: str) -> list[tuple[LiveSegment, npt.NDArray[np.uint32]]]:
+    def _postings_by_segment(self, term: str) -> list[tuple[LiveSegment, npt.NDArray[np.uint32]]]:
         """Return a term's postings in each segment that has any, including dead documents."""
-        if term not in self._located:
+        if term not in self._cached_postings:
             sought = encoded(term)
             found = [
                 (live_segment, live_segment.segment.postings(self._place, sought))
                 for live_segment in self._live_segments
             ]
-            self._located[term] = [
+            self._cached_postings[term] = [
                 (live_segment, packed) for live_segment, packed in found if packed is not None
             ]
-        return self._located[term]
+        return self._cached_postings[term]
 
     def count(self, term: str) -> int:
         """The number of documents that contain a term."""
@@ -119,34 +123,38 @@ class Field:
             len(packed)
             if live_segment.live is None
             else int(np.count_nonzero(live_segment.live.take(packed >> FREQUENCY_BITS)))
-            for live_segment, packed in self._locate(term)
+            for live_segment, packed in self._postings_by_segment(term)
         )
 
     def postings(self, term: str, among: IntArray | None = None) -> Postings:
         """Return the live postings of ``term``, limited to the sorted ids ``among`` if given."""
-        found = []
-        for live_segment, packed in self._locate(term):
-            kept = packed
+        parts = []
+        for live_segment, packed in self._postings_by_segment(term):
+            live_postings = packed
             if among is not None:
                 if not len(wanted := live_segment.places(among).astype(np.uint32)):
                     continue
                 # Search the postings for each wanted document, and keep the exact hits.
-                near = packed.take(packed.searchsorted(wanted << FREQUENCY_BITS), mode="clip")
-                kept = near[near >> FREQUENCY_BITS == wanted]
+                candidates = packed.take(packed.searchsorted(wanted << FREQUENCY_BITS), mode="clip")
+                live_postings = candidates[candidates >> FREQUENCY_BITS == wanted]
             elif live_segment.live is not None:
-                kept = packed[live_segment.live.take(packed >> FREQUENCY_BITS)]
-            if len(kept):
+                live_postings = packed[live_segment.live.take(packed >> FREQUENCY_BITS)]
+            if len(live_postings):
                 ids, lengths = live_segment.segment.documents()
-                places = (kept >> FREQUENCY_BITS).astype(np.int64)
-                found.append(
-                    (ids.take(places), kept & FREQUENCY_MAX, lengths[self._place].take(places))
+                places = (live_postings >> FREQUENCY_BITS).astype(np.int64)
+                parts.append(
+                    (
+                        ids.take(places),
+                        live_postings & FREQUENCY_MAX,
+                        lengths[self._place].take(places),
+                    )
                 )
-        if len(found) < 2:
-            return Postings(*found[0]) if found else Postings(_EMPTY, _EMPTY, _EMPTY)
-        joined = Postings(*map(np.concatenate, zip(*found, strict=True)))
+        if len(parts) < 2:
+            return Postings(*parts[0]) if parts else Postings(_EMPTY, _EMPTY, _EMPTY)
+        joined = Postings(*map(np.concatenate, zip(*parts, strict=True)))
         # Each part is (ids, frequencies, lengths). No sort is needed if their ids follow each
         # other.
-        if all(before[0][-1] < after[0][0] for before, after in pairwise(found)):
+        if all(before[0][-1] < after[0][0] for before, after in pairwise(parts)):
             return joined
         return joined.take(np.argsort(joined.ids, kind="stable"))
 
@@ -164,14 +172,14 @@ class Field:
         Only terms from ``low`` through the last one that starts with ``high`` are tested.
         """
         bounds = encoded(low), encoded(high) + SEPARATOR
-        accepts = lru_cache(_VERDICTS_MAX)(accepts)
+        accepts = lru_cache(_CACHED_MATCHES_MAX)(accepts)
         found = []
         for live_segment in self._live_segments:
             places = []
             for page, start, stop in live_segment.segment.between(self._place, *bounds):
                 check()
-                verdicts = map(accepts, _decoded(page.terms(start, stop)))
-                if numbers := [*compress(range(start, stop), verdicts)]:
+                are_accepted = map(accepts, _decoded(page.terms(start, stop)))
+                if numbers := [*compress(range(start, stop), are_accepted)]:
                     places.append(page.places(numbers))
             if places:
                 found.append(live_segment.ids(joined_ids(places)))
@@ -223,7 +231,7 @@ class FulltextIndex(SearchIndex):
 
     def key(self, values: Sequence[Any]) -> Key | None:
         """The texts of an entity; None if it has none."""
-        texts = tuple([_text(value) for value in values])
+        texts = tuple([_indexed_text(value) for value in values])
         return texts if any(text is not None for text in texts) else None
 
     def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
@@ -248,7 +256,7 @@ class FulltextIndex(SearchIndex):
             return self.analyze(text)
         strings = text or ()
         if self.info.whole:
-            strings = tuple([string.partition(_BEHIND_NAME)[2] for string in strings])
+            strings = tuple([string.partition(_NAME_SEPARATOR)[2] for string in strings])
         return [term for string in strings for term in self.analyze(string)]
 
 
@@ -278,11 +286,11 @@ class FulltextReader:
     def only(self, field: str, ids: IntArray) -> FulltextReader:
         """Build a temporary index on one property of ``ids``, from an index on all properties."""
         index = FulltextIndex(replace(self.index.info, properties=(field,)))
-        begin = field + _BEHIND_NAME
+        prefix = field + _NAME_SEPARATOR
         filling = Filling()
         keys: dict[int, Key | None] = {}
         for owner, (strings,) in zip(ids.tolist(), self.keys(ids), strict=True):
-            texts = [string[len(begin) :] for string in strings if string.startswith(begin)]
+            texts = [string[len(prefix) :] for string in strings if string.startswith(prefix)]
             keys[owner] = (tuple(texts),) if texts else None
         filling.add(index, [*keys.values()], ids)
         return FulltextReader(
@@ -295,13 +303,13 @@ def all_texts(columns: Iterable[tuple[str, Sequence[Any]]], rows: int) -> Vector
     found: list[list[str]] = [[] for _ in range(rows)]
     for name, values in sorted(columns, key=lambda each: each[0]):
         for texts, value in zip(found, values, strict=True):
-            text = _text(value)
+            text = _indexed_text(value)
             for string in (text,) if isinstance(text, str) else text or ():
-                texts.append(name + _BEHIND_NAME + string)
+                texts.append(name + _NAME_SEPARATOR + string)
     return Vector.objects([texts or None for texts in found])
 
 
-def _text(value: Any) -> Text:
+def _indexed_text(value: Any) -> Text:
     """Return a string, or a list of strings as a tuple; None for a value that is not indexed."""
     if isinstance(value, str):
         return value

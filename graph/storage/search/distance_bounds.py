@@ -8,6 +8,10 @@ A *segment* is an immutable part of a vector index. A coded one stores, for each
 code of its direction from a *centre*, and its *radius*, the distance from that centre. The codes
 bound the angle between a vector and the query, and the law of cosines turns that into a distance.
 ``margin`` is the safety margin of these statistical bounds, in standard deviations.
+
+``nearest.py`` makes one ``QueriedSegments`` for a query, and then one ``DistanceBounds`` for each
+set of rows that it examines. It reads the cheap ``coarse`` bounds of all those rows, and asks
+``fine`` only for the rows with the lowest ones.
 """
 
 from collections.abc import Callable, Iterator
@@ -91,30 +95,34 @@ class QueriedSegments:
         own_centres = slice(*self._first_centres[number : number + 2])
         records = body.records if rows is None else body.records.take(rows, axis=1, mode="clip")
         codes, radii, _, _ = record_fields(records)
-        owners = None
+        centre_numbers = None
         query_radii = self._radii[own_centres.start]
         if len(body.owners):
-            owners = (body.owners if rows is None else body.owners[rows]).astype(np.int64)
-            query_radii = self._radii[own_centres].take(owners, mode="clip")
-        cosines = coarse_cosines(codes, self._codes[:, own_centres], margin, owners)
-        return _distances_by_angle(radii.copy(), query_radii, cosines)
+            centre_numbers = (body.owners if rows is None else body.owners[rows]).astype(np.int64)
+            query_radii = self._radii[own_centres].take(centre_numbers, mode="clip")
+        cosines = coarse_cosines(codes, self._codes[:, own_centres], margin, centre_numbers)
+        return _law_of_cosines(radii.copy(), query_radii, cosines)
 
-    def _owners(self, number: int, rows: IntArray) -> IntArray:
+    def _centre_numbers(self, number: int, rows: IntArray) -> IntArray:
         """The centres of a segment's ``rows``, numbered through all segments."""
-        owners = self.bodies[number].owners
+        centre_numbers = self.bodies[number].owners
         first = self._first_centres[number]
-        return owners[rows].astype(np.int64) + first if len(owners) else np.full(len(rows), first)
+        return (
+            centre_numbers[rows].astype(np.int64) + first
+            if len(centre_numbers)
+            else np.full(len(rows), first)
+        )
 
     def fine(self, selected: dict[int, IntArray], margin: float) -> tuple[IntArray, Floats]:
         """Return the checksums and the fine distance bounds of quantized vectors.
 
         ``selected`` maps a segment's number to rows of that segment.
         """
-        owners = np.concatenate([self._owners(*each) for each in selected.items()])
+        centre_numbers = np.concatenate([self._centre_numbers(*each) for each in selected.items()])
         records = [self.bodies[n].records.take(rows, axis=1) for n, rows in selected.items()]
         codes, radii, alignments, checksums = record_fields(np.concatenate(records, axis=1))
-        cosines = fine_cosines(codes, alignments, self._directions, owners, margin)
-        return checksums, _distances_by_angle(radii, self._radii[owners], cosines)
+        cosines = fine_cosines(codes, alignments, self._directions, centre_numbers, margin)
+        return checksums, _law_of_cosines(radii, self._radii[centre_numbers], cosines)
 
 
 class DistanceBounds:
@@ -169,12 +177,12 @@ class DistanceBounds:
         in one segment have the same fingerprint.
         """
         ids = np.zeros(len(positions), np.int64)
-        prints = self.coarse[positions].view(np.int32).astype(np.int64)
+        fingerprints = self.coarse[positions].view(np.int32).astype(np.int64)
         for span, number, rows in self._by_segment(positions, ids):
             if self._queried.segments[number].is_coded:
                 _, radii, _, checksums = record_fields(self._queried.bodies[number].records)
-                prints[span] = checksums[rows] << 32 | radii[rows].view(np.uint32)
-        return ids, prints
+                fingerprints[span] = checksums[rows] << 32 | radii[rows].view(np.uint32)
+        return ids, fingerprints
 
     def _by_segment(
         self, positions: IntArray, ids: IntArray
@@ -192,9 +200,7 @@ class DistanceBounds:
             yield slice(start, stop), number, rows
 
 
-def _distances_by_angle(
-    radii: Floats, query_radius: Floats | np.float32, cosines: Floats
-) -> Floats:
+def _law_of_cosines(radii: Floats, query_radius: Floats | np.float32, cosines: Floats) -> Floats:
     """Apply the law of cosines at the vectors' centres, rounding down."""
     distances = cosines * (-2 * query_radius)
     distances += radii * (1 - _ROUNDING)

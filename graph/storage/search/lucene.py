@@ -129,10 +129,10 @@ def parse_query(text: str, normalize: Normalize) -> LuceneQuery:
     ``normalize`` folds the case of terms that the analyzer does not cut into words.
     """
     parser = _LuceneParser(text, normalize)
-    found = parser.group(None, 0)
+    query = parser.group(None, 0)
     if parser.kind != "end":
         raise parser.unexpected()
-    return found
+    return query
 
 
 class _LuceneParser:
@@ -143,11 +143,15 @@ class _LuceneParser:
         self._text = text
         self._end = 0
         self._start = 0
-        self._count = 0
+        self._clause_count = 0
         self.kind = self.value = ""
-        self._next()
+        self._advance()
 
-    def _next(self) -> None:
+    def _advance(self) -> None:
+        """Read the next token into ``kind`` and ``value``.
+
+        The kinds are the groups of ``_TOKEN``.
+        """
         self._start = self._end
         match = _TOKEN.match(self._text, self._end)
         if match is None:
@@ -174,22 +178,22 @@ class _LuceneParser:
             raise CypherArgumentError(f"A query may be nested at most {_DEPTH_MAX} levels deep.")
         clauses: list[BooleanClause] = []
         while not clauses or self.kind not in ("end", "close"):
-            joined = ""
+            connective = ""
             if clauses and self.kind in ("and", "or"):
-                joined = self.kind
-                self._next()
+                connective = self.kind
+                self._advance()
             occur = Occur.SHOULD
             if self.kind in ("not", "sign"):
                 occur = Occur.MUST if self.value == "+" else Occur.NOT
-                self._next()
-            if joined == "and":
+                self._advance()
+            if connective == "and":
                 if clauses[-1].occur is not Occur.NOT:
                     clauses[-1] = replace(clauses[-1], occur=Occur.MUST)
                 if occur is Occur.SHOULD:
                     occur = Occur.MUST
             clauses.append(BooleanClause(occur, self._clause(field, depth)))
-            self._count += 1
-            if self._count > _CLAUSES_MAX:
+            self._clause_count += 1
+            if self._clause_count > _CLAUSES_MAX:
                 raise CypherArgumentError(f"A query may have at most {_CLAUSES_MAX} clauses.")
         if len(clauses) == 1 and clauses[0].occur is not Occur.NOT:
             return clauses[0].query
@@ -201,59 +205,59 @@ class _LuceneParser:
         value = self.value
         if kind not in ("term", "quoted", "regex", "range", "open"):
             raise self.unexpected()
-        self._next()
+        self._advance()
         if kind == "term" and self.kind == "colon":
             if named:
                 raise self.unexpected()
-            self._next()
+            self._advance()
             if value == "*" and (self.kind, self.value) == ("term", "*"):
-                self._next()
-                return self._boosted(Everything())
-            return self._clause(_plain(value), depth, named=True)
+                self._advance()
+                return self._with_boost(Everything())
+            return self._clause(_unescape(value), depth, named=True)
         if kind == "open":
-            found = self.group(field, depth + 1)
+            query = self.group(field, depth + 1)
             if self.kind != "close":
                 raise self.unexpected()
-            self._next()
+            self._advance()
         elif kind == "quoted":
-            found = Phrase(field, text=_plain(value), slop=int(self._tilde(0)))
+            query = Phrase(field, text=_unescape(value), slop=int(self._read_tilde(0)))
         elif kind == "regex":
             literal = _UNESCAPED.sub(lambda part: part[1] or self._normalize(part[0]), value)
-            found = Pattern(field, expression=literal.replace("\\/", "/"))
+            query = Pattern(field, expression=literal.replace("\\/", "/"))
         elif kind == "range":
-            found = _range(field, value, self._normalize)
+            query = _range_query(field, value, self._normalize)
         else:
-            found = self._term(field, value)
-        return self._boosted(found)
+            query = self._term(field, value)
+        return self._with_boost(query)
 
-    def _boosted(self, query: LuceneQuery) -> LuceneQuery:
+    def _with_boost(self, query: LuceneQuery) -> LuceneQuery:
         if self.kind != "boost":
             return query
         boost = float(self.value[1:])
-        self._next()
+        self._advance()
         return replace(query, boost=query.boost * boost)
 
-    def _tilde(self, default: float) -> float:
+    def _read_tilde(self, default: float) -> float:
         """Consume ``~n`` and return n, or 2 for a bare ``~``. Without one, return ``default``."""
         if self.kind != "fuzzy":
             return default
         number = float(self.value[1:] or 2)
-        self._next()
+        self._advance()
         return number
 
     def _term(self, field: str | None, value: str) -> LuceneQuery:
         """Turn a bare term into a fuzzy query, a wildcard pattern or plain words."""
         if self.kind == "fuzzy":
-            edits = self._tilde(2)
-            text = self._normalize(_plain(value))
+            edits = self._read_tilde(2)
+            text = self._normalize(_unescape(value))
             if 0 < edits < 1:  # older Lucene syntax gives a similarity from 0 to 1 instead
                 edits = (1 - edits) * len(text)
             return Fuzzy(field, text=text, edits=int(min(edits, 2)))
         if value.isalnum():
             return Words(field, text=value)
-        wild = [match.start() for match in _PARTS.finditer(value) if match[2]]
-        if not wild:
-            return Words(field, text=_plain(value))
+        wildcard_positions = [match.start() for match in _PARTS.finditer(value) if match[2]]
+        if not wildcard_positions:
+            return Words(field, text=_unescape(value))
         expression = "".join(
             [
                 _WILDCARDS.get(part[2]) or re.escape(self._normalize(part[1] or part[3]))
@@ -261,20 +265,22 @@ class _LuceneParser:
             ]
         )
         return Pattern(
-            field, expression=expression, prefix=self._normalize(_plain(value[: wild[0]]))
+            field,
+            expression=expression,
+            prefix=self._normalize(_unescape(value[: wildcard_positions[0]])),
         )
 
 
-def _plain(text: str) -> str:
+def _unescape(text: str) -> str:
     """Remove the backslashes that escape characters."""
     return _ESCAPED.sub(r"\1", text) if "\\" in text else text
 
 
-def _range(field: str | None, text: str, normalize: Normalize) -> LuceneQuery:
+def _range_query(field: str | None, text: str, normalize: Normalize) -> LuceneQuery:
     match = _RANGE.match(text)
     assert match is not None, "the token has this form"
     low, high = (
-        None if bound == "*" else normalize(_plain(bound.strip('"'))) for bound in match.groups()
+        None if bound == "*" else normalize(_unescape(bound.strip('"'))) for bound in match.groups()
     )
     return Range(
         field, low=low, high=high, low_inclusive=text[0] == "[", high_inclusive=text[-1] == "]"

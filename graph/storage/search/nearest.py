@@ -17,7 +17,7 @@ its worst hit only by a rounding error.
 A large index repeats these steps for more and more of its inverted lists (``list_probes.py``).
 
 A *root* is one version of the graph, and a *segment* is an immutable part of its vector index. The
-*reach* is the distance of the worst hit, once there are enough hits.
+entry points are ``nearest`` and ``nearest_among``.
 """
 
 from collections.abc import Callable
@@ -138,17 +138,17 @@ class _TopHitsSearch:
             self._budget.before_long_step()
 
     @property
-    def _reach(self) -> float:
+    def _worst_hit_distance(self) -> float:
         """The distance beyond which a vector cannot become a hit any more."""
         return float(self._distances[-1]) if len(self._ids) == self._count else inf
 
     @property
     def _bound_max(self) -> float:
         """The highest distance bound at which a vector is still worth scoring."""
-        reach = self._reach
-        if self._scored_rows <= self._count + _TIED_ROWS_MAX or reach == inf:
-            return reach
-        return reach - rounding_error(reach, is_cosine=self._index.cosine)
+        worst = self._worst_hit_distance
+        if self._scored_rows <= self._count + _TIED_ROWS_MAX or worst == inf:
+            return worst
+        return worst - rounding_error(worst, is_cosine=self._index.cosine)
 
     def run(self, among: IntArray | None) -> tuple[IntArray, Floats]:
         """Return the hits and their scores, which go from 0 to 1 as in Neo4j."""
@@ -198,10 +198,10 @@ class _TopHitsSearch:
         if probes:
             self._count = max(self._count, _PROBED_HITS_MIN)
         while probes or scanned:
-            probes = self._search_lists(queried, probes, scanned, margin)
+            probes = self._search_round(queried, probes, scanned, margin)
             scanned = []
 
-    def _search_lists(
+    def _search_round(
         self,
         queried: QueriedSegments,
         probes: list[InvertedListProbe],
@@ -218,8 +218,10 @@ class _TopHitsSearch:
         fine = self._search_rows(bounds)
         if not probes:
             return []
-        candidates = sum([int((each <= self._reach).sum()) for each in fine])
-        had_candidates = self._reach == inf or candidates > _LATE_CANDIDATES_PER_HIT * self._count
+        candidates = sum([int((each <= self._worst_hit_distance).sum()) for each in fine])
+        had_candidates = (
+            self._worst_hit_distance == inf or candidates > _LATE_CANDIDATES_PER_HIT * self._count
+        )
         cuts = [bounds.starts[number] for number in accumulate(map(len, probed), initial=0)]
         return [
             probe
@@ -229,23 +231,24 @@ class _TopHitsSearch:
 
     def _search_rows(self, bounds: DistanceBounds) -> list[Floats]:
         """Refine the lowest coarse bounds and score the best vectors. Returns the fine bounds."""
-        # Each round handles the vectors whose coarse bounds lie above ``done``, up to ``limit``.
-        done = -inf
+        # Each round handles the vectors whose coarse bounds lie above ``handled_up_to``, up to
+        # ``limit``.
+        handled_up_to = -inf
         rank = _FIRST_ROUND_ROWS + 4 * self._count
         all_fine = []
-        if self._reach < inf:
+        if self._worst_hit_distance < inf:
             rank *= _ROUND_GROWTH
-        while done < self._bound_max:
+        while handled_up_to < self._bound_max:
             self._check()
             limit = min(bounds.of_rank(rank), self._bound_max)
             positions = np.flatnonzero(bounds.coarse <= limit)
-            positions = positions[bounds.coarse[positions] > done]
+            positions = positions[bounds.coarse[positions] > handled_up_to]
             if len(positions) > self._count + _TIED_ROWS_MAX:
                 positions = positions[self._mask_without_copies(*bounds.fingerprints(positions))]
             ids, checksums, fine = bounds.fine(positions)
-            self._score_within_reach(ids, checksums, fine)
+            self._score_promising(ids, checksums, fine)
             all_fine.append(fine)
-            done = max(done, limit)
+            handled_up_to = max(handled_up_to, limit)
             rank = rank * _ROUND_GROWTH
         return all_fine
 
@@ -275,7 +278,7 @@ class _TopHitsSearch:
             kept = kept[self._keep(ids[kept])]
         return kept
 
-    def _score_within_reach(self, ids: IntArray, checksums: IntArray, bounds: Floats) -> None:
+    def _score_promising(self, ids: IntArray, checksums: IntArray, bounds: Floats) -> None:
         """Score candidates exactly, lowest distance bound first, until none can become a hit."""
         order = np.argsort(bounds)
         bounds = bounds[order]

@@ -10,6 +10,16 @@ chunks. A *heap* has the strings and objects that cells refer to. ``top`` is the
 directory block (``base/blocks.py``). It has no field names, so each ``open_`` function must read in
 the order in which its ``write_`` function writes. Functions that return ``Steps`` are generators,
 which yield wherever they may be paused.
+
+``stored/roots.py`` calls ``write_cells`` for a checkpoint, ``adopt_cells`` after it, and
+``open_cells`` to load one. The order in ``top`` is::
+
+    the bitmap of the nodes that exist
+    the relationship table
+    for the labels, the node properties and the relationship properties:
+        number of dense arrays, whether there are sparse cells
+        for each dense array: its label or key number, its count, its heap, its chunks
+        the sparse cells: their heap, the count of each label or key, their chunks
 """
 
 from array import array
@@ -56,11 +66,12 @@ def _tables(root: RootState) -> list[CellTable[Any]]:
 
 def arrays_of(root: RootState) -> list[Chunked]:
     """All bitmaps and columns of a root, and its relationship table."""
-    dense = [one for table in _tables(root) for one in list(table.arrays.values())]
+    dense = [chunked for table in _tables(root) for chunked in list(table.arrays.values())]
     return [root.alive, root.table, *dense]
 
 
 def _uses_heap(cells: TaggedCells) -> bool:
+    """Whether any of the cells is a string or an object, which lie in the heap."""
     return cells.counts[STRING] + cells.counts[OBJECT] > 0
 
 
@@ -105,10 +116,10 @@ def _write_sparse(sparse: SparseCells, sink: Sink, top: DirectoryWriter) -> Step
         counters.numbers(number)
         counters.leaves.append(put(sink, page.tobytes()))
     top.directories.append(counters.put(sink))
-    yield from write_directories(sparse.chunks, partial(_write_chunk, sink), sink, top)
+    yield from write_directories(sparse.chunks, partial(_write_sparse_chunk, sink), sink, top)
 
 
-def _write_chunk(sink: Sink, chunk: SparseChunk) -> ChunkRecord:
+def _write_sparse_chunk(sink: Sink, chunk: SparseChunk) -> ChunkRecord:
     """Store a sparse chunk's rows unless ``sink`` has them. Returns (blocks, patch)."""
     rows = chunk.rows
     block = chunk.rows.block
@@ -191,11 +202,12 @@ def _open_sparse(root: RootState, table: CellTable[Any], top: DirectoryReader) -
         if len(page) != PAGE_NAMES or number * PAGE_NAMES >= len(names):
             raise block.malformed()
         sparse.totals[number] = page
+    # Roots share a loaded chunk only if they pass the same ``kind``.
     kind = "sparse", repr(list(names.names)) if is_labels else table is root.node_columns
-    open_directories(sparse, "chunks", _SparseForm(kind, heap), top, table.packing)
+    open_directories(sparse, "chunks", _SparseChunkFactory(kind, heap), top, table.packing)
 
 
-class _SparseForm(NamedTuple):
+class _SparseChunkFactory(NamedTuple):
     """The ``ChunkFactory`` of sparse chunks (``chunk_directories.py``)."""
 
     kind: Hashable
@@ -208,9 +220,9 @@ class _SparseForm(NamedTuple):
         if edits is None:
             raise CorruptionError("the stored graph has a chunk whose list of edits is malformed")
         if blocks:
-            # ``blocks[0]`` is the chunk's only (block, number of cells).
-            key = "rows", blocks[0], id(blocks[0][0].extent)
-            rows = shared.get_or_make(key, partial(SparseRows.in_block, *blocks[0]))
+            block, cell_count = blocks[0]  # a sparse chunk has at most one block
+            key = "rows", blocks[0], id(block.extent)
+            rows = shared.get_or_make(key, partial(SparseRows.in_block, block, cell_count))
         size = int.from_bytes(patch[:8], "little") if patch else rows.size
         chunk = SparseChunk.with_edits(rows, edits, size)
         chunk.stored = patch, self.heap

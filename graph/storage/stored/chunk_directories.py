@@ -15,6 +15,10 @@ A *chunk* has the cells of 4,096 consecutive ids. A *root* is one version of the
 a copy-on-write copy of it, and a *piece* is one of its arrays or adjacencies. A ``ChunkRecord`` is
 the stored form of one chunk: (blocks, patch). ``write_directories`` and ``open_directories`` are
 the entry points. The caller supplies the conversion of a single chunk.
+
+For example, if only chunk 300 of a column has changed in a few cells, a checkpoint writes a new
+directory for the chunks 256 to 511, which has the new patch and names the same block lists as
+before.
 """
 
 import threading
@@ -39,6 +43,7 @@ from rayft.graph.storage.base.blocks import (
 from rayft.graph.storage.cells.chunk_index import CHUNK_BITS
 from rayft.graph.storage.cells.packing import Packing
 
+# A directory covers 2^8 = 256 chunks, and a block list 2^4 = 16.
 _DIRECTORY_BITS = 8
 _BLOCK_LIST_BITS = 4
 
@@ -92,9 +97,10 @@ class _BlockList(dict[int, Blocks]):
 class _OpenedDirectory(Struct, frozen=True, weakref=True):
     """An opened directory of up to 256 chunks or groups, numbered from ``first`` on.
 
-    ``places`` has one byte, ``number - first``, for each of them that has a patch.
-
-    ``patches`` has those patches end to end, and ``lengths`` has the size of each.
+    ``places`` has one byte, ``number - first``, for each of them that has a patch. ``patches`` has
+    those patches end to end, and ``lengths`` has the size of each. If ``first`` is 256 and the
+    chunks 258 and 300 have patches of 11 and 22 bytes, ``places`` is ``bytes([2, 44])`` and
+    ``lengths`` is ``(11, 22)``.
     """
 
     block_lists: tuple[_BlockList, ...]
@@ -104,11 +110,14 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
     patches: bytes
 
     def numbers(self) -> set[int]:
+        """Return the numbers of all chunks that have blocks or a patch."""
         return {self.first + place for place in self.places}.union(*self.block_lists)
 
     def chunk(self, number: int) -> ChunkRecord | None:
         """Return the blocks and the patch of the chunk ``number``, or None if it does not exist."""
-        blocks = next((listed[number] for listed in self.block_lists if number in listed), ())
+        blocks = next(
+            (block_list[number] for block_list in self.block_lists if number in block_list), ()
+        )
         place = self.places.find(number - self.first)
         if place < 0:
             return (blocks, b"") if blocks else None
@@ -118,8 +127,8 @@ class _OpenedDirectory(Struct, frozen=True, weakref=True):
     def chunks(self) -> Iterator[tuple[int, ChunkRecord]]:
         """Yield each chunk with its number, ascending."""
         blocks: dict[int, Blocks] = {}
-        for listed in self.block_lists:
-            blocks.update(listed)
+        for block_list in self.block_lists:
+            blocks.update(block_list)
         patches = {}
         start = 0
         for place, length in zip(self.places, self.lengths, strict=True):
@@ -140,64 +149,66 @@ class Unopened[T](MutableMapping[int, T]):
         self,
         piece: object,
         attribute: str,
-        form: ChunkFactory[T],
+        factory: ChunkFactory[T],
         opened: list[_OpenedDirectory],
         shared: Shared,
         packing: Packing,
     ) -> None:
         self._piece = weakref.ref(piece)
         self._attribute = attribute
-        self._form = form
+        self._factory = factory
         self._shared = shared
         self._pack_names = packing.block_names  # the packs themselves would keep old files open
-        self._opened = {directory.first >> _DIRECTORY_BITS: directory for directory in opened}
+        self._directories = {directory.first >> _DIRECTORY_BITS: directory for directory in opened}
         self._count = self._lookups_left = sum([len(directory.numbers()) for directory in opened])
+        # ``_made`` has the chunks that single lookups have built. ``_chunks`` is the whole
+        # dictionary, once it has been built.
         self._made: dict[int, T] = {}
         self._chunks: dict[int, T] | None = None
         self._lock = threading.Lock()
 
     def stored(self) -> Iterator[tuple[int, ChunkRecord]]:
         """Yield (number, (blocks, patch)) for each stored chunk or group, in ascending order."""
-        for directory in self._opened.values():
+        for directory in self._directories.values():
             yield from directory.chunks()
 
     def locate(self, source: BlockSource) -> None:
         """Locate moved blocks again, and drop cached chunks, which may use the old locations."""
         self._made = {}
-        for directory in self._opened.values():
-            for listed in directory.block_lists:
-                for block in listed.blocks():
+        for directory in self._directories.values():
+            for block_list in directory.block_lists:
+                for block in block_list.blocks():
                     block.locate(source)
 
     @property
     def size_bytes(self) -> int:
         """The size of the patches, which is the most that other roots do not share."""
-        return sum([len(directory.patches) for directory in self._opened.values()])
+        return sum([len(directory.patches) for directory in self._directories.values()])
 
     def _open(self) -> dict[int, T]:
         """Create all chunks, and replace this mapping in its piece by their dictionary."""
         with self._lock:
             if self._chunks is None:
                 self._chunks = {
-                    number: self._chunk(number, *chunk) for number, chunk in self.stored()
+                    number: self._create_or_reuse(number, *chunk) for number, chunk in self.stored()
                 }
                 if (piece := self._piece()) is not None:
                     setattr(piece, self._attribute, self._chunks)
             return self._chunks
 
-    def _chunk(self, number: int, blocks: Blocks, patch: bytes) -> T:
+    def _create_or_reuse(self, number: int, blocks: Blocks, patch: bytes) -> T:
         """Create one chunk, or reuse the equal one of another opened root."""
         if (made := self._made.get(number)) is not None:
             return made
         # The shared cache holds only the first patched version of a chunk, usually the parent's. A
         # cache entry for each fork's version would take as much memory as the chunk itself. The key
         # includes the pack, because cached digests depend on which ids the slots hold.
-        form = self._form
-        key = form.kind, number, blocks, not patch, self._pack_names.get(number)
+        factory = self._factory
+        key = factory.kind, number, blocks, not patch, self._pack_names.get(number)
         shared_chunk: T | None = self._shared.get(key)
-        if shared_chunk is not None and form.fits(shared_chunk, patch):
+        if shared_chunk is not None and factory.fits(shared_chunk, patch):
             return shared_chunk
-        chunk = form.make(blocks, patch, self._shared)
+        chunk = factory.make(blocks, patch, self._shared)
         if shared_chunk is None:
             self._shared[key] = chunk
         return chunk
@@ -209,11 +220,11 @@ class Unopened[T](MutableMapping[int, T]):
         self._lookups_left -= 1
         if self._lookups_left <= 0 or self._chunks is not None:
             return self._open()[number]
-        directory = self._opened.get(number >> _DIRECTORY_BITS)
+        directory = self._directories.get(number >> _DIRECTORY_BITS)
         stored = None if directory is None else directory.chunk(number)
         if stored is None:
             raise KeyError(number)
-        chunk = self._made[number] = self._chunk(number, *stored)
+        chunk = self._made[number] = self._create_or_reuse(number, *stored)
         return chunk
 
     def __setitem__(self, number: int, chunk: T) -> None:
@@ -225,7 +236,9 @@ class Unopened[T](MutableMapping[int, T]):
     def __iter__(self) -> Iterator[int]:
         if self._chunks is not None:
             return iter(self._chunks)
-        return chain.from_iterable([sorted(each.numbers()) for each in self._opened.values()])
+        return chain.from_iterable(
+            [sorted(directory.numbers()) for directory in self._directories.values()]
+        )
 
     def __len__(self) -> int:
         return self._count if self._chunks is None else len(self._chunks)
@@ -243,18 +256,18 @@ def write_directories[T](
     """
     stored: Iterable[tuple[int, ChunkRecord]]
     if isinstance(chunks, Unopened):
-        stored = ((number, _kept(chunk, sink)) for number, chunk in chunks.stored())
+        stored = ((number, _keep_blocks(chunk, sink)) for number, chunk in chunks.stored())
     else:
         stored = ((number, write(chunks[number])) for number in sorted(chunks))
     count = 0
-    for high, some in groupby(stored, lambda item: item[0] >> _DIRECTORY_BITS):
-        first = high << _DIRECTORY_BITS
-        top.directories.append((yield from _write_directory(first, some, sink, top)))
+    for directory_number, members in groupby(stored, lambda item: item[0] >> _DIRECTORY_BITS):
+        first = directory_number << _DIRECTORY_BITS
+        top.directories.append((yield from _write_directory(first, members, sink, top)))
         count += 1
     top.numbers(count)
 
 
-def _kept(chunk: ChunkRecord, sink: Sink) -> ChunkRecord:
+def _keep_blocks(chunk: ChunkRecord, sink: Sink) -> ChunkRecord:
     """Tell ``sink`` that the blocks of an unopened chunk are still in use, and return the chunk."""
     for block, _ in chunk[0]:
         block.keep(sink)  # cannot fail, since the block has been located
@@ -267,9 +280,9 @@ def _write_directory(
     """Write the directory of the chunks from ``first`` on, and return its block name."""
     directory = DirectoryWriter()
     patches = {}
-    for _, some in groupby(chunks, lambda item: item[0] >> _BLOCK_LIST_BITS):
+    for _, members in groupby(chunks, lambda item: item[0] >> _BLOCK_LIST_BITS):
         block_list = DirectoryWriter()
-        for number, (blocks, patch) in some:
+        for number, (blocks, patch) in members:
             if blocks:
                 block_list.numbers(number, len(blocks), *[size for _, size in blocks])
                 for block, _ in blocks:
@@ -290,7 +303,7 @@ def _write_directory(
 
 
 def open_directories(
-    piece: Any, attribute: str, form: ChunkFactory[Any], top: DirectoryReader, packing: Packing
+    piece: Any, attribute: str, factory: ChunkFactory[Any], top: DirectoryReader, packing: Packing
 ) -> None:
     """Lazily open the next chunks or groups in the directory ``top``, as ``piece.<attribute>``."""
     opened = []
@@ -300,9 +313,9 @@ def open_directories(
             top.shared.get_or_make(("directory", reader.name), partial(_open_directory, reader))
         )
     if top.has_narrow:
-        for listed in chain.from_iterable(directory.block_lists for directory in opened):
-            listed.mark_narrow()
-    setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
+        for block_list in chain.from_iterable(directory.block_lists for directory in opened):
+            block_list.mark_narrow()
+    setattr(piece, attribute, Unopened(piece, attribute, factory, opened, top.shared, packing))
 
 
 def read_directories(top: DirectoryReader) -> Iterator[tuple[int, ChunkRecord]]:

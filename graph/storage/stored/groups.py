@@ -24,6 +24,10 @@ A *group* has the adjacency lists of 4,096 nodes (``adjacency/groups.py``). It c
 *runs* of entries, the last of which is the *tail* while it is short, and of a few *latest* entries
 that are in no run yet. A *dead* entry is that of a deleted relationship. A *batch* is the adjacent
 runs that are merged into one block. To *adopt* blocks is to read from them instead of from memory.
+
+``stored/roots.py`` calls ``write_groups`` for a checkpoint, ``adopt_groups`` after it, and
+``open_groups`` to load one. An *entry* is one relationship in one node's list, and its *key*
+combines that node's offset in the group with the relationship's type.
 """
 
 import struct
@@ -98,12 +102,12 @@ class _StoredAdjacencyRun(AdjacencyRun):
     def _load(self) -> RunArrays:
         assert self.block is not None and self.extent is not None
         try:
-            return _parsed(self.extent.read(), self.size)
+            return _parse_run(self.extent.read(), self.size)
         except (struct.error, KeyError, ValueError) as error:
             raise self.block.malformed() from error
 
 
-def _parsed(data: memoryview, size: int) -> RunArrays:
+def _parse_run(data: memoryview, size: int) -> RunArrays:
     """Return views of the run of ``size`` entries in a block. Raises if it is malformed."""
     only_type, *widths, is_narrow = _RUN_HEAD.unpack_from(data)
     if is_narrow and not (0 <= only_type <= TYPE_MASK and size >= _WITH_OFFSETS_MIN):
@@ -118,17 +122,18 @@ def _parsed(data: memoryview, size: int) -> RunArrays:
         arrays.append(np.frombuffer(data, dtype, count, position))
         # ``-n % 8`` is the padding that rounds ``n`` up to a multiple of 8.
         position += arrays[-1].nbytes + -arrays[-1].nbytes % 8
-    keys, relationships, neighbours, *stored = arrays
+    keys, relationships, neighbours, *stored_offsets = arrays
     # A key has only the bits of a node's offset and of a type, so any higher bit is damage.
     if position != len(data) or keys.view(np.uint32).max(initial=0) >> TYPE_BITS + CHUNK_BITS:
         raise ValueError("an adjacency block has a wrong length or key")
-    offsets = stored[0] if stored else offsets_of(keys)
+    offsets = stored_offsets[0] if stored_offsets else offsets_of(keys)
     if offsets[0] or offsets[-1] != size or (offsets[1:] < offsets[:-1]).any():
         raise ValueError("an adjacency block has offsets that are out of bounds")
     return RunArrays(offsets, keys, relationships, neighbours, only_type)
 
 
 def _write_run(arrays: RunArrays, sink: Sink, narrows: bool) -> Block:
+    """Write a run as one block: a narrow one if ``narrows`` is set and the run suits that."""
     offsets, _, relationships, neighbours, only_type = arrays
     is_long = len(relationships) >= _WITH_OFFSETS_MIN
     is_narrow = narrows and is_long and only_type != ANY_TYPE
@@ -140,7 +145,7 @@ def _write_run(arrays: RunArrays, sink: Sink, narrows: bool) -> Block:
     return Block(put(sink, b"".join(parts), is_run=True), is_narrow=is_narrow)
 
 
-def _run_in(block: Block, size: int) -> AdjacencyRun:
+def _shared_run_of_block(block: Block, size: int) -> AdjacencyRun:
     """Return the run in a located block. All groups with that block share one object."""
     # ``block.parsed`` is a weak reference to the shared run, or None.
     run: AdjacencyRun | None = block.parsed and block.parsed()
@@ -155,7 +160,7 @@ def malformed_patch() -> CorruptionError:
     return CorruptionError("the patch of an adjacency group of the stored graph is malformed")
 
 
-def _nodes_bytes(group: AdjacencyGroup) -> bytes:
+def _encode_nodes_with_dead(group: AdjacencyGroup) -> bytes:
     """Encode the set of nodes that may have dead entries, for the group's patch."""
     if not group.dead:
         return b""
@@ -225,7 +230,7 @@ def prepare_deferred_merges(adjacency: Adjacency) -> bool:
     else:
         sizes = ([run.size for run in group.runs] for group in groups.values())
     # The first run is to be merged if the first batch, which ends at cut 1, has several runs.
-    if not any(len(each) > 1 and _cuts(each, None)[1] > 1 for each in sizes):
+    if not any(len(each) > 1 and _batch_bounds(each, None)[1] > 1 for each in sizes):
         return False
     # Copying an ``Unopened`` mapping opens it.
     groups.copy()
@@ -240,37 +245,46 @@ def _write_group(
     batches = [runs] if runs else []
     if len(runs) > 1:
         # The number of leading runs that are in blocks already.
-        stored = next((at for at, run in enumerate(runs) if run.extent is None), len(runs))
-        cuts = _cuts([run.size for run in runs], stored if defers_merges() else None)
-        batches = [runs[start:stop] for start, stop in pairwise(cuts)]
-    blocks = tuple([(_write_batch(batch, sink, narrows), _size_of(batch)) for batch in batches])
+        stored_run_count = next(
+            (at for at, run in enumerate(runs) if run.extent is None), len(runs)
+        )
+        bounds = _batch_bounds(
+            [run.size for run in runs], stored_run_count if defers_merges() else None
+        )
+        batches = [runs[start:stop] for start, stop in pairwise(bounds)]
+    blocks = tuple([(_write_batch(batch, sink, narrows), _entry_count(batch)) for batch in batches])
     # An unchanged group keeps the patch that it was opened with.
     if group.patch is not None or not (group.latest_count or group.dead):
         return blocks, group.patch or b""
     end = _PATCH_END.pack(group.dead, group.latest_count)
-    return blocks, group.latest_table().tobytes() + _nodes_bytes(group) + end
+    return blocks, group.latest_table().tobytes() + _encode_nodes_with_dead(group) + end
 
 
-def _size_of(runs: Runs) -> int:
+def _entry_count(runs: Runs) -> int:
     return sum([run.size for run in runs])
 
 
-def _cuts(sizes: list[int], deferred: int | None) -> list[int]:
+def _batch_bounds(sizes: list[int], stored_run_count: int | None) -> list[int]:
     """Divide the runs of a group into batches, each of which is written as one block.
 
-    Returns the position of each batch's first run, and then the number of runs. If merges are
-    deferred, ``deferred`` is the number of stored runs at the start.
+    Returns the position of each batch's first run, and then the number of runs. For runs of 90,000,
+    3,000 and 2,000 entries, ``[0, 1, 3]`` would mean that the last two are merged. If merges are
+    deferred, ``stored_run_count`` is the number of stored runs at the start.
     """
     # The position of the tail, which is never merged; the number of runs if there is none.
-    tail = len(sizes) - is_tail(sizes[-1])
+    tail_position = len(sizes) - is_tail(sizes[-1])
     # New runs stay apart from stored ones. The load may replace a new run before the result is
     # adopted, and the next checkpoint would then have to merge the stored ones again.
-    border = min(deferred or 0, tail)
-    older = _starts(sizes, 0, border, 1 / _TIER_RATIO)
-    return [*older, *_starts(sizes, border, tail, _MERGE_RATIO), *range(tail, len(sizes) + 1)]
+    first_new_run = min(stored_run_count or 0, tail_position)
+    starts_of_stored = _batch_starts(sizes, 0, first_new_run, 1 / _TIER_RATIO)
+    return [
+        *starts_of_stored,
+        *_batch_starts(sizes, first_new_run, tail_position, _MERGE_RATIO),
+        *range(tail_position, len(sizes) + 1),
+    ]
 
 
-def _starts(sizes: list[int], first: int, stop: int, ratio: float) -> list[int]:
+def _batch_starts(sizes: list[int], first: int, stop: int, ratio: float) -> list[int]:
     """Batch a range of runs, so that a batch's first has at most ``ratio`` times the rest.
 
     Batches are formed from the newest run backwards. Returns the position of each one's first run.
@@ -278,13 +292,13 @@ def _starts(sizes: list[int], first: int, stop: int, ratio: float) -> list[int]:
     starts = []
     while stop > first:
         start = stop - 1
-        later = sizes[start]
-        for at in reversed(range(first, start)):
-            if sizes[at] + later > _MERGED_MAX:
+        later_entries = sizes[start]
+        for position in reversed(range(first, start)):
+            if sizes[position] + later_entries > _MERGED_MAX:
                 break
-            if sizes[at] <= ratio * later:
-                start = at
-            later += sizes[at]
+            if sizes[position] <= ratio * later_entries:
+                start = position
+            later_entries += sizes[position]
         starts.append(start)
         stop = start
     return starts[::-1]
@@ -301,20 +315,24 @@ def _write_batch(runs: Runs, sink: Sink, narrows: bool) -> Block:
     # ``merged_into`` remembers the last such merge: (earlier runs, block name, is narrow).
     earlier = tuple(map(weakref.ref, runs[:-1]))
     last_merge = last.merged_into
-    if last_merge is not None and last_merge[0] == earlier and sink.keep(last_merge[1]):
-        return Block(last_merge[1], is_narrow=last_merge[2])
+    if last_merge is not None:
+        merged_before, name, is_narrow = last_merge
+        if merged_before == earlier and sink.keep(name):
+            return Block(name, is_narrow=is_narrow)
     block = _write_run(merged_runs([run.arrays() for run in runs]), sink, narrows)
     last.merged_into = earlier, block.name, block.is_narrow
     return block
 
 
-class _GroupForm:
+class _GroupFactory:
     """The ``ChunkFactory`` of adjacency groups (``chunk_directories.py``)."""
 
     kind = "group"
 
     def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> AdjacencyGroup:
-        group = AdjacencyGroup(None, tuple([_run_in(block, size) for block, size in blocks]))
+        group = AdjacencyGroup(
+            None, tuple([_shared_run_of_block(block, size) for block, size in blocks])
+        )
         group.patch = patch
         if patch:
             # The patch ends with its two counts. Each latest entry takes 24 bytes at its start.
@@ -336,7 +354,7 @@ class _GroupForm:
 
 def open_groups(adjacency: Adjacency, top: DirectoryReader) -> None:
     """Lazily open the next groups in the directory ``top`` into an empty adjacency."""
-    open_directories(adjacency, "groups", _GroupForm(), top, adjacency.packing)
+    open_directories(adjacency, "groups", _GroupFactory(), top, adjacency.packing)
 
 
 def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:
@@ -347,12 +365,12 @@ def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:
     if isinstance(groups, BufferedGroups) and (complete := groups.complete()) is not None:
         groups = adjacency.groups = complete
     for group in groups.made() if isinstance(groups, BufferedGroups) else list(groups.values()):
-        runs = _stored_runs(group.runs, source)
+        runs = _adopted_runs(group.runs, source)
         if runs != group.runs:
             group.runs = runs
 
 
-def _stored_runs(runs: Runs, source: BlockSource) -> Runs:
+def _adopted_runs(runs: Runs, source: BlockSource) -> Runs:
     """Replace each run, or each batch that was stored merged, by the run in its block."""
     adopted = []
     stop = len(runs)
@@ -362,20 +380,22 @@ def _stored_runs(runs: Runs, source: BlockSource) -> Runs:
         # ``merged_into`` is (earlier runs, block name, is narrow). It applies only if the same runs
         # still come before this one.
         if (last_merge := run.merged_into) is not None:
-            first = max(start - len(last_merge[0]), 0)
-            block = Block(last_merge[1], is_narrow=last_merge[2])
-            if last_merge[0] == tuple(map(weakref.ref, runs[first:start])) and block.locate(source):
-                run = _run_in(block, _size_of(runs[first:stop]))
+            earlier, name, is_narrow = last_merge
+            first = max(start - len(earlier), 0)
+            block = Block(name, is_narrow=is_narrow)
+            if earlier == tuple(map(weakref.ref, runs[first:start])) and block.locate(source):
+                run = _shared_run_of_block(block, _entry_count(runs[first:stop]))
                 start = first
-        adopted.append(_stored_run(run, source))
+        adopted.append(_adopted_run(run, source))
         stop = start
     return tuple(adopted[::-1])
 
 
-def _stored_run(run: AdjacencyRun, source: BlockSource) -> AdjacencyRun:
+def _adopted_run(run: AdjacencyRun, source: BlockSource) -> AdjacencyRun:
+    """Return the view of a run's block if ``source`` has that block, and otherwise the run."""
     block = run.block  # read once: a concurrent backup of the run may replace it
     if block is not None and block.locate(source) and run.extent is not block.extent:
-        return _run_in(block, run.size)
+        return _shared_run_of_block(block, run.size)
     run.locate(source)
     return run
 
@@ -390,24 +410,24 @@ def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -
         group = groups.pop(number)
         narrows = any(run.block is not None and run.block.is_narrow for run in group.runs)
         runs = []
-        for share in _shares(group):
-            entries = share.entries(None, table)
+        for partial_group in _split_for_merging(group):
+            entries = partial_group.entries(None, table)
             if size := len(entries[0]):
                 block = _write_run(RunArrays.of(entries), store, narrows)
                 block.locate(store)
-                runs.append(_run_in(block, size))
+                runs.append(_shared_run_of_block(block, size))
             yield
         if runs:
             groups[number] = AdjacencyGroup(None, tuple(runs))
 
 
-def _shares(group: AdjacencyGroup) -> Iterator[AdjacencyGroup]:
+def _split_for_merging(group: AdjacencyGroup) -> Iterator[AdjacencyGroup]:
     """Split a group into temporary groups, each with as many runs as one merge may take."""
     sizes = [run.size for run in group.runs]
-    starts = _starts(sizes, 0, len(sizes), inf)[1:]
+    starts = _batch_starts(sizes, 0, len(sizes), inf)[1:]
     for start, stop in pairwise([0, *starts, len(sizes)]):
-        share = group.copy(None) if stop == len(sizes) else AdjacencyGroup(None)
-        share.runs = group.runs[start:stop]
-        share.dead = group.dead
-        share.nodes_with_dead = group.nodes_with_dead
-        yield share
+        partial_group = group.copy(None) if stop == len(sizes) else AdjacencyGroup(None)
+        partial_group.runs = group.runs[start:stop]
+        partial_group.dead = group.dead
+        partial_group.nodes_with_dead = group.nodes_with_dead
+        yield partial_group

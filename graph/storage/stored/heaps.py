@@ -6,10 +6,15 @@ A heap only grows, so a checkpoint adds pages for the new values and leaves the 
 small last page is written again. New hashes become a run, which is merged with the runs that are
 not much larger.
 
-A *heap* has a column's strings and objects, numbered from 1 on. ``known`` is what the last
+A *heap* has a column's strings and objects, numbered from 1 on. ``last_written`` is what the last
 checkpoint has written of it. ``sink.keep`` says whether the destination still has a block. To
 *adopt* blocks is to read from them instead of from memory, and to *purge* them is to remove the
 values that no cell refers to.
+
+``stored/cells.py`` calls the public functions. A heap with 10,000 short strings is stored as::
+
+    directory -> three pages, with the values from number 1, 4,097 and 8,193 on
+              -> one run, whose block has ``crc32(text) << 32 | number`` of each string, sorted
 """
 
 from collections.abc import Iterator
@@ -61,12 +66,12 @@ def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
 
     Other threads may add to the heap meanwhile.
     """
-    known = heap.written
+    last_written = heap.written
     count = heap.filled()
     size_bytes = heap.size_bytes
-    pages = yield from _write_pages(heap, known.pages, count, sink)
-    runs = yield from _write_runs(heap, known.runs, pages, count, sink)
-    if (pages, runs) != known:
+    pages = yield from _write_pages(heap, last_written.pages, count, sink)
+    runs = yield from _write_hash_runs(heap, last_written.runs, pages, count, sink)
+    if (pages, runs) != last_written:
         heap.written = HeapBlocks(pages, runs)
     writer = DirectoryWriter()
     writer.numbers(size_bytes, heap.packs, heap.retired, len(pages), len(runs))
@@ -80,29 +85,31 @@ def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
 
 
 def _write_pages(
-    heap: Heap, known: tuple[ValuePage, ...], count: int, sink: Sink
+    heap: Heap, last_written: tuple[ValuePage, ...], count: int, sink: Sink
 ) -> Steps[tuple[ValuePage, ...]]:
-    """Keep the ``known`` pages, write new ones up to the number ``count``, and return all."""
-    if known and HeapBlocks(known).count < count and is_small(known[-1]):
-        known = known[:-1]
+    """Keep the pages ``last_written``, add pages up to the number ``count``, and return all."""
+    # A small last page is written again together with the new values, so that small pages do not
+    # pile up.
+    if last_written and HeapBlocks(last_written).count < count and is_small(last_written[-1]):
+        last_written = last_written[:-1]
     pages: list[ValuePage] = []
-    for page in known:
+    for page in last_written:
         if not page.block.keep(sink):
             break
         pages.append(page)
         yield
     first = HeapBlocks(tuple(pages)).count
-    step = PAGE_VALUES_MAX
+    batch_size = PAGE_VALUES_MAX
     while first < count:
-        data, taken = _page_from(heap, first, min(first + step, count))
-        pages.append(ValuePage(Block(put(sink, data)), first, taken, len(data)))
-        first = first + taken
-        step = min(2 * taken, PAGE_VALUES_MAX)
+        data, value_count = _encode_page_from(heap, first, min(first + batch_size, count))
+        pages.append(ValuePage(Block(put(sink, data)), first, value_count, len(data)))
+        first = first + value_count
+        batch_size = min(2 * value_count, PAGE_VALUES_MAX)
         yield
     return tuple(pages)
 
 
-def _page_from(heap: Heap, start: int, stop: int) -> tuple[bytes, int]:
+def _encode_page_from(heap: Heap, start: int, stop: int) -> tuple[bytes, int]:
     """Like ``encode_page``, for the values in ``range(start, stop)``. None of them is decoded."""
     pages, first, objects = heap.parts()
     newest = objects[max(start - first, 0) : max(stop - first, 0)].tolist()
@@ -135,88 +142,109 @@ def _hash_entries(heap: Heap, start: int, stop: int) -> Iterator[Entries]:
             start += len(values)
 
 
-def _needs_run(pages: tuple[ValuePage, ...], start: int, count: int) -> bool:
+def _needs_hash_run(pages: tuple[ValuePage, ...], start: int, count: int) -> bool:
     """Whether the values from ``start`` on are too many or too large to stay unhashed."""
     size_bytes = sum([page.size for page in pages if page.first + page.count > start])
     return count - start > _UNHASHED_MAX or size_bytes > _UNHASHED_BYTES_MAX
 
 
-def _write_runs(
-    heap: Heap, known: tuple[HashRun, ...], pages: tuple[ValuePage, ...], count: int, sink: Sink
+def _write_hash_runs(
+    heap: Heap,
+    last_written: tuple[HashRun, ...],
+    pages: tuple[ValuePage, ...],
+    count: int,
+    sink: Sink,
 ) -> Steps[tuple[HashRun, ...]]:
-    """Keep the ``known`` runs of hashes, add one for the new strings if due, and return all."""
-    runs = list(known)
-    merged = list[HashRun]()
+    """Keep the runs ``last_written``, add one for the new strings if due, and return all."""
+    runs = list(last_written)
+    runs_to_merge = list[HashRun]()
     # Choose the newest runs that are small enough to be merged into the new one.
-    if _needs_run(pages, HeapBlocks(runs=known).hashed, count):
+    if _needs_hash_run(pages, HeapBlocks(runs=last_written).hashed, count):
         while runs and is_merged(runs[-1].stop - runs[-1].start, count - runs[-1].stop):
-            merged.insert(0, runs.pop())
+            runs_to_merge.insert(0, runs.pop())
     # If the sink has lost a run, everything from that run on is hashed again.
     for place, run in enumerate(runs):
         if not all(block.keep(sink) for block in run.blocks):
             runs = runs[:place]
-            merged = []
+            runs_to_merge = []
             break
         yield
-    start = position = HeapBlocks(runs=tuple(runs)).hashed
-    if not _needs_run(pages, start, count):
+    start = first_to_hash = HeapBlocks(runs=tuple(runs)).hashed
+    if not _needs_hash_run(pages, start, count):
         return tuple(runs)
     # Reuse the entries of the merged runs while their blocks are readable, and hash the rest.
     parts = [NO_ENTRIES]
-    for run in merged:
+    for run in runs_to_merge:
         if any(block.extent is None for block in run.blocks):
             break
         parts += run.entries()
-        position = run.stop
-    for entries in _hash_entries(heap, position, count):
+        first_to_hash = run.stop
+    for entries in _hash_entries(heap, first_to_hash, count):
         parts.append(entries)
         yield
     entries = np.concatenate(parts)
     entries.sort()
     blocks = []
-    lasts = []
+    last_hashes = []
     for first in range(0, len(entries), BLOCK_ENTRIES):
-        some = entries[first : first + BLOCK_ENTRIES]
-        blocks.append(Block(put(sink, some.tobytes(), is_run=True)))
-        lasts.append(some.item(-1) >> 32)
+        block_entries = entries[first : first + BLOCK_ENTRIES]
+        blocks.append(Block(put(sink, block_entries.tobytes(), is_run=True)))
+        # The upper 32 bits of an entry are the hash. A lookup finds its block by these last hashes.
+        last_hashes.append(block_entries.item(-1) >> 32)
         yield
-    return (*runs, HashRun(start, count, blocks, lasts))
+    return (*runs, HashRun(start, count, blocks, last_hashes))
 
 
 def open_heap(directory: DirectoryReader) -> Heap:
     """Open a stored heap from its directory block. Values are decoded on demand."""
     heap = Heap()
+    # ``write_heap`` has written these five numbers, and then the numbers of each page and each run.
     heap.size_bytes, packs, retired, page_count, run_count = directory.numbers(5)
     heap.packs, heap.retired = bool(packs), bool(retired)
     pages = []
     runs = []
-    count = 1
-    hashed = 1
+    next_number = 1
+    first_unhashed = 1
     for _ in range(page_count):
-        values, size = directory.numbers(2)
-        form = (directory.next_name(), count, values, size)
-        pages.append(directory.shared.get_or_make(("page", form), partial(_page, directory, *form)))
-        count += values
+        value_count, size = directory.numbers(2)
+        page_fields = (directory.next_name(), next_number, value_count, size)
+        pages.append(
+            directory.shared.get_or_make(
+                ("page", page_fields), partial(_open_page, directory, *page_fields)
+            )
+        )
+        next_number += value_count
     for _ in range(run_count):
-        values, block_count = directory.numbers(2)
+        value_count, block_count = directory.numbers(2)
         lasts = directory.numbers(block_count)
-        key = (hashed, hashed + values, tuple([directory.next_name() for _ in lasts]), lasts)
-        runs.append(directory.shared.get_or_make(("hashes", key), partial(_run, directory, *key)))
-        hashed += values
-    if not pages or not 0 <= count - hashed <= _UNHASHED_MAX:
+        run_fields = (
+            first_unhashed,
+            first_unhashed + value_count,
+            tuple([directory.next_name() for _ in lasts]),
+            lasts,
+        )
+        runs.append(
+            directory.shared.get_or_make(
+                ("hashes", run_fields), partial(_open_hash_run, directory, *run_fields)
+            )
+        )
+        first_unhashed += value_count
+    if not pages or not 0 <= next_number - first_unhashed <= _UNHASHED_MAX:
         raise directory.malformed()
     heap.written = HeapBlocks(tuple(pages), tuple(runs))
     heap.adopt(heap.written)
     return heap
 
 
-def _page(directory: DirectoryReader, name: bytes, first: int, count: int, size: int) -> ValuePage:
+def _open_page(
+    directory: DirectoryReader, name: bytes, first: int, count: int, size: int
+) -> ValuePage:
     if not 0 < count <= PAGE_VALUES_MAX:
         raise directory.malformed()
     return ValuePage(directory.block(name), first, count, size)
 
 
-def _run(
+def _open_hash_run(
     directory: DirectoryReader,
     start: int,
     stop: int,
@@ -252,24 +280,24 @@ def purged_heap(heap: Heap, is_used: BoolArray, store: Store) -> Steps[Heap]:
     for place, page in enumerate(pages):
         is_garbage = ~is_used[page.first : page.first + page.count]
         if is_garbage.any() and (is_garbage := is_garbage & ~page.nulls()).any():
-            lost = page.values((np.flatnonzero(is_garbage) + page.first).tolist())
-            freed = sum(map(value_bytes, lost)) - len(lost) * value_bytes(None)
+            erased_values = page.values((np.flatnonzero(is_garbage) + page.first).tolist())
+            freed = sum(map(value_bytes, erased_values)) - len(erased_values) * value_bytes(None)
             clean.size_bytes = max(clean.size_bytes - freed, 0)
             data = page.with_nulls(is_garbage)
             pages[place] = ValuePage(put_readable(store, data), page.first, page.count, len(data))
         yield
     for run in heap.written.runs:  # purge hashes too, since they can reveal short strings
         blocks = []
-        lasts = []
+        last_hashes = []
         for place, block in enumerate(run.blocks):
             entries = np.frombuffer(run.view(place), np.uint64)
             # The lower 32 bits of an entry are the string's heap number.
             if len(kept := entries[is_used.take(entries.astype(np.uint32), mode="clip")]):
                 is_same = len(kept) == len(entries)
                 blocks.append(block if is_same else put_readable(store, kept.tobytes()))
-                lasts.append(kept.item(-1) >> 32)
+                last_hashes.append(kept.item(-1) >> 32)
             yield
-        runs.append(HashRun(run.start, run.stop, blocks, lasts))
+        runs.append(HashRun(run.start, run.stop, blocks, last_hashes))
     clean.written = HeapBlocks(tuple(pages), tuple(runs))
     clean.adopt(clean.written)
     return clean

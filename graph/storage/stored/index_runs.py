@@ -11,6 +11,10 @@ before it. Only the later run is copied and written again.
 An *entry* is an encoded key followed by the id (``owner``) of its entity. ``StoredRun`` has the
 methods of ``IndexRun``, which ``index/runs.py`` documents, and passes each call on to the segments
 that it concerns. ``live`` marks the entries that have not been removed; None means all.
+
+For example, a run of 150,000 entries has three segments, and ``lasts`` has three entries. Position
+70,000 is position 4,464 of segment 1. ``stored/roots.py`` calls ``write_entries`` for a checkpoint,
+``adopt_entries`` to read from its blocks afterwards, and ``open_entries`` to load one.
 """
 
 from bisect import bisect_left
@@ -50,6 +54,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 # ``Liveness`` page, so that segments always consist of whole pages.
 _SEGMENT_BITS = 16
 _SEGMENT_BITS_MIN = 12
+# Entries of up to ``2 ** _NARROW_BITS`` bytes get segments of the full size.
 _NARROW_BITS = 6
 # The memory that a merge needs, as a multiple of the run's size. It holds a copy of the run, the
 # other run, and the result.
@@ -138,17 +143,17 @@ class StoredRun(IndexRun):
             self._segments[number] = segment
         return segment
 
-    def _marks(self, number: int, live: Liveness | None) -> Liveness | None:
+    def _liveness_of_segment(self, number: int, live: Liveness | None) -> Liveness | None:
         """Return the slice of ``live`` that covers the segment ``number``."""
         if live is None or not number:
             return live
         return live.part(number << self.bits, (number + 1) << self.bits)
 
-    def _touched(self, start: int, stop: int) -> range:
+    def _segments_between(self, start: int, stop: int) -> range:
         """The segments that a range of positions touches."""
         return range(start >> self.bits, ((stop - 1) >> self.bits) + 1 if start < stop else 0)
 
-    def _inside(self, number: int, start: int, stop: int) -> tuple[int, int]:
+    def _range_in_segment(self, number: int, start: int, stop: int) -> tuple[int, int]:
         """Clip a range of positions to a segment, and make it relative to the segment's start."""
         first = number << self.bits
         return max(start - first, 0), min(stop - first, 1 << self.bits)
@@ -163,25 +168,32 @@ class StoredRun(IndexRun):
         return len(self.lasts) == 1 or SPARE_MEMORY.has_room(_MERGE_COPIES * self.memory_bytes)
 
     def extended(self, other: IndexRun) -> IndexRun | None:
-        full = self.size >> self.bits
-        step = 1 << self.bits
-        if not full or other.first <= self.last or other.width != self.width:
+        """Return a run with the entries of ``other`` appended, which shares the full segments.
+
+        Returns None unless all entries of ``other`` come after this run's, and have the same width.
+        """
+        full_segments = self.size >> self.bits
+        segment_size = 1 << self.bits
+        if not full_segments or other.first <= self.last or other.width != self.width:
             return None
         if isinstance(other, StoredRun) and not SPARE_MEMORY.has_room(2 * other.memory_bytes):
             return None  # there is no memory to load and copy ``other``
         # Keep the full segments. The partial last one and ``other`` are cut into new segments.
-        rest = self.between(full * step, self.size, None)
-        new = other.between(0, other.size, None)
-        entries: ByteArray = np.concatenate((rest[0], new[0]))
-        owners: IntArray = np.concatenate((rest[1], new[1]))
+        partial_segment = self.between(full_segments * segment_size, self.size, None)
+        appended = other.between(0, other.size, None)
+        entries: ByteArray = np.concatenate((partial_segment[0], appended[0]))
+        owners: IntArray = np.concatenate((partial_segment[1], appended[1]))
         added = [
-            IndexRun(entries[start : start + step], owners[start : start + step])
-            for start in range(0, len(entries), step)
+            IndexRun(entries[start : start + segment_size], owners[start : start + segment_size])
+            for start in range(0, len(entries), segment_size)
         ]
-        lasts = [*self.lasts[:full], *[run.last for run in added]]
-        blocks = self.blocks[:full]
+        lasts = [*self.lasts[:full_segments], *[run.last for run in added]]
+        blocks = self.blocks[:full_segments]
         longer = StoredRun(self.size + other.size, self.width, self.bits, self.first, lasts, blocks)
-        longer._segments[len(blocks) :] = [*map(self._segment, range(len(blocks), full)), *added]
+        longer._segments[len(blocks) :] = [
+            *map(self._segment, range(len(blocks), full_segments)),
+            *added,
+        ]
         return longer
 
     def entry(self, position: int) -> bytes:
@@ -212,28 +224,35 @@ class StoredRun(IndexRun):
         # Unless the segment's last entry has the key, all matches lie in this one segment.
         if not lasts[number].startswith(key):
             segment = self._segments[number] or self._segment(number)
-            return segment.ids_with(key, None if live is None else self._marks(number, live))
-        found: list[int] = []
-        for place in range(number, min(bisect_left(lasts, key + END) + 1, len(lasts))):
-            found += self._segment(place).ids_with(key, self._marks(place, live))
-        return found
+            return segment.ids_with(
+                key, None if live is None else self._liveness_of_segment(number, live)
+            )
+        ids: list[int] = []
+        for segment_number in range(number, min(bisect_left(lasts, key + END) + 1, len(lasts))):
+            ids += self._segment(segment_number).ids_with(
+                key, self._liveness_of_segment(segment_number, live)
+            )
+        return ids
 
     def walk(
         self, start: int, stop: int, live: Liveness | None, descending: bool
     ) -> Iterator[tuple[bytes, int]]:
         def in_segment(number: int) -> Iterator[tuple[bytes, int]]:
-            low, high = self._inside(number, start, stop)
-            return self._segment(number).walk(low, high, self._marks(number, live), descending)
+            low, high = self._range_in_segment(number, start, stop)
+            return self._segment(number).walk(
+                low, high, self._liveness_of_segment(number, live), descending
+            )
 
-        numbers = self._touched(start, stop)
+        numbers = self._segments_between(start, stop)
         return chain.from_iterable(map(in_segment, reversed(numbers) if descending else numbers))
 
     def between(self, start: int, stop: int, live: Liveness | None) -> tuple[ByteArray, IntArray]:
         slices = [
             self._segment(number).between(
-                *self._inside(number, start, stop), self._marks(number, live)
+                *self._range_in_segment(number, start, stop),
+                self._liveness_of_segment(number, live),
             )
-            for number in self._touched(start, stop)
+            for number in self._segments_between(start, stop)
         ]
         if len(slices) < 2:
             return slices[0] if slices else (self._last_array[:0], _NO_IDS)
@@ -245,7 +264,7 @@ class StoredRun(IndexRun):
         found = [_NO_IDS]
         for number in np.flatnonzero(np.bincount(numbers)[: len(self.lasts)]).tolist():
             asked = entries[numbers == number]
-            marks = self._marks(number, live)
+            marks = self._liveness_of_segment(number, live)
             found.append(self._segment(number).positions_of(asked, marks) + (number << self.bits))
         return np.concatenate(found)
 
@@ -253,7 +272,7 @@ class StoredRun(IndexRun):
         return self.lasts
 
     def segment(self, number: int, live: Liveness | None) -> tuple[IndexRun, Liveness | None]:
-        return self._segment(number), self._marks(number, live)
+        return self._segment(number), self._liveness_of_segment(number, live)
 
 
 def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
@@ -277,6 +296,7 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
 
 
 def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
+    """Write the segments of a run that ``sink`` lacks, and return the run's stored form."""
     if isinstance(run, StoredRun):
         return (yield from run.write(sink))
     stored: StoredRun | None = run.stored
@@ -302,6 +322,7 @@ def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
 
 
 def _write_segment(entries: ByteArray, owners: IntArray, sink: Sink) -> Block:
+    """Write a block with the ids of ``entries``, in 8 bytes each, followed by the entries."""
     data = b"".join([owners.astype(np.int64).data, entries.tobytes()])
     return Block(put(sink, data, is_run=True))
 
@@ -316,14 +337,17 @@ def open_entries(directory: DirectoryReader) -> SortedEntries:
 
 
 def _open_live_run(directory: DirectoryReader) -> LiveRun:
+    """Read one run, and the marks of its removed entries, as ``write_entries`` has listed them."""
     size, width, bits = directory.numbers(3)
     if not size or not ID_BYTES < width < 2**31 or not _SEGMENT_BITS_MIN <= bits < 32:
         raise directory.malformed()
     names = tuple([directory.next_name() for _ in range(0, size, 1 << bits)])
     first = directory.data()
     lasts = tuple([directory.data() for _ in names])
-    form = (size, width, bits, first, lasts, names)
-    run = directory.shared.get_or_make(("entries", form), partial(_run, directory, *form))
+    run_fields = (size, width, bits, first, lasts, names)
+    run = directory.shared.get_or_make(
+        ("entries", run_fields), partial(_open_run, directory, *run_fields)
+    )
     live = open_marks(directory, size)
     return run, None if live is None else Liveness.of(live)
 
@@ -349,7 +373,7 @@ def open_marks(directory: DirectoryReader, size: int) -> BoolArray | None:
     return np.unpackbits(marks, count=size).view(np.bool_)
 
 
-def _run(
+def _open_run(
     directory: DirectoryReader,
     size: int,
     width: int,
@@ -377,39 +401,39 @@ def purged_entries(entries: SortedEntries, store: Store) -> Steps[SortedEntries]
         assert isinstance(run, StoredRun)
         if live is None or live.count:
             live_runs.append(
-                (run if live is None else (yield from _purged(run, live, store)), None)
+                (run if live is None else (yield from _purged_run(run, live, store)), None)
             )
     return SortedEntries(tuple(live_runs), entries.recent, entries.size, entries.changes)
 
 
-def _purged(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:
+def _purged_run(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:
     """Rewrite a run without its removed entries.
 
     Segments have a fixed size, so all segments from the first removed entry on are written again.
     """
-    step = 1 << run.bits
+    segment_size = 1 << run.bits
     width = run.width
     # The number of segments before the first removed entry. They are kept as they are.
-    kept_segments = int(live.between(0, run.size).argmin()) // step
+    kept_segments = int(live.between(0, run.size).argmin()) // segment_size
     first = run.first if kept_segments else run.entry(next(live.spans(0, run.size)).start)
     blocks = run.blocks[:kept_segments]
     lasts = run.lasts[:kept_segments]
     owners = list[memoryview]()
     entries = list[memoryview]()
-    count = kept_segments * step
+    count = kept_segments * segment_size
     # Copy the live entries as bytes, and write a block whenever a new segment is full.
     for span in live.spans(count, run.size):  # no span crosses the end of a segment
-        number, start = divmod(span.start, step)
+        number, start = divmod(span.start, segment_size)
         data = run.blocks[number].read()
         end = start + len(span)
-        keys = data[8 * min(run.size - number * step, step) :]
+        keys = data[8 * min(run.size - number * segment_size, segment_size) :]
         while start < end:
-            stop = min(end, start + step - count % step)
+            stop = min(end, start + segment_size - count % segment_size)
             owners.append(data[8 * start : 8 * stop])
             entries.append(keys[width * start : width * stop])
             count = count + stop - start
             start = stop
-            if not count % step or count == live.count:
+            if not count % segment_size or count == live.count:
                 blocks.append(put_readable(store, b"".join(owners + entries)))
                 lasts.append(entries[-1][-width:].tobytes().rstrip(b"\0"))
                 owners = []

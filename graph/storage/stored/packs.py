@@ -5,6 +5,11 @@ directory, which lists the first chunk, the last chunk and the size of each pack
 
 After many deletions, compaction moves the survivors of several chunks of 4,096 ids into one chunk.
 Their *pack* lists their ids, and an id's position in it is its *slot* in that chunk.
+
+For example, if only the ids 7 and 5,000 are left in the chunks 0 and 1, the directory has the
+numbers ``0, 1, 2`` and names a block with ``[7, 5000]``. A *root* is one version of the graph, and
+``top`` is its top directory block (``base/blocks.py``). ``root.alive`` is its bitmap of nodes, and
+``root.table`` its relationship table.
 """
 
 from functools import partial
@@ -45,20 +50,23 @@ def open_packs(root: RootState, top: DirectoryReader) -> None:
     """Open a new root's id-to-slot mappings (packs) from the next directories in ``top``."""
     for of_nodes in (True, False):
         directory = top.next_directory()
-        packing = top.shared.get_or_make(("packing", directory.name), partial(_opened, directory))
+        packing = top.shared.get_or_make(
+            ("packing", directory.name), partial(_parse_packing, directory)
+        )
         root.set_packing(of_nodes, packing)
 
 
-def _opened(directory: DirectoryReader) -> Packing:
+def _parse_packing(directory: DirectoryReader) -> Packing:
+    """Read and check the list of packs in a directory. Their ids are read on first use."""
     packs = []
-    previous = -1
+    previous_last = -1
     while directory.has_more:
         first, last, size = directory.numbers(3)
         # The packs must ascend without overlapping, and each must fit into one chunk.
-        if not (previous < first <= last < ID_MAX >> CHUNK_BITS and 0 < size <= CHUNK_IDS):
+        if not (previous_last < first <= last < ID_MAX >> CHUNK_BITS and 0 < size <= CHUNK_IDS):
             raise directory.malformed()
         packs.append(Pack(first, last, size, directory.next_block()))
-        previous = last
+        previous_last = last
     return Packing(packs)
 
 

@@ -4,6 +4,12 @@ Live blocks keep such values beneath patches, as garbage in heaps, and as dead e
 groups and indexes. The directories show which blocks are affected, except for heap garbage, which
 is found by scanning the cells. Only the affected blocks are rewritten, one at a time. No other
 blocks are read.
+
+An erasure of personal data needs this. A *root* is one version of the graph, which a checkpoint
+stores as a tree of immutable *blocks*; *directories* are the blocks that list others. For example,
+after ``SET n.email = null`` the old address is still in a block of the column's strings (its
+*heap*), and the old cell may lie beneath a *patch*, the list of cells that override those of a
+block.
 """
 
 from collections.abc import Callable
@@ -23,6 +29,8 @@ def purge_root(top: bytes, store: Store, opener: Callable[..., Root] = open_root
 
     Raises ``CorruptionError``.
     """
+    # The in-memory indexes are not needed here, so ``lend`` supplies empty ones instead of filling
+    # them.
     # This root shares no object with any other, so its pieces are changed in place.
     root = opener(top, store, lend=lambda _, info: Index(info))
     yield from purge_searches(root, store)

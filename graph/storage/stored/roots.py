@@ -13,7 +13,15 @@ those blocks, so the version of every root that lists one says so, whoever write
 
 A *root* is one version of the graph, and a *block* is an immutable byte string that is named by its
 hash (``base/blocks.py``). A *sink* stores blocks, and a *source* finds them. The top has no field
-names, so ``_open`` must read everything in the order in which ``write_root`` writes it.
+names, so ``_open_contents`` must read everything in the order in which ``write_root`` writes it.
+
+The top lists, in this order::
+
+    version and flags; search indexes, if any; next ids, schema and names; packs, if any;
+    nodes, relationships, labels and properties; the adjacency of each direction; range indexes;
+    the change log; the records of sources, the triggers and the projections, if any
+
+A checkpoint calls ``write_root`` and then ``adopt``. A server's start calls ``open_root``.
 """
 
 import struct
@@ -99,8 +107,8 @@ def write_root(
     for array in arrays_of(root):
         array.is_stored |= bool(array.chunks)
     if defers_merges():
-        for side in root.topology.sides():
-            reserve_runs(side)
+        for adjacency in root.topology.sides():
+            reserve_runs(adjacency)
     top = DirectoryWriter()
     version = VERSION
     if with_searches and (searches := (yield from write_searches(root, sink))):
@@ -116,8 +124,8 @@ def write_root(
         yield from write_packs(root, sink, top)
     narrows = may_narrow and root.table.count >= _NARROW_RELATIONSHIPS_MIN
     yield from write_cells(root, sink, top, narrows=narrows)
-    for side in root.topology.sides():
-        yield from write_groups(side, sink, top, defers_merges, narrows=narrows)
+    for adjacency in root.topology.sides():
+        yield from write_groups(adjacency, sink, top, defers_merges, narrows=narrows)
     # Only now is it known whether any listed block is narrow.
     if top.has_narrow:
         top.replace_first_number(version | WITH_NARROW)
@@ -189,7 +197,7 @@ def open_root(
             f"{SEARCH_VERSION}; use the release that wrote it"
         )
     try:
-        return _open(directory, version, lend, other_versions.get(version))
+        return _open_contents(directory, version, lend, other_versions.get(version))
     except (struct.error, ValueError, LookupError, OverflowError, TypeError, LimitError) as error:
         raise directory.malformed() from error
 
@@ -209,20 +217,27 @@ def searches_of(top: DirectoryReader) -> bytes | None:
     )
 
 
-def _open(
-    top: DirectoryReader, version: int, lend: Lender | None, other: GraphOpener | None
+def _open_contents(
+    top: DirectoryReader, version: int, lend: Lender | None, open_old_graph: GraphOpener | None
 ) -> Root:
-    """Read the rest of ``top`` after its version. ``other`` reads the graph of an old version."""
-    stored = StoredSearches(top, are_listed=version & ~_FLAGS == SEARCH_VERSION)
+    """Read the rest of ``top`` after its version.
+
+    ``open_old_graph`` reads the graph of an old version.
+    """
+    stored_searches = StoredSearches(top, are_listed=version & ~_FLAGS == SEARCH_VERSION)
     top.has_narrow = bool(version & WITH_NARROW)
-    root, indexes, constraints = _open_graph(top, version) if other is None else other(top)
-    built = {info.name: _index(root, info, stored, lend) for info in indexes}
-    root.schema = Schema(built, {rule.name: rule for rule in constraints})
+    root, indexes, constraints = (
+        _open_graph(top, version) if open_old_graph is None else open_old_graph(top)
+    )
+    indexes_by_name = {
+        info.name: _open_or_build_index(root, info, stored_searches, lend) for info in indexes
+    }
+    root.schema = Schema(indexes_by_name, {rule.name: rule for rule in constraints})
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)
-        distinct = top.number()
+        distinct_key_count = top.number()
         entries = root.ranges[index.info.name] = open_entries(top.next_directory())
-        index.set_distinct_keys(entries, distinct)
+        index.set_distinct_keys(entries, distinct_key_count)
     root.changes = _open_changes(top)
     if version & WITH_SOURCES:
         root.sources = SourceCatalog.decode(top.next_block().read().tobytes())
@@ -240,12 +255,14 @@ def _open_graph(top: DirectoryReader, version: int) -> OpenedGraph:
     if version & WITH_PACKS:
         open_packs(root, top)
     open_cells(root, top)
-    for side in root.topology.sides():
-        open_groups(side, top)
+    for adjacency in root.topology.sides():
+        open_groups(adjacency, top)
     return root, indexes, constraints
 
 
-def _index(root: Root, info: IndexInfo, stored: StoredSearches, lend: Lender | None) -> Index:
+def _open_or_build_index(
+    root: Root, info: IndexInfo, stored: StoredSearches, lend: Lender | None
+) -> Index:
     """Return the index for ``info``. A search index is opened, lent, or else built anew."""
     if info.kind in ORDERED or not info.properties:
         return build_index(root, info)
@@ -282,8 +299,8 @@ def adopt(root: Root, source: BlockSource) -> None:
         names.flatten()
     adopt_packs(root, source)
     adopt_cells(root, source)
-    for side in root.topology.sides():
-        adopt_groups(side, source)
+    for adjacency in root.topology.sides():
+        adopt_groups(adjacency, source)
     for entries in root.ranges.values():
         adopt_entries(entries, source)
     adopt_searches(root, source)

@@ -12,6 +12,10 @@ All of this is derived data. An index whose directories cannot be read counts as
 A *segment* is an immutable part of an index (``index/segments.py``), and its *documents* are the
 entities in it. A document is *live* until its entity is changed or deleted. A page is *held* while
 its bytes are in memory. An index is being *filled* while a thread builds it.
+
+``stored/roots.py`` calls ``write_searches`` for a checkpoint, ``adopt_searches`` after it, and
+``StoredSearches.open`` for each index when it loads one. A *fence* is the term by which a lookup
+chooses a page of a dictionary. A *trace* is any data of a deleted entity that a segment still has.
 """
 
 from collections.abc import Iterator, Set
@@ -54,7 +58,8 @@ from rayft.graph.storage.writes.index_maintenance import FILL_ROWS_MAX, new_inde
 _HELD_BYTES_MAX = 32 * 2**20
 
 
-def _segments(root: Root) -> Iterator[Segment]:
+def _all_segments(root: Root) -> Iterator[Segment]:
+    """Yield the segments of all search indexes of a root."""
     return (
         live_segment.segment
         for entries in root.searches.values()
@@ -65,10 +70,14 @@ def _segments(root: Root) -> Iterator[Segment]:
 def has_unstored_searches(root: Root) -> bool:
     """Whether a large search index has been built, fully or largely, but not yet stored."""
     indexes = [root.schema.indexes[name] for name in root.searches]
-    new = [index for index in indexes if not index.is_stored and index.size > FILL_ROWS_MAX]
-    held = (segment.size_bytes for segment in _segments(root) if segment.head.held)
-    held_max = 0 if any(index.lacks_memory for index in new) else _HELD_BYTES_MAX
-    return bool(new) and (any(index.filled.is_set() for index in new) or sum(held) > held_max)
+    unstored_indexes = [
+        index for index in indexes if not index.is_stored and index.size > FILL_ROWS_MAX
+    ]
+    bytes_in_memory = (segment.size_bytes for segment in _all_segments(root) if segment.head.held)
+    bytes_max = 0 if any(index.lacks_memory for index in unstored_indexes) else _HELD_BYTES_MAX
+    return bool(unstored_indexes) and (
+        any(index.filled.is_set() for index in unstored_indexes) or sum(bytes_in_memory) > bytes_max
+    )
 
 
 # writing
@@ -85,14 +94,14 @@ def write_searches(root: Root, sink: Sink) -> Steps[bytes | None]:
         while written is None:
             tree = entries.refreshed(root, index)
             with suppress(DamagedSegmentError):
-                written = yield from _write_tree(tree, index, sink)
+                written = yield from _write_index(tree, index, sink)
         index.is_stored = tree.filling is None or index.failure is not None
         writer.data(encoded(name))
         writer.directories.append(written)
     return writer.put(sink) if writer.directories else None
 
 
-def _write_tree(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
+def _write_index(tree: Tree, index: SearchIndex, sink: Sink) -> Steps[bytes]:
     """Write an index's segments.
 
     An index that is still being filled is written only to free memory, and is never opened.
@@ -158,9 +167,10 @@ class StoredSearches:
             directory = self._top.directory(name)
             if directory.data() != index.terms_version:
                 return None
-            fields = 0 if info.kind == VECTOR else len(info.properties)
+            field_count = 0 if info.kind == VECTOR else len(info.properties)
             live_segments = [
-                _open_live_segment(directory, each, fields) for each in directory.directories
+                _open_live_segment(directory, segment_name, field_count)
+                for segment_name in directory.directories
             ]
         except CorruptionError:
             return None
@@ -169,24 +179,27 @@ class StoredSearches:
         return index
 
 
-def _open_live_segment(index: DirectoryReader, name: bytes, fields: int) -> LiveSegment:
-    segment = index.shared.get_or_make(
-        ("segment", name), partial(_open_segment, index, name, fields)
+def _open_live_segment(
+    index_directory: DirectoryReader, name: bytes, field_count: int
+) -> LiveSegment:
+    """Open one segment, with the marks of its live documents and their statistics."""
+    segment = index_directory.shared.get_or_make(
+        ("segment", name), partial(_open_segment, index_directory, name, field_count)
     )
-    live = open_marks(index, segment.size)
+    live = open_marks(index_directory, segment.size)
     size = segment.size if live is None else int(np.count_nonzero(live))
-    return LiveSegment(segment, live, size, index.numbers(2 * fields))
+    return LiveSegment(segment, live, size, index_directory.numbers(2 * field_count))
 
 
-def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
-    """Open a stored segment. ``fields`` is its number of term dictionaries: 0 for vectors."""
-    directory = index.directory(name)
+def _open_segment(index_directory: DirectoryReader, name: bytes, field_count: int) -> Segment:
+    """Open a stored segment. ``field_count`` is its number of term dictionaries: 0 for vectors."""
+    directory = index_directory.directory(name)
     size, first, last, size_bytes = directory.numbers(4)
     if not size:
         raise directory.malformed()
     head = _next_page(directory)
     dictionaries = []
-    if not fields:
+    if not field_count:
         dimensions, is_coded = directory.numbers(2)
         return VectorSegment(
             size,
@@ -200,7 +213,7 @@ def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
             body=_next_page(directory),
             centroid_page=_centroid_page(directory),
         )
-    for _ in range(fields):
+    for _ in range(field_count):
         term_count, page_count = directory.numbers(2)
         fences = [directory.data() for _ in range(page_count)]
         dictionaries.append(
@@ -210,6 +223,7 @@ def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
 
 
 def _centroid_page(directory: DirectoryReader) -> SegmentPage | None:
+    """Open the page with a vector segment's centroids, if it has any. Segments share that page."""
     if not directory.leaves:
         return None
     return directory.shared.get_or_make(
@@ -218,6 +232,7 @@ def _centroid_page(directory: DirectoryReader) -> SegmentPage | None:
 
 
 def _next_page(directory: DirectoryReader) -> SegmentPage:
+    """Open the next page that ``directory`` lists, without reading it."""
     # Do not share the ``Block`` object: it caches its parsed view, and equal bytes may be parsed
     # differently elsewhere.
     block = Block(directory.next_name())
@@ -231,11 +246,12 @@ def _next_page(directory: DirectoryReader) -> SegmentPage:
 
 def adopt_searches(root: Root, source: BlockSource) -> None:
     """Switch written segments to reading from their blocks, in all roots that share them."""
-    for segment in _segments(root):
+    for segment in _all_segments(root):
         _adopt_segment(segment, source)
 
 
 def _adopt_segment(segment: Segment, source: BlockSource) -> None:
+    """Free the bytes of each page whose block ``source`` has."""
     for page in segment.pages():
         if page.block is not None and page.block.locate(source):
             page.held = None
@@ -251,14 +267,8 @@ def purge_searches(root: Root, store: Store) -> Steps[None]:
         while True:
             live_segments = root.searches[name].refreshed(root, index).live_segments
             with suppress(DamagedSegmentError):  # the next refresh replaces the segment
-                stale = next(
-                    (
-                        place
-                        for place, live_segment in enumerate(live_segments)
-                        if has_traces(live_segment)
-                    ),
-                    None,
-                )
+                positions = (at for at, each in enumerate(live_segments) if has_traces(each))
+                stale = next(positions, None)
                 if stale is None:
                     break
                 others = [
@@ -274,6 +284,6 @@ def purge_searches(root: Root, store: Store) -> Steps[None]:
 
 def mark_damaged_segments(root: Root, names: Set[bytes]) -> None:
     """Mark the segments that use any of the blocks ``names``, so that a refresh rebuilds them."""
-    for segment in _segments(root):
+    for segment in _all_segments(root):
         if any(page.block and page.block.name in names for page in segment.pages()):
             segment.is_damaged = True

@@ -26,8 +26,10 @@ def graph(rare_keys: int = 0) -> Root:
 def test_states_that_are_read_after_their_fork_share_one_list_of_keys(monkeypatch) -> None:
     root = BlockStore().reopened(graph())
     built = []
-    build = CellTable._index_arrays
-    monkeypatch.setattr(CellTable, "_index_arrays", lambda table: built.append(1) or build(table))
+    build = CellTable._build_dense_names
+    monkeypatch.setattr(
+        CellTable, "_build_dense_names", lambda table: built.append(1) or build(table)
+    )
     for value in range(20):
         write_set = WriteSet()
         write_set.set_values(True, 3, {"n": value + 4})

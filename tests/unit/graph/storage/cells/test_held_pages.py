@@ -200,7 +200,7 @@ def run_history(seed, patcher):
     for step in range(14):
         objects, buffers = write_sets(rng, plain)
         assert encode(buffers) == encode(objects), (seed, step)
-        with patch.object(Heap, "_seal", return_value=False):
+        with patch.object(Heap, "_seal_objects_into_pages", return_value=False):
             plain.apply(objects)
         leader.root.apply(buffers)
         follower.root.apply(decode(encode(buffers)))

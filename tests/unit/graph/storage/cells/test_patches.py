@@ -53,7 +53,7 @@ def check(root: Root, model: IntArray, ids: IntArray) -> None:
 @pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_each_state_keeps_its_cells(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(chunked, "_HELD_CELLS_MAX", 300)
+    monkeypatch.setattr(chunked, "_MEMORY_PATCH_CELLS_MAX", 300)
     if seed % 2:
         monkeypatch.setattr(roots, "_NARROW_RELATIONSHIPS_MIN", 0)
     random = np.random.default_rng(seed)
@@ -93,7 +93,7 @@ def test_a_page_table_outlasts_the_patches_of_all_its_forks() -> None:
     root = BlockStore().reopened(graph())
     shuffled = np.random.default_rng(1).permutation(IDS)
     check(root, IDS + SECRET, IDS)
-    root.table._flatten()
+    root.table._build_flat_form()
     pages = root.table._flat.pages
     forks = []
     for ids in shuffled[:3], shuffled[3:200]:

@@ -101,7 +101,7 @@ def test_an_id_beyond_31_bits_is_not_cut(count: int) -> None:
             assert np.count_nonzero(targets == far) == count
             assert graph.table.ends(np.append(ids, 0))[2][:-1].tolist() == [far] * count
             assert graph.expand(np.array([0]), "out")[2][-count:].tolist() == [far] * count
-            graph.table._flatten()
+            graph.table._build_flat_form()
 
 
 @pytest.mark.parametrize("is_reopened", [False, True])
