@@ -22,10 +22,10 @@ cells would be, since servers may differ in which names are dense. Likewise, a p
 ``SCRUB_ROUNDS`` of them every chunk has been read again.
 
 A *root* is one version of the graph. A *cell* is one stored value: a type tag and eight bytes,
-which for a string or object are its number in a *heap*. In the code, ``state`` is the hash that is
-being fed, and ``rows`` is the function that feeds one chunk of an array to a hash. ``_digest``
-lists all that is hashed, in order. Servers compare digests, so any change of these bytes makes them
-disagree.
+which for a string or object are its number in a *heap*.
+
+``_hash_root`` lists all that is hashed, in order. Servers compare digests to detect that they have
+diverged, so any change of these bytes makes them disagree.
 """
 
 import hashlib
@@ -74,14 +74,14 @@ class _Hash(Protocol):
     def update(self, data: bytes | bytearray, /) -> None: ...
 
 
-class _Scan(NamedTuple):
+class _ScanOptions(NamedTuple):
     """The options with which one digest visits the chunks."""
 
     anew: Callable[[int], bool]  # whether the chunk with this number is hashed despite its cache
     rest: Callable[[], None]  # called between steps; it may sleep
 
 
-class _RestingHash(NamedTuple):
+class _PausingHash(NamedTuple):
     """A hash that calls ``rest`` after each update, since one chunk can have many megabytes."""
 
     state: _Hash
@@ -98,7 +98,7 @@ def digest(root: Reads, reading: Verbatim = Verbatim.AS_STORED) -> bytes:
     Reads all data, and uses no cached chunk digests.
     """
     with reading_by(reading):
-        return _digest(root, _Scan(lambda number: True, lambda: None))
+        return _hash_root(root, _ScanOptions(lambda number: True, lambda: None))
 
 
 def quick_digest(
@@ -111,43 +111,43 @@ def quick_digest(
     """
     part = scrub_round % SCRUB_ROUNDS
     with reading_by(Verbatim.AS_STORED):
-        return _digest(root, _Scan(lambda number: number % SCRUB_ROUNDS == part, rest))
+        return _hash_root(root, _ScanOptions(lambda number: number % SCRUB_ROUNDS == part, rest))
 
 
-def _digest(root: Reads, scan: _Scan) -> bytes:
+def _hash_root(root: Reads, scan: _ScanOptions) -> bytes:
     """Hash all contents of a root, in the order that defines the digest."""
-    state = hashlib.blake2b(_VERSION, digest_size=DIGEST_BYTES)
-    _numbers(state, root.next_node_id, root.next_relationship_id)
+    hasher = hashlib.blake2b(_VERSION, digest_size=DIGEST_BYTES)
+    _feed_numbers(hasher, root.next_node_id, root.next_relationship_id)
     for names in (root.label_names, root.type_names, root.key_names):
-        state.update(_of_names(names))
-    _numbers(state, root.alive.count)
-    _chunks(state, root.alive, _bitmap_rows, scan)
-    _table(state, root.labels_members, len(root.label_names), scan)
+        hasher.update(_encode_names(names))
+    _feed_numbers(hasher, root.alive.count)
+    _feed_chunks(hasher, root.alive, _feed_bitmap_chunk, scan)
+    _feed_table(hasher, root.labels_members, len(root.label_names), scan)
     for columns in (root.node_columns, root.relationship_columns):
-        _table(state, columns, len(root.key_names), scan)
-    _numbers(state, root.table.count)
-    state.update(root.topology.tallies(len(root.type_names)).tobytes())
-    _chunks(state, root.table, _relationship_rows, scan)
-    state.update(_of_schema(root.schema))
+        _feed_table(hasher, columns, len(root.key_names), scan)
+    _feed_numbers(hasher, root.table.count)
+    hasher.update(root.topology.tallies(len(root.type_names)).tobytes())
+    _feed_chunks(hasher, root.table, _feed_relationship_chunk, scan)
+    hasher.update(_encode_schema(root.schema))
     for projection in root.projections.entries.values():
-        state.update(_framed(projection.owner, projection.name))
-        _numbers(state, projection.identity, projection.checksum)
+        hasher.update(_framed(projection.owner, projection.name))
+        _feed_numbers(hasher, projection.identity, projection.checksum)
     for part in root.triggers.parts():
-        _block(state, part)
+        _feed_bytes(hasher, part)
     if root.sources.records:
-        _block(state, root.sources.encode())
-    return state.digest()
+        _feed_bytes(hasher, root.sources.encode())
+    return hasher.digest()
 
 
-def _numbers(state: _Hash, *numbers: int) -> None:
+def _feed_numbers(hasher: _Hash, *numbers: int) -> None:
     """Feed integers to the hash, in 64 bits each."""
-    state.update(struct.pack(f"<{len(numbers)}q", *numbers))
+    hasher.update(struct.pack(f"<{len(numbers)}q", *numbers))
 
 
-def _block(state: _Hash, data: bytes) -> None:
+def _feed_bytes(hasher: _Hash, data: bytes) -> None:
     """Feed bytes to the hash, after their length."""
-    _numbers(state, len(data))
-    state.update(data)
+    _feed_numbers(hasher, len(data))
+    hasher.update(data)
 
 
 def _framed(*texts: str) -> bytes:
@@ -157,12 +157,12 @@ def _framed(*texts: str) -> bytes:
 
 
 @derived
-def _of_names(names: Names) -> bytes:
+def _encode_names(names: Names) -> bytes:
     return _framed(*names.names)
 
 
 @derived
-def _of_schema(schema: Schema) -> bytes:
+def _encode_schema(schema: Schema) -> bytes:
     out = bytearray()
     for index in schema.indexes.values():
         info = index.info
@@ -180,32 +180,36 @@ def _of_schema(schema: Schema) -> bytes:
 
 
 # Feeds the arrays of one chunk to a hash, and returns whether the chunk has any entity.
-_Rows = Callable[[_Hash, Chunked, Arrays], bool]
+_ChunkFeeder = Callable[[_Hash, Chunked, Arrays], bool]
 
 
-def _chunks(state: _Hash, piece: Chunked, rows: _Rows, scan: _Scan) -> None:
+def _feed_chunks(
+    hasher: _Hash, chunked: Chunked, feed_chunk: _ChunkFeeder, scan: _ScanOptions
+) -> None:
     """Feed the numbers and digests of a chunked array's non-empty chunks to the hash."""
-    entries = _entries(piece, piece.packing, rows, scan)
-    _numbers(state, len(entries))
-    state.update(entries.tobytes())
+    entries = _chunk_digests(chunked, chunked.packing, feed_chunk, scan)
+    _feed_numbers(hasher, len(entries))
+    hasher.update(entries.tobytes())
 
 
-def _entries(piece: Chunked, packing: Packing, rows: _Rows, scan: _Scan) -> IntArray:
+def _chunk_digests(
+    chunked: Chunked, packing: Packing, feed_chunk: _ChunkFeeder, scan: _ScanOptions
+) -> IntArray:
     """Return a row for each non-empty chunk: its number, and its digest as two int64 values."""
-    found = bytearray()
-    for number in piece.order():
-        chunk = piece.chunks[number]
+    rows = bytearray()
+    for number in chunked.order():
+        chunk = chunked.chunks[number]
         if (pack := packing.packs.get(number)) is not None:
             if chunk.digest is None or scan.anew(number):
-                chunk.digest = _of_packed_chunk(piece, chunk.arrays, pack)
+                chunk.digest = _hash_packed_chunk(chunked, chunk.arrays, pack)
                 scan.rest()
-            found += chunk.digest
-        elif chunk_digest := _of_chunk(piece, chunk, rows, scan.anew(number), scan.rest):
-            found += _NUMBER.pack(number) + chunk_digest
-    return np.frombuffer(found, "<i8").reshape(-1, 3)
+            rows += chunk.digest
+        elif chunk_digest := _hash_chunk(chunked, chunk, feed_chunk, scan.anew(number), scan.rest):
+            rows += _NUMBER.pack(number) + chunk_digest
+    return np.frombuffer(rows, "<i8").reshape(-1, 3)
 
 
-def _of_packed_chunk(piece: Chunked, arrays: Arrays, pack: Pack) -> bytes:
+def _hash_packed_chunk(chunked: Chunked, arrays: Arrays, pack: Pack) -> bytes:
     """Hash the chunks that a packed chunk would unpack to. Return their numbers and digests."""
     filled = arrays[0].nonzero()[0]
     ids = pack.ids.take(filled)
@@ -214,50 +218,55 @@ def _of_packed_chunk(piece: Chunked, arrays: Arrays, pack: Pack) -> bytes:
     offsets = ids & CHUNK_MASK
     # Cut the cells wherever their ids pass into another unpacked chunk.
     starts = np.diff(numbers, prepend=-1).nonzero()[0]
-    if isinstance(piece, Column | Bitmap):
-        heap = piece.heap if isinstance(piece, Column) else None
-        digests = _of_ranges(starts, offsets, fields[0], fields[-1], heap)
+    if isinstance(chunked, Column | Bitmap):
+        heap = chunked.heap if isinstance(chunked, Column) else None
+        digests = _hash_cell_slices(starts, offsets, fields[0], fields[-1], heap)
     else:
-        digests = _of_relationship_ranges(starts, np.array([offsets, *fields], "<i8"))
+        digests = _hash_relationship_slices(starts, np.array([offsets, *fields], "<i8"))
     found = zip(numbers[starts].tolist(), digests, strict=True)
     return b"".join([_NUMBER.pack(number) + digest for number, digest in found])
 
 
-def _of_relationship_ranges(starts: IntArray, columns: IntArray) -> Iterator[bytes]:
+def _hash_relationship_slices(starts: IntArray, columns: IntArray) -> Iterator[bytes]:
     for start, stop in pairwise([*starts.tolist(), columns.shape[1]]):
-        state = hashlib.blake2b(digest_size=DIGEST_BYTES)
+        hasher = hashlib.blake2b(digest_size=DIGEST_BYTES)
         for cells in columns[:, start:stop]:
-            _block(state, cells.tobytes())
-        yield state.digest()
+            _feed_bytes(hasher, cells.tobytes())
+        yield hasher.digest()
 
 
-def _table(state: _Hash, table: CellTable[Any], names: int, scan: _Scan) -> None:
-    """Hash each key's or label's cell count and chunk digests. ``names`` is the catalog's size."""
+def _feed_table(hasher: _Hash, table: CellTable[Any], name_count: int, scan: _ScanOptions) -> None:
+    """Hash each key's or label's cell count and chunk digests.
+
+    ``name_count`` is the catalog's size.
+    """
     is_labels = isinstance(table, Labels)
-    counts = np.zeros(names, "<i8")
+    counts = np.zeros(name_count, "<i8")
     parts = [np.empty((0, 4), "<i8")]
     sparse_names, totals = table.sparse.all_totals()
     counts[sparse_names] = totals
-    rows = _bitmap_rows if is_labels else _column_rows
+    feed_chunk = _feed_bitmap_chunk if is_labels else _feed_column_chunk
     for name, array in table.arrays.items():
         counts[name] += array.count
-        found = _entries(array, table.packing, rows, scan)
-        parts.append(np.column_stack([np.full(len(found), name), found]))
+        digest_rows = _chunk_digests(array, table.packing, feed_chunk, scan)
+        parts.append(np.column_stack([np.full(len(digest_rows), name), digest_rows]))
     for number in sorted(table.sparse.chunks):
         heap = None if is_labels else table.sparse.heap
-        parts.append(_of_sparse_chunk(table, number, heap, scan.anew(number)))
+        parts.append(_hash_sparse_chunk(table, number, heap, scan.anew(number)))
         scan.rest()
     entries = np.concatenate(parts)  # rows of (key or label id, chunk number, digest)
     entries = entries[np.lexsort((entries[:, 1], entries[:, 0]))]
-    lengths = np.bincount(entries[:, 0], minlength=names)
+    lengths = np.bincount(entries[:, 0], minlength=name_count)
     # For each name, feed its cell count and its number of chunks, followed by three integers for
     # each chunk: its number and its digest.
     heads = np.column_stack([counts, lengths]).ravel()
     starts = 3 * (lengths.cumsum() - lengths)
-    state.update(np.insert(entries[:, 1:].ravel(), starts.repeat(2), heads).tobytes())
+    hasher.update(np.insert(entries[:, 1:].ravel(), starts.repeat(2), heads).tobytes())
 
 
-def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew: bool) -> IntArray:
+def _hash_sparse_chunk(
+    table: CellTable[Any], number: int, heap: Heap | None, anew: bool
+) -> IntArray:
     """Hash a sparse chunk into rows of (name, chunk number, digest as two int64 values).
 
     ``heap`` is None for the table of labels.
@@ -268,26 +277,26 @@ def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew
     if cached is not None and is_hashed:
         return cached
     arrays = chunk.arrays()
-    found = bytearray()
+    rows = bytearray()
     # Only the names with edits have changed. Keep the cached digests of the others.
     if cached is not None:
         edited = chunk.edits().names
-        found += cached[~np.isin(cached[:, 0], edited)].tobytes()
+        rows += cached[~np.isin(cached[:, 0], edited)].tobytes()
         arrays = arrays.take(np.isin(arrays.names, edited))
     arrays = arrays.take(arrays.names.argsort(kind="stable"))
     ids = table.packing.ids_in(number, arrays.offsets)
     names = arrays.names.astype(np.int64)
     numbers = ids >> CHUNK_BITS
     starts = (np.diff(names, prepend=-1) | np.diff(numbers, prepend=-1)).nonzero()[0]
-    hashed = _of_ranges(starts, ids & CHUNK_MASK, arrays.tags, arrays.cells, heap)
+    hashed = _hash_cell_slices(starts, ids & CHUNK_MASK, arrays.tags, arrays.cells, heap)
     for start, name_digest in zip(starts.tolist(), hashed, strict=True):
-        found += struct.pack("<qq", names.item(start), numbers.item(start)) + name_digest
-    digests = chunk.digests = np.frombuffer(found, "<i8").reshape(-1, 4)
+        rows += struct.pack("<qq", names.item(start), numbers.item(start)) + name_digest
+    digests = chunk.digests = np.frombuffer(rows, "<i8").reshape(-1, 4)
     chunk.is_hashed = True
     return digests
 
 
-def _of_ranges(
+def _hash_cell_slices(
     starts: IntArray, offsets: IntArray, tags: TagArray, cells: IntArray, heap: Heap | None
 ) -> Iterator[bytes]:
     """Split sparse cells at ``starts``, and hash each slice as if it were a dense chunk."""
@@ -297,66 +306,77 @@ def _of_ranges(
         if sizes_of(heap, numbers).sum() <= _HELD_BYTES_MAX:
             values = heap.peek(numbers).tolist()
     for start, stop in pairwise([*starts.tolist(), len(tags)]):
-        state = hashlib.blake2b(digest_size=DIGEST_BYTES)
+        hasher = hashlib.blake2b(digest_size=DIGEST_BYTES)
         all_tags = np.zeros(CHUNK_IDS, np.uint8)
-        all_tags[offsets[start:stop]] = some = tags[start:stop]
-        state.update((np.packbits(all_tags) if heap is None else all_tags).tobytes())
+        all_tags[offsets[start:stop]] = slice_tags = tags[start:stop]
+        hasher.update((np.packbits(all_tags) if heap is None else all_tags).tobytes())
         if values is not None:
-            _few_values(state, some.tolist(), cells[start:stop].tolist(), values[start:stop])
+            _feed_few_values(
+                hasher, slice_tags.tolist(), cells[start:stop].tolist(), values[start:stop]
+            )
         elif heap is not None:
-            _values(state, some, cells[start:stop], heap)
-        yield state.digest()
+            _feed_values(hasher, slice_tags, cells[start:stop], heap)
+        yield hasher.digest()
 
 
-def _of_chunk(
-    piece: Chunked, chunk: CellChunk, rows: _Rows, anew: bool, rest: Callable[[], None]
+def _hash_chunk(
+    chunked: Chunked,
+    chunk: CellChunk,
+    feed_chunk: _ChunkFeeder,
+    anew: bool,
+    rest: Callable[[], None],
 ) -> bytes:
     """The chunk's digest; empty for an empty chunk."""
     if chunk.digest is not None and not anew:
         return chunk.digest
-    state = hashlib.blake2b(digest_size=DIGEST_BYTES)
-    chunk.digest = state.digest() if rows(_RestingHash(state, rest), piece, chunk.arrays) else b""
+    hasher = hashlib.blake2b(digest_size=DIGEST_BYTES)
+    chunk.digest = (
+        hasher.digest() if feed_chunk(_PausingHash(hasher, rest), chunked, chunk.arrays) else b""
+    )
     return chunk.digest
 
 
-def _bitmap_rows(state: _Hash, piece: Chunked, arrays: Arrays) -> bool:
-    assert isinstance(piece, Bitmap)
+def _feed_bitmap_chunk(hasher: _Hash, chunked: Chunked, arrays: Arrays) -> bool:
+    assert isinstance(chunked, Bitmap)
     bits = arrays[0]
-    state.update(np.packbits(bits).tobytes())
+    hasher.update(np.packbits(bits).tobytes())
     return bool(bits.any())
 
 
-def _column_rows(state: _Hash, piece: Chunked, arrays: Arrays) -> bool:
-    assert isinstance(piece, Column)
+def _feed_column_chunk(hasher: _Hash, chunked: Chunked, arrays: Arrays) -> bool:
+    assert isinstance(chunked, Column)
     tags, cells = arrays
     if not tags.any():
         return False
-    state.update(tags.tobytes())
-    _values(state, tags, cells, piece.heap)
+    hasher.update(tags.tobytes())
+    _feed_values(hasher, tags, cells, chunked.heap)
     return True
 
 
-def _values(state: _Hash, tags: TagArray, cells: IntArray, heap: Heap) -> None:
+def _feed_values(hasher: _Hash, tags: TagArray, cells: IntArray, heap: Heap) -> None:
     """Feed the plain cells to the hash, then the strings' lengths, the strings, and the objects."""
-    _block(state, cells[(tags != 0) & (tags < STRING)].astype("<i8").tobytes())
-    for tag, encoders in ((STRING, (_lengths, _joined)), (OBJECT, (_encoded,))):
+    _feed_bytes(hasher, cells[(tags != 0) & (tags < STRING)].astype("<i8").tobytes())
+    for tag, encoders in (
+        (STRING, (_encode_lengths, _encode_strings)),
+        (OBJECT, (_encode_objects,)),
+    ):
         numbers = cells[tags == tag]
         is_small = not len(numbers) or sizes_of(heap, numbers).sum() <= _HELD_BYTES_MAX
-        if tag == OBJECT and not is_small and _float_lists(state, heap, numbers):
+        if tag == OBJECT and not is_small and _feed_float_lists(hasher, heap, numbers):
             continue
         values = heap.peek(numbers).tolist() if is_small else []
         for encode in encoders:
             if is_small:
-                _block(state, encode(values))
+                _feed_bytes(hasher, encode(values))
                 continue
             # Large values take two passes, because their total length comes before their bytes.
-            _numbers(state, sum(map(len, map(encode, peeked(heap, numbers)))))
+            _feed_numbers(hasher, sum(map(len, map(encode, peeked(heap, numbers)))))
             for data in map(encode, peeked(heap, numbers)):
-                state.update(data)
+                hasher.update(data)
 
 
-def _float_lists(state: _Hash, heap: Heap, numbers: IntArray) -> bool:
-    """Feed embeddings to the hash as ``_values`` would, but without an object for each.
+def _feed_float_lists(hasher: _Hash, heap: Heap, numbers: IntArray) -> bool:
+    """Feed embeddings to the hash as ``_feed_values`` would, but without an object for each.
 
     Returns False, and feeds nothing, unless all values are packed lists of one length.
     """
@@ -368,46 +388,48 @@ def _float_lists(state: _Hash, heap: Heap, numbers: IntArray) -> bool:
         widths.add(matrix.shape[1])
     if len(widths) > 1 or widths.pop() not in MATRIX_WIDTHS:
         return False
-    _numbers(state, len(numbers) * len(_encoded(heap.peek(numbers[:1]).tolist())))
+    _feed_numbers(hasher, len(numbers) * len(_encode_objects(heap.peek(numbers[:1]).tolist())))
     for batch in batches:
         # A checkpoint may have put the lists into a page with other values meanwhile.
         if (matrix := heap_matrix(heap, batch)) is None:
-            state.update(_encoded(heap.peek(batch).tolist()))
+            hasher.update(_encode_objects(heap.peek(batch).tolist()))
         else:
             write_float_lists(out := bytearray(), FloatLists(matrix))
-            state.update(out)
+            hasher.update(out)
     return True
 
 
-def _few_values(state: _Hash, tags: list[int], cells: list[int], values: list[Any]) -> None:
-    """Hash a few cells as ``_values`` does, given their already decoded heap ``values``."""
+def _feed_few_values(hasher: _Hash, tags: list[int], cells: list[int], values: list[Any]) -> None:
+    """Hash a few cells as ``_feed_values`` does, given their already decoded heap ``values``."""
     plain = [cell for tag, cell in zip(tags, cells, strict=True) if tag < STRING]
     texts = [value for value in values if type(value) is str]
-    _numbers(state, 8 * len(plain), *plain, 8 * len(texts), *map(len, texts))
-    _block(state, _joined(texts))
-    _block(state, _encoded([v for tag, v in zip(tags, values, strict=True) if tag == OBJECT]))
+    _feed_numbers(hasher, 8 * len(plain), *plain, 8 * len(texts), *map(len, texts))
+    _feed_bytes(hasher, _encode_strings(texts))
+    _feed_bytes(
+        hasher, _encode_objects([v for tag, v in zip(tags, values, strict=True) if tag == OBJECT])
+    )
 
 
-def _lengths(values: list[str]) -> bytes:
+def _encode_lengths(values: list[str]) -> bytes:
     return np.fromiter(map(len, values), "<i8", len(values)).tobytes()
 
 
-def _joined(values: list[str]) -> bytes:
+def _encode_strings(values: list[str]) -> bytes:
     return "".join(values).encode("utf-8", "surrogatepass")
 
 
-def _encoded(values: list[Any]) -> bytes:
+def _encode_objects(values: list[Any]) -> bytes:
     out = bytearray()
     for value in values:
         write_value(out, value)
     return bytes(out)
 
 
-def _relationship_rows(state: _Hash, piece: Chunked, arrays: Arrays) -> bool:
+def _feed_relationship_chunk(hasher: _Hash, chunked: Chunked, arrays: Arrays) -> bool:
     types, sources, targets = arrays
     offsets = np.flatnonzero(types != DEAD)
     for cells in (offsets, types[offsets], sources[offsets], targets[offsets]):
-        _block(state, cells.astype("<i8").tobytes())
+        _feed_bytes(hasher, cells.astype("<i8").tobytes())
     return bool(offsets.size)
 
 

@@ -9,6 +9,9 @@ keeps no old state of the graph alive.
 
 A *root* is one version of the graph. A *search index* is a text, point, full-text or vector index.
 An index that is marked as wrong is built again.
+
+A server's maintenance creates an ``IndexCheck`` for an index, and calls ``step`` with the current
+graph until ``is_done``.
 """
 
 from contextlib import suppress
@@ -133,9 +136,9 @@ def _ids_between(live_segments: LiveSegments, start: int, stop: int) -> list[int
     return sorted(ids)
 
 
-def _has_terms(root: Root, index: SearchIndex, live_segments: LiveSegments, owner: int) -> bool:
+def _has_terms(root: Root, index: SearchIndex, live_segments: LiveSegments, entity: int) -> bool:
     """Whether a search for the first terms of an entity finds its document."""
-    key: Any = root.entry_key(index, owner)
+    key: Any = root.entry_key(index, entity)
     terms = [(0, key)]
     if isinstance(index, FulltextIndex):
         terms = [
@@ -144,7 +147,7 @@ def _has_terms(root: Root, index: SearchIndex, live_segments: LiveSegments, owne
             for term in index.terms(text)[:_SAMPLED_TERMS]
         ]
     for live_segment in live_segments:
-        for place in live_segment.places(np.array([owner])):
+        for place in live_segment.places(np.array([entity])):
             for field, term in terms:
                 postings = live_segment.segment.postings(field, term)
                 if postings is None or place not in postings >> FREQUENCY_BITS:

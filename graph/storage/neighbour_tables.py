@@ -36,7 +36,7 @@ _Pair = tuple[int, int]  # a relationship, and the node at its other end
 _Key = tuple[bool, str]  # whether a property is the neighbour's, and its key
 
 
-class _Pairs:
+class _PairsByNumber:
     """Maps integers to pairs: many that are given as arrays, and a few that are added."""
 
     def __init__(self, numbers: IntArray, pairs: IntArray) -> None:
@@ -58,13 +58,13 @@ class _Pairs:
         return [pair for number in present for pair in self.get(number)]
 
 
-class _Table:
+class _HubTable:
     """The relationships of one hub, by the hashes of their values and by their neighbours."""
 
     def __init__(self, hashes: IntArray, relationships: IntArray, neighbours: IntArray) -> None:
         pairs = np.stack((relationships, neighbours), axis=1)
-        self.by_hash = _Pairs(hashes, pairs)
-        self.by_neighbour = _Pairs(neighbours, pairs)
+        self.by_hash = _PairsByNumber(hashes, pairs)
+        self.by_neighbour = _PairsByNumber(neighbours, pairs)
         self.entered_nodes = 0  # how many of the changed nodes it has taken in
 
 
@@ -80,65 +80,70 @@ class NeighbourTables:
         spend: Callable[[int], None],
     ) -> None:
         self._overlay = overlay
-        self._way = direction, types
+        self._direction_and_types = direction, types
         self._keys = keys
         self._spend = spend
         self._expand = overlay.expander(direction, types)
         self._connect = overlay.connector(direction, types)
-        self._crowded: set[int | tuple[int, int]] = set()  # the nodes and pairs that use a table
+        self._uses_table: set[int | tuple[int, int]] = set()  # the nodes and pairs that use a table
         self._readers = [
             (of_node, (overlay.node_reader if of_node else overlay.relationship_reader)(key))
             for of_node, key in keys
         ]
-        self._tables: dict[int, _Table] = {}
+        self._tables: dict[int, _HubTable] = {}
         # The nodes whose keys were set, and for each node its new or changed relationships.
         self._changed_nodes: list[int] = []
-        self._changed_at: dict[int, list[int]] = defaultdict(list)
+        self._changed_relationships_at: dict[int, list[int]] = defaultdict(list)
         self._journal = overlay.start_journal()
 
     def candidates(self, node: int, values: Sequence[Any]) -> list[_Pair]:
         """A superset of a node's relationships with ``values``, in the order of an expansion."""
-        is_hub = node in self._crowded or self._overlay.node_degree(node, *self._way) > _HUB_DEGREE
+        is_hub = (
+            node in self._uses_table
+            or self._overlay.node_degree(node, *self._direction_and_types) > _HUB_DEGREE
+        )
         if is_hub:
-            self._crowded.add(node)
-            return self._looked_up(node, values)
+            self._uses_table.add(node)
+            return self._look_up(node, values)
         pairs = [*zip(*self._expand(node), strict=True)]
         if len(pairs) > _TESTED_MAX:
-            self._crowded.add(node)
+            self._uses_table.add(node)
         return pairs
 
     def candidates_between(self, node: int, other: int, values: Sequence[Any]) -> list[_Pair]:
         """Like ``candidates``, for the relationships that lead to ``other``."""
-        if (node, other) in self._crowded:
-            return [pair for pair in self._looked_up(node, values) if pair[1] == other]
-        relationships, looked_at = self._connect(node, other)
-        if looked_at > _HUB_DEGREE:
-            self._spend(looked_at // _PASSED_PER_STEP)
+        if (node, other) in self._uses_table:
+            return [pair for pair in self._look_up(node, values) if pair[1] == other]
+        relationships, examined_count = self._connect(node, other)
+        if examined_count > _HUB_DEGREE:
+            self._spend(examined_count // _PASSED_PER_STEP)
         if len(relationships) > _TESTED_MAX:
-            self._crowded.add((node, other))
+            self._uses_table.add((node, other))
         return [(relationship, other) for relationship in relationships]
 
-    def _looked_up(self, node: int, values: Sequence[Any]) -> list[_Pair]:
+    def _look_up(self, node: int, values: Sequence[Any]) -> list[_Pair]:
         """Find a hub's live pairs whose values have the hash of ``values``.
 
         The hub's table is built on first use, and brought up to date before each lookup.
         """
         overlay = self._overlay
         if (table := self._tables.get(node)) is None:
-            self._spend(overlay.node_degree(node, *self._way) // _HASHED_PER_STEP)
-            table = self._tables[node] = self._stored(node)
-        self._enter_changes(node, table)
+            self._spend(overlay.node_degree(node, *self._direction_and_types) // _HASHED_PER_STEP)
+            table = self._tables[node] = self._build_table(node)
+        self._add_overlay_changes(node, table)
         pairs = table.by_hash.get(hash(tuple(map(key_of, values))))
         live = [pair for pair in pairs if overlay.has_relationship(pair[0])]
         if len(live) > 1:
-            live.sort(key=lambda pair: overlay.place_of(node, self._way[0], pair[0]))
+            live.sort(
+                key=lambda pair: overlay.place_of(node, self._direction_and_types[0], pair[0])
+            )
         return live
 
-    def _stored(self, node: int) -> _Table:
+    def _build_table(self, node: int) -> _HubTable:
         """Build a hub's table from the graph beneath the overlay."""
         base = self._overlay.base
         nodes = np.array([node] if base.has_node(node) else [], np.int64)
-        _, relationships, neighbours = base.expand(nodes, *self._way)
+        _, relationships, neighbours = base.expand(nodes, *self._direction_and_types)
         hashes = np.empty(len(relationships), np.int64)
         for start in range(0, len(relationships), CHUNK_ROWS):
             self._spend(0)
@@ -151,9 +156,9 @@ class NeighbourTables:
             ]
             columns = [map(key_of, vector.to_list()) for vector in vectors]
             hashes[page] = [*map(hash, zip(*columns, strict=True))]
-        return _Table(hashes, relationships, neighbours)
+        return _HubTable(hashes, relationships, neighbours)
 
-    def _enter_changes(self, node: int, table: _Table) -> None:
+    def _add_overlay_changes(self, node: int, table: _HubTable) -> None:
         """Add the pairs of ``node`` that the overlay has created or changed to its table."""
         overlay = self._overlay
         # Move the overlay's journal into the lists of changes, which all tables share. Changes that
@@ -165,9 +170,11 @@ class NeighbourTables:
                 self._changed_nodes.append(owner)
             else:
                 for end in overlay.relationship_entry(owner)[1:]:
-                    self._changed_at[end].append(owner)
+                    self._changed_relationships_at[end].append(owner)
         self._journal.clear()
-        pairs = overlay.matching(self._changed_at.pop(node, ()), node, *self._way)
+        pairs = overlay.matching(
+            self._changed_relationships_at.pop(node, ()), node, *self._direction_and_types
+        )
         if changed := self._changed_nodes[table.entered_nodes :]:
             table.entered_nodes = len(self._changed_nodes)
             pairs += table.by_neighbour.get_all(changed)

@@ -14,7 +14,10 @@ accepts a duplicate of a unique key, since its statement checks those when the c
 A *root* is one version of the graph, and *generated code* is the Python function that runs a small
 statement. In the code, ``owner`` is the id of a node or relationship, and ``stored`` is what the
 root has, or a function that reads it. A node is *rewired* if it has gained or lost a relationship.
-To *enter* an entity is to record its new key for an index.
+
+For example, ``SET n.age = 31`` calls ``set_values(True, n, {"age": 31})``. That records the value
+in ``_nodes.values[n]``, where later reads of the same transaction find it, and appends a step to
+``write_set``, which the commit applies to the real graph.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -42,7 +45,7 @@ from rayft.graph.values.vector import CHUNK_ROWS
 # Above this degree, expanding a node whose relationships have changed raises ``NeedsRootError``.
 _REWIRED_DEGREE_MAX = 1_024  # tuning only; tests vary it from 0 to 4
 # The maximum number of results of index lookups that an overlay remembers.
-_STORED_MAX = 4_096  # tuning only; tests vary it from 1 to 4
+_ROOT_LOOKUPS_MAX = 4_096  # tuning only; tests vary it from 1 to 4
 _NO_LABELS: Mapping[str, bool] = {}
 _NO_VALUES: Mapping[str, Any] = {}
 
@@ -76,23 +79,23 @@ class Overlay:
         "_allocator",
         "_allows_duplicates",
         "_changed",
-        "_entered",
+        "_deleted_relationships_at",
         "_journals",
         "_key_names",
         "_label_names",
-        "_labelled",
         "_labels",
-        "_lost",
+        "_may_have_lost_key",
+        "_new_index_entries",
+        "_new_relationships_at",
         "_nodes",
-        "_plain_keys",
-        "_rekeyed",
+        "_nodes_given_label",
+        "_pending_index_entries",
         "_relationships",
-        "_rewired",
         "_root",
-        "_stored",
-        "_tables",
+        "_root_lookups",
         "_type_names",
-        "_unentered",
+        "_unindexed_keys",
+        "_value_tables",
         "counters",
         "database",
         "write_set",
@@ -120,24 +123,26 @@ class Overlay:
         # Maps a node, then a label, to True if the label was added and False if it was removed.
         self._labels: dict[int, dict[str, bool]] = {}
         # Maps a label to the nodes that were given it. A node stays listed even if it loses it.
-        self._labelled: dict[str, set[int]] = {}
+        self._nodes_given_label: dict[str, set[int]] = {}
         # Maps each node that has gained or lost a relationship to its new ones, by their type.
-        self._rewired: dict[int, dict[str, list[int]]] = {}
-        self._lost: dict[int, list[int]] = {}  # node -> its stored relationships that were deleted
+        self._new_relationships_at: dict[int, dict[str, list[int]]] = {}
+        self._deleted_relationships_at: dict[
+            int, list[int]
+        ] = {}  # node -> its stored relationships that were deleted
         # Maps an index name, then a key, to the entities that the overlay has given that key. An
         # entity stays listed even if its key changes again.
-        self._entered: dict[str, dict[bytes | None, list[int]]] = {}
+        self._new_index_entries: dict[str, dict[bytes | None, list[int]]] = {}
         # For each unchecked index, the changed entities that its next lookup must add to
-        # ``_entered``.
-        self._unentered: dict[str, list[int]] = {}
+        # ``_new_index_entries``.
+        self._pending_index_entries: dict[str, list[int]] = {}
         # The nodes and relationships that may have lost a key under which they are indexed.
-        self._rekeyed: set[int] = set()
+        self._may_have_lost_key: set[int] = set()
         # Recent lookups in the root's unique indexes, by the name of the index and the key.
-        self._stored: dict[tuple[str, bytes], list[int]] = {}
+        self._root_lookups: dict[tuple[str, bytes], list[int]] = {}
         # Maps a label and property keys, and then their values, to nodes that may have them.
-        self._tables: dict[tuple[str | None, tuple[str, ...]], dict[Key, list[int]]] = {}
+        self._value_tables: dict[tuple[str | None, tuple[str, ...]], dict[Key, list[int]]] = {}
         # Property keys that were found to be in the root's catalog, and in no index.
-        self._plain_keys: set[str] = set()
+        self._unindexed_keys: set[str] = set()
         # The catalog decides the order of labels, keys and types in results.
         self._label_names = root.label_names
         self._type_names = root.type_names
@@ -148,7 +153,7 @@ class Overlay:
         taken = self.write_set, self.counters
         self.write_set = WriteSet([], [], allows_nested=self.write_set.allows_nested)
         self.counters = Counters()
-        self._stored.clear()
+        self._root_lookups.clear()
         self._nodes.fresh.clear()
         self._relationships.fresh.clear()
         return taken
@@ -173,7 +178,7 @@ class Overlay:
             and self._type_names is root.type_names
         )
 
-    # At run time, properties made by ``_of_root`` delegate all other reads to the root.
+    # At run time, properties made by ``_delegated_to_root`` delegate all other reads to the root.
     if TYPE_CHECKING:
 
         def __getattr__(self, name: str) -> Any: ...
@@ -181,10 +186,10 @@ class Overlay:
     # properties and labels
 
     def node_reader(self, key: str) -> Callable[[int], Any]:
-        return partial(_value, self._nodes, self._root.node_reader(key), key)
+        return partial(_read_value, self._nodes, self._root.node_reader(key), key)
 
     def relationship_reader(self, key: str) -> Callable[[int], Any]:
-        return partial(_value, self._relationships, self._root.relationship_reader(key), key)
+        return partial(_read_value, self._relationships, self._root.relationship_reader(key), key)
 
     def label_test(self, label: str) -> Callable[[int], bool]:
         return partial(self._has_label, self._root.label_test(label), label)
@@ -254,7 +259,7 @@ class Overlay:
         """Yield the ids of all nodes, or of those with ``label``, in ascending order."""
         has = self.has_node if label is None else self.label_test(label)
         changed = self._labels
-        added = set(changed) if label is None else self._labelled.get(label, set())
+        added = set(changed) if label is None else self._nodes_given_label.get(label, set())
         stored = self._root.each_node(label)
         # The stored nodes that still qualify and are not in ``added``, so that none comes twice.
         others = (n for n in stored if n not in changed or (n not in added and has(n)))
@@ -271,10 +276,10 @@ class Overlay:
 
         The first call hashes the values of all these nodes, and reports their number to ``spend``.
         """
-        if (table := self._tables.get((label, keys))) is None:
+        if (table := self._value_tables.get((label, keys))) is None:
             root = self._root
             spend(root.node_count if label is None else root.label_count(label))
-            table = self._tables[label, keys] = {}
+            table = self._value_tables[label, keys] = {}
             start: int | None = 0
             while start is not None:
                 spend(0)
@@ -289,7 +294,7 @@ class Overlay:
 
     def _add_to_tables(self, node: int) -> None:
         """List a node under its current values in each hash table of ``nodes_with``."""
-        for (_, keys), table in self._tables.items():
+        for (_, keys), table in self._value_tables.items():
             nodes = table.setdefault(
                 tuple([key_of(self.node_reader(key)(node)) for key in keys]), []
             )
@@ -303,15 +308,15 @@ class Overlay:
 
     def _incident(self, stored: Expander, direction: str, types: Types, node: int) -> Incident:
         """Return a node's relationships and neighbours: the stored ones, with the changes."""
-        if node not in self._rewired:
+        if node not in self._new_relationships_at:
             return stored(node)
         relationships, neighbours = ((), ()) if node in self._nodes.created else stored(node)
         if len(relationships) > _REWIRED_DEGREE_MAX:
             raise NeedsRootError
         deleted = self._relationships.deleted
-        if not self._new_at(node, types) and deleted.isdisjoint(relationships):
+        if not self._new_relationship_ids(node, types) and deleted.isdisjoint(relationships):
             return relationships, neighbours
-        pairs = self._gained(node, direction, types)
+        pairs = self._new_pairs(node, direction, types)
         has_gained = bool(pairs)
         if not deleted.issuperset(relationships):
             old = zip(relationships, neighbours, strict=True)
@@ -321,13 +326,13 @@ class Overlay:
         relationships, neighbours = zip(*pairs, strict=True) if pairs else ((), ())
         return relationships, neighbours
 
-    def _gained(self, node: int, direction: str, types: Types) -> list[tuple[int, int]]:
+    def _new_pairs(self, node: int, direction: str, types: Types) -> list[tuple[int, int]]:
         """The new relationships of a node, each with the node at its other end."""
-        return self.matching(self._new_at(node, types), node, direction, types)
+        return self.matching(self._new_relationship_ids(node, types), node, direction, types)
 
-    def _new_at(self, node: int, types: Types) -> Sequence[int]:
+    def _new_relationship_ids(self, node: int, types: Types) -> Sequence[int]:
         """The new relationships of some types at a node, in both directions, oldest first."""
-        by_type = self._rewired[node]
+        by_type = self._new_relationships_at[node]
         if types is not None and len(types) == 1:
             return by_type.get(types[0], ())
         return sorted(chain.from_iterable(by_type.values()))
@@ -362,19 +367,23 @@ class Overlay:
         is_new = source in self._nodes.created or target in self._nodes.created
         found, looked_at = ([], 0) if is_new else stored(source, target)
         # Creating or deleting a relationship between the two has rewired both of them.
-        if source in self._rewired and target in self._rewired:
+        if source in self._new_relationships_at and target in self._new_relationships_at:
             found = [each for each in found if each not in self._relationships.deleted]
-            new = min(self._new_at(source, types), self._new_at(target, types), key=len)
+            new = min(
+                self._new_relationship_ids(source, types),
+                self._new_relationship_ids(target, types),
+                key=len,
+            )
             gained = self.matching(new, source, direction, types)
             found += [each for each, end in gained if end == target]
         return found, looked_at
 
     def node_degree(self, node: int, direction: str, types: Types) -> int:
         degree = self._root.node_degree(node, direction, types)
-        if node not in self._rewired:
+        if node not in self._new_relationships_at:
             return degree
-        lost = self.matching(self._lost.get(node, ()), node, direction, types)
-        return degree + len(self._gained(node, direction, types)) - len(lost)
+        lost = self.matching(self._deleted_relationships_at.get(node, ()), node, direction, types)
+        return degree + len(self._new_pairs(node, direction, types)) - len(lost)
 
     # indexes
 
@@ -393,27 +402,27 @@ class Overlay:
         info = index.info
         name = info.name
         # Start with the entities that have the key in the root.
-        if (found := self._stored.get((name, key))) is None:
+        if (found := self._root_lookups.get((name, key))) is None:
             found = self._root.lookup_key(index, key)
-            if index.unique and len(self._stored) < _STORED_MAX:
-                self._stored[name, key] = found
+            if index.unique and len(self._root_lookups) < _ROOT_LOOKUPS_MAX:
+                self._root_lookups[name, key] = found
         # Add those to which the overlay has given the key.
-        if name in self._unentered:
-            for owner in self._unentered.pop(name):
-                self._note_entry(info, equality_key(self._indexed(info, owner)), owner)
-        if name in self._entered and (entered := self._entered[name].get(key)):
+        if name in self._pending_index_entries:
+            for owner in self._pending_index_entries.pop(name):
+                self._add_index_entry(info, equality_key(self._indexed_values(info, owner)), owner)
+        if name in self._new_index_entries and (entered := self._new_index_entries[name].get(key)):
             found = sorted({*found, *entered})
         # Remove those that have lost the key since.
-        if self._rekeyed.isdisjoint(found):
+        if self._may_have_lost_key.isdisjoint(found):
             return found
         changed = (self._nodes if info.entity == NODE else self._relationships).values
         return [
             owner
             for owner in found
-            if owner not in changed or equality_key(self._indexed(info, owner)) == key
+            if owner not in changed or equality_key(self._indexed_values(info, owner)) == key
         ]
 
-    def _indexed(self, info: IndexInfo, owner: int) -> list[Any]:
+    def _indexed_values(self, info: IndexInfo, owner: int) -> list[Any]:
         """Return an entity's indexed values, or ``[None]`` if the index does not cover it."""
         if info.entity == NODE:
             entities = self._nodes
@@ -434,7 +443,7 @@ class Overlay:
             values = [*map(changed_value, info.top_keys, self._root.indexed_values(info, owner))]
         return values_at(info.properties, values) if info.has_paths else values
 
-    def _enter(self, indexes: Iterable[Index], owner: int) -> None:
+    def _add_to_indexes(self, indexes: Iterable[Index], owner: int) -> None:
         """Add an entity's current values to the overlay's index entries.
 
         Raises ``NeedsRootError`` if a unique key is already taken, unless duplicates are allowed.
@@ -442,19 +451,19 @@ class Overlay:
         for index in indexes:
             info = index.info
             if index.unique and not self._allows_duplicates:
-                values = self._indexed(info, owner)
+                values = self._indexed_values(info, owner)
                 if values[0] is None:
                     continue
                 key = equality_key(values)
                 if key is not None and self._holders(index, key) not in ([], [owner]):
                     raise NeedsRootError
-                self._note_entry(info, key, owner)
+                self._add_index_entry(info, key, owner)
             elif index.ordered or index.unique:
-                self._unentered.setdefault(info.name, []).append(owner)
+                self._pending_index_entries.setdefault(info.name, []).append(owner)
 
-    def _note_entry(self, info: IndexInfo, key: bytes | None, owner: int) -> None:
+    def _add_index_entry(self, info: IndexInfo, key: bytes | None, owner: int) -> None:
         if key is not None:
-            self._entered.setdefault(info.name, {}).setdefault(key, []).append(owner)
+            self._new_index_entries.setdefault(info.name, {}).setdefault(key, []).append(owner)
 
     # writes; they raise the same errors as the methods of ``WriteSet``
 
@@ -467,18 +476,18 @@ class Overlay:
         self._nodes.created[node] = None
         self._labels[node] = distinct = dict.fromkeys(labels, True)
         for label in labels:
-            if label not in self._labelled:
-                self._labelled[label] = set()
+            if label not in self._nodes_given_label:
+                self._nodes_given_label[label] = set()
                 self._label_names = _with_names(self._label_names, (label,))
-            self._labelled[label].add(node)
+            self._nodes_given_label[label].add(node)
         self._note_created(self._nodes, node)
         self.counters.nodes_created += 1
         self.counters.labels_added += len(distinct)
         if properties:
             for label in distinct:
                 if indexes := self._root.schema.by_label.get(label):
-                    self._enter(indexes, node)
-            if self._tables:
+                    self._add_to_indexes(indexes, node)
+            if self._value_tables:
                 self._add_to_tables(node)
         return node
 
@@ -494,13 +503,13 @@ class Overlay:
         if type_name not in self._type_names.ids:
             self._type_names = self._type_names.with_names((type_name,))
         for end in {source, target}:
-            self._rewired.setdefault(end, {}).setdefault(type_name, []).append(new)
+            self._new_relationships_at.setdefault(end, {}).setdefault(type_name, []).append(new)
         self._note_created(self._relationships, new)
         self.counters.relationships_created += 1
         for journal in self._journals:
             journal.append((False, new, None))
         if properties:
-            self._enter(self._root.schema.on_type(type_name), new)
+            self._add_to_indexes(self._root.schema.on_type(type_name), new)
         return new
 
     def _note_created(self, entities: _EntityOverlay, owner: int) -> None:
@@ -530,9 +539,9 @@ class Overlay:
                 reader = self.node_reader if of_node else self.relationship_reader
                 count -= reader(key)(owner) is None
         self.counters.properties_set += count
-        is_plain = self._plain_keys.issuperset(values)
+        are_unindexed = self._unindexed_keys.issuperset(values)
         are_keys_known, indexes = (
-            (True, ()) if is_plain else self._note_keys(of_node, owner, values)
+            (True, ()) if are_unindexed else self._check_keys_and_indexes(of_node, owner, values)
         )
         # Fold the values into the step that creates the entity, unless they have new keys. New keys
         # need a step of their own, because keys enter the catalog in the order of the steps.
@@ -543,12 +552,12 @@ class Overlay:
             entities.values[owner] = {**entities.values.get(owner, _NO_VALUES), **values}
             self.write_set.set_values(of_node, owner, values)
         if indexes:
-            self._rekeyed.add(owner)
-            self._enter(indexes, owner)
-        if self._tables and of_node:
+            self._may_have_lost_key.add(owner)
+            self._add_to_indexes(indexes, owner)
+        if self._value_tables and of_node:
             self._add_to_tables(owner)
 
-    def _note_keys(
+    def _check_keys_and_indexes(
         self, of_node: bool, owner: int, values: Mapping[str, Any]
     ) -> tuple[bool, Sequence[Index]]:
         """Return whether the root knows all keys, and the indexes in which the entity may move."""
@@ -561,16 +570,16 @@ class Overlay:
         for key, value in values.items():
             if schema.is_indexed(key, entity):
                 for index in schema.concerned(key, entity, self._names_of, owner):
-                    if index not in indexes and self._is_moved(index, owner, key, value):
+                    if index not in indexes and self._may_change_entry(index, owner, key, value):
                         indexes.append(index)
             elif known and not schema.is_indexed(key, other):
-                self._plain_keys.add(key)
+                self._unindexed_keys.add(key)
         return known, indexes
 
     def _names_of(self, entity: str, owner: int) -> Sequence[str]:
         return self.labels_of(owner) if entity == NODE else self.relationship_entry(owner)[:1]
 
-    def _is_moved(self, index: Index, owner: int, key: str, value: Any) -> bool:
+    def _may_change_entry(self, index: Index, owner: int, key: str, value: Any) -> bool:
         """Whether setting ``key`` to ``value`` may change the entity's entry in ``index``."""
         info = index.info
         if not index.unique or info.entity != NODE:
@@ -588,35 +597,35 @@ class Overlay:
         self._nodes.values.setdefault(node, {})
         self._labels.setdefault(node, {})[label] = present
         if not present:
-            self._rekeyed.add(node)
+            self._may_have_lost_key.add(node)
             self.write_set.remove_node_label(node, label)
             self.counters.labels_removed += had
             return
         self.write_set.add_node_label(node, label)
-        self._labelled.setdefault(label, set()).add(node)
+        self._nodes_given_label.setdefault(label, set()).add(node)
         self._label_names = _with_names(self._label_names, (label,))
         if not had:
             self.counters.labels_added += 1
             self._add_to_tables(node)
-            self._enter(self._root.schema.by_label.get(label, ()), node)
+            self._add_to_indexes(self._root.schema.by_label.get(label, ()), node)
 
     def delete_relationship(self, relationship: int) -> None:
         """Delete a relationship that exists."""
         type_name, source, target = self.relationship_entry(relationship)
         for end in {source, target}:
-            gained = self._rewired.setdefault(end, {})
+            gained = self._new_relationships_at.setdefault(end, {})
             if relationship in self._relationships.created:
                 gained[type_name].remove(relationship)
             else:
-                self._lost.setdefault(end, []).append(relationship)
+                self._deleted_relationships_at.setdefault(end, []).append(relationship)
         self._note_deleted(self._relationships, relationship)
         self.write_set.delete_relationship(relationship)
         self.counters.relationships_deleted += 1
 
     def delete_node(self, node: int) -> None:
         """Delete a node that exists and has no relationships."""
-        lost = len(self._lost.get(node, ()))
-        has_new = any(self._rewired.get(node, {}).values())
+        lost = len(self._deleted_relationships_at.get(node, ()))
+        has_new = any(self._new_relationships_at.get(node, {}).values())
         if has_new or self._root.node_degree(node, "both", None) > lost:
             raise NeedsRootError
         self._labels[node] = {}
@@ -626,12 +635,12 @@ class Overlay:
 
     def _note_deleted(self, entities: _EntityOverlay, owner: int) -> None:
         self._changed = True
-        self._rekeyed.add(owner)
+        self._may_have_lost_key.add(owner)
         entities.deleted.add(owner)
         entities.values[owner] = {}
 
 
-def _of_root(name: str) -> property:
+def _delegated_to_root(name: str) -> property:
     """Delegate a read to the root, as long as the overlay has no changes."""
 
     def read(overlay: Overlay) -> Any:
@@ -644,10 +653,12 @@ def _of_root(name: str) -> property:
 
 # Delegate with properties, because a ``__getattr__`` would slow down every attribute access.
 for _name in set(dir(Root)) - set(dir(Overlay)):
-    setattr(Overlay, _name, _of_root(_name))
+    setattr(Overlay, _name, _delegated_to_root(_name))
 
 
-def _value(entities: _EntityOverlay, stored: Callable[[int], Any], key: str, owner: int) -> Any:
+def _read_value(
+    entities: _EntityOverlay, stored: Callable[[int], Any], key: str, owner: int
+) -> Any:
     """Return an entity's value of ``key``: the changed one, or else the stored one."""
     changed = entities.values.get(owner)
     if changed is None:

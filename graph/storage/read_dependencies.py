@@ -4,6 +4,10 @@ A MERGE that matches an existing node writes nothing, and nor does an import of 
 already has. Their clients still expect that data to stay. So a database that keeps its history
 records these dependencies with each commit. A revert of earlier commits treats them like later
 writes, and leaves that data alone (``branches/assignments.py``).
+
+For example, commit 5 creates the node ``(:User {id: 1})``, and commit 8 runs ``MERGE (:User {id:
+1})``, which changes nothing. Commit 8 records a ``Match`` of that node, so a revert of commit 5
+does not delete it.
 """
 
 from array import array
@@ -87,11 +91,11 @@ class ReadDependencies(Struct, eq=False):
             dependency = Match(*dependency[:3], 0)
         size_bytes = len(ids)
         with self._lock:
-            if (gathered := self._ids.get(dependency)) is None:
-                gathered = self._ids[dependency] = array("q")
+            if (known_ids := self._ids.get(dependency)) is None:
+                known_ids = self._ids[dependency] = array("q")
                 bounds = dependency.bounds if isinstance(dependency, Confirmation) else ()
                 size_bytes += _READ_DEPENDENCY_BYTES + _BOUND_BYTES * len(bounds)
-            gathered.frombytes(ids)
+            known_ids.frombytes(ids)
             self.size_bytes += size_bytes
         return size_bytes
 
@@ -104,8 +108,10 @@ class ReadDependencies(Struct, eq=False):
             self._ids = {}
             self.size_bytes = 0
         return [
-            one._replace(ids=np.frombuffer(ids, np.int64)) if isinstance(one, Match) else one
-            for one, ids in taken.items()
+            dependency._replace(ids=np.frombuffer(ids, np.int64))
+            if isinstance(dependency, Match)
+            else dependency
+            for dependency, ids in taken.items()
         ]
 
 

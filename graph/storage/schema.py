@@ -129,6 +129,7 @@ class ConstraintSpec:
 
 
 def _name(what: str, kind: str, entity: str, label: str, properties: tuple[str, ...]) -> str:
+    """Return the default name of an index or constraint, such as ``index_User_id``."""
     parts = (what, kind, "" if entity == NODE else entity, label, *map(dotted, properties))
     return "_".join([part for part in parts if part])
 
@@ -285,11 +286,11 @@ class Schema:
         "__weakref__",
         "_by_form",
         "_by_key",
+        "_constraints_by_subject",
         "_declarations",
-        "_described",
-        "_last_place",
+        "_infos_by_subject",
+        "_last_constraint_number",
         "_required_count",
-        "_rules",
         "by_label",
         "by_type",
         "constraints",
@@ -320,8 +321,10 @@ class Schema:
         self._by_key: MutableMapping[tuple[str, str], tuple[Index, ...]] = {}
         # Indexes and constraints, keyed by (entity kind, label or type). Each constraint is paired
         # with its sequence number of creation.
-        self._described: MutableMapping[tuple[str, str], tuple[IndexInfo, ...]] = {}
-        self._rules: MutableMapping[tuple[str, str], tuple[tuple[int, ConstraintInfo], ...]] = {}
+        self._infos_by_subject: MutableMapping[tuple[str, str], tuple[IndexInfo, ...]] = {}
+        self._constraints_by_subject: MutableMapping[
+            tuple[str, str], tuple[tuple[int, ConstraintInfo], ...]
+        ] = {}
         self.stand_ins: tuple[Index, ...] = ()
         self.vectors: tuple[Index, ...] = ()
         self.guarded = Guarded({}, {}, {}, {})
@@ -329,7 +332,7 @@ class Schema:
         self.count = 0
         self.key = 0
         self.has_required = False
-        self._last_place = self._required_count = self.dependent_count = 0
+        self._last_constraint_number = self._required_count = self.dependent_count = 0
         self.key_constraint_count = 0
         self.enforcing: MutableMapping[str, tuple[ConstraintInfo, ...]] = {}
         self.is_closed = False
@@ -337,7 +340,7 @@ class Schema:
         # If a plain index and a constraint's index have the same properties, the constraint's index
         # serves both. Sorting it last makes it win in ``_by_form``.
         ranked = sorted((indexes or {}).values(), key=lambda index: index.unique)
-        self._by_form: MutableMapping[_Form, Index] = {_form(one.info): one for one in ranked}
+        self._by_form: MutableMapping[_Form, Index] = {_form_of(one.info): one for one in ranked}
         for index in (indexes or {}).values():
             self._add_index(index)
         for constraint in (constraints or {}).values():
@@ -345,26 +348,29 @@ class Schema:
 
     def _forked(self) -> Schema:
         """Return a copy whose tables may be changed without affecting this schema."""
-        twin = copy(self)
-        twin.indexes, twin.constraints = forked(self.indexes), forked(self.constraints)
-        twin.by_label, twin.by_type = forked(self.by_label), forked(self.by_type)
-        twin._by_key, twin._by_form = forked(self._by_key), forked(self._by_form)
-        twin._described, twin._rules = forked(self._described), forked(self._rules)
-        twin.guarded = Guarded(*map(forked, self.guarded))
-        twin.guarded_unique = Guarded(*map(forked, self.guarded_unique))
-        twin.enforcing = forked(self.enforcing)
-        twin._declarations = {}
-        return twin
+        duplicate = copy(self)
+        duplicate.indexes, duplicate.constraints = forked(self.indexes), forked(self.constraints)
+        duplicate.by_label, duplicate.by_type = forked(self.by_label), forked(self.by_type)
+        duplicate._by_key, duplicate._by_form = forked(self._by_key), forked(self._by_form)
+        duplicate._infos_by_subject, duplicate._constraints_by_subject = (
+            forked(self._infos_by_subject),
+            forked(self._constraints_by_subject),
+        )
+        duplicate.guarded = Guarded(*map(forked, self.guarded))
+        duplicate.guarded_unique = Guarded(*map(forked, self.guarded_unique))
+        duplicate.enforcing = forked(self.enforcing)
+        duplicate._declarations = {}
+        return duplicate
 
     def _add_index(self, index: Index) -> None:
         """Enter an index in all lookup tables. Only a schema that is being built may call this."""
         info = index.info
         self.count += info.name not in self.constraints
         self.indexes[info.name] = index
-        self.key ^= _hash(info)
+        self.key ^= _hash_of_index(info)
         if info.kind != TTL:
-            _append(self._described, (info.entity, info.label), info)
-        self._by_form.setdefault(_form(info), index)
+            _append_to_entry(self._infos_by_subject, (info.entity, info.label), info)
+        self._by_form.setdefault(_form_of(info), index)
         if not self._is_filled(index):
             return
         if not (index.ordered or index.segmented):
@@ -372,48 +378,58 @@ class Schema:
         elif info.kind == VECTOR:
             self.vectors += (index,)
         for name in info.labels:
-            _append(self.by_label if info.entity == NODE else self.by_type, name, index)
+            _append_to_entry(self.by_label if info.entity == NODE else self.by_type, name, index)
         for key in dict.fromkeys(info.top_keys):
             if len(self._by_key.get((info.entity, key), ())) <= _FEW_RULES:
-                _append(self._by_key, (info.entity, key), index)
+                _append_to_entry(self._by_key, (info.entity, key), index)
 
     def _remove_index(self, index: Index) -> None:
         """Undo ``_add_index``. No equivalent index may exist on the same properties."""
         info = index.info
         self.count -= info.name not in self.constraints
         del self.indexes[info.name]
-        self.key ^= _hash(info)
+        self.key ^= _hash_of_index(info)
         if info.kind != TTL:
-            _remove(self._described, (info.entity, info.label), info)
+            _remove_from_entry(self._infos_by_subject, (info.entity, info.label), info)
         if self._is_filled(index):
             if not (index.ordered or index.segmented):
-                self.stand_ins = _less(self.stand_ins, index)
+                self.stand_ins = _without_item(self.stand_ins, index)
             elif info.kind == VECTOR:
-                self.vectors = _less(self.vectors, index)
+                self.vectors = _without_item(self.vectors, index)
             for name in info.labels:
-                _remove(self.by_label if info.entity == NODE else self.by_type, name, index)
+                _remove_from_entry(
+                    self.by_label if info.entity == NODE else self.by_type, name, index
+                )
             for key in dict.fromkeys(info.top_keys):
                 self._remove_by_key(info.entity, key, index)
-        del self._by_form[_form(info)]
+        del self._by_form[_form_of(info)]
 
     def _remove_by_key(self, entity: str, key: str, index: Index) -> None:
         listed = self._by_key[entity, key]
         if len(listed) <= _FEW_RULES:
-            _remove(self._by_key, (entity, key), index)
+            _remove_from_entry(self._by_key, (entity, key), index)
         elif index in listed:  # refill the truncated tuple
             alike = (one for one in self.filled if one.info.entity == entity)
             with_key = [one for one in alike if key in one.info.top_keys]
             self._by_key[entity, key] = tuple(with_key[: _FEW_RULES + 1])
 
     def _add_constraint(self, rule: ConstraintInfo) -> None:
-        self._last_place += 1
-        _append(self._rules, (rule.entity, rule.label), (self._last_place, rule))
+        self._last_constraint_number += 1
+        _append_to_entry(
+            self._constraints_by_subject,
+            (rule.entity, rule.label),
+            (self._last_constraint_number, rule),
+        )
         self.constraints[rule.name] = rule
         self._count_constraint(rule, 1)
 
     def _remove_constraint(self, rule: ConstraintInfo) -> None:
         subject = rule.entity, rule.label
-        _remove(self._rules, subject, next(one for one in self._rules[subject] if one[1] is rule))
+        _remove_from_entry(
+            self._constraints_by_subject,
+            subject,
+            next(one for one in self._constraints_by_subject[subject] if one[1] is rule),
+        )
         del self.constraints[rule.name]
         self._count_constraint(rule, -1)
 
@@ -427,7 +443,9 @@ class Schema:
         if rule.kind == CLOSED:
             self.is_closed = change > 0
         if rule.enforced_label:
-            (_append if change > 0 else _remove)(self.enforcing, rule.type, rule)
+            (_append_to_entry if change > 0 else _remove_from_entry)(
+                self.enforcing, rule.type, rule
+            )
         if rule.is_on_values:
             self.guarded.count_rule(rule, change)
         if rule.indexed:
@@ -435,7 +453,7 @@ class Schema:
 
     def _is_filled(self, index: Index) -> bool:
         # Indexes on labels are descriptions only: labels are always indexed by their bitmaps.
-        return bool(index.info.properties) and index is self._by_form[_form(index.info)]
+        return bool(index.info.properties) and index is self._by_form[_form_of(index.info)]
 
     @property
     def filled(self) -> list[Index]:
@@ -459,7 +477,11 @@ class Schema:
 
     def element_type(self, entity: str, label: str) -> list[ConstraintInfo]:
         """Return the constraints that make up the element type of a label or relationship type."""
-        return [rule for _, rule in self._rules.get((entity, label), ()) if rule.is_dependent]
+        return [
+            rule
+            for _, rule in self._constraints_by_subject.get((entity, label), ())
+            if rule.is_dependent
+        ]
 
     def declaration(self, entity: str, label: str) -> Declaration:
         """Summarize the constraints on a label or type. The result is cached."""
@@ -475,17 +497,21 @@ class Schema:
 
     def declared_names(self, entity: str) -> set[str]:
         """Return the labels, or the relationship types, that appear in any constraint."""
-        names = {name for kind, name in self._rules if kind == entity and name}
+        names = {name for kind, name in self._constraints_by_subject if kind == entity and name}
         return names.union(self.enforcing) if entity == NODE else names
 
     def described(self, entity: str, label: str) -> Sequence[IndexInfo]:
         """The indexes whose first label or type is ``label``, in order of creation."""
-        return self._described.get((entity, label), ())
+        return self._infos_by_subject.get((entity, label), ())
 
     def rules_on(self, names: Iterable[tuple[str, str]]) -> list[ConstraintInfo]:
         """Return the constraints on the (entity kind, label or type) pairs, in creation order."""
-        found = {place: rule for name in names for place, rule in self._rules.get(name, ())}
-        return [found[place] for place in sorted(found)]
+        by_creation = {
+            creation_number: rule
+            for name in names
+            for creation_number, rule in self._constraints_by_subject.get(name, ())
+        }
+        return [by_creation[creation_number] for creation_number in sorted(by_creation)]
 
     def rules_for(self, names: Iterable[tuple[str, str]]) -> Iterable[ConstraintInfo]:
         """Return a superset of ``rules_on(names)``.
@@ -516,7 +542,7 @@ class Schema:
         This is the index itself, unless a constraint has an index on the same properties.
         """
         index = self.indexes.get(name)
-        return None if index is None else self._by_form[_form(index.info)]
+        return None if index is None else self._by_form[_form_of(index.info)]
 
     def indexes_on(self, entity: str, names: Iterable[str]) -> list[Index]:
         """Return the indexes that hold entries for any of the labels or types ``names``."""
@@ -555,7 +581,7 @@ class Schema:
 
     def with_index(self, index: Index) -> Schema:
         """Return a schema with a further index."""
-        if _form(index.info) in self._by_form:  # it supersedes an index on the same properties
+        if _form_of(index.info) in self._by_form:  # it supersedes an index on the same properties
             return self.replaced(index)
         schema = self._forked()
         schema._add_index(index)
@@ -605,7 +631,7 @@ class Schema:
     def _without(self, index: Index) -> Schema:
         info = index.info
         others = (other for other in self.described(info.entity, info.label) if other is not info)
-        if _form(info) in map(_form, others):  # an equivalent index may have to take over
+        if _form_of(info) in map(_form_of, others):  # an equivalent index may have to take over
             kept = {name: other for name, other in self.indexes.items() if other is not index}
             return Schema(kept, self.constraints)
         schema = self._forked()
@@ -613,27 +639,27 @@ class Schema:
         return schema
 
 
-def _form(info: IndexInfo) -> _Form:
+def _form_of(info: IndexInfo) -> _Form:
     kind = RANGE if info.kind == UNIQUE else info.kind
     return kind, info.entity, info.labels, info.properties
 
 
-def _append[T](table: MutableMapping[Any, tuple[T, ...]], key: object, item: T) -> None:
+def _append_to_entry[T](table: MutableMapping[Any, tuple[T, ...]], key: object, item: T) -> None:
     table[key] = (*table.get(key, ()), item)
 
 
-def _remove[T](table: MutableMapping[Any, tuple[T, ...]], key: object, item: T) -> None:
-    if rest := _less(table[key], item):
+def _remove_from_entry[T](table: MutableMapping[Any, tuple[T, ...]], key: object, item: T) -> None:
+    if rest := _without_item(table[key], item):
         table[key] = rest
     else:
         del table[key]
 
 
-def _less[T](items: tuple[T, ...], item: T) -> tuple[T, ...]:
+def _without_item[T](items: tuple[T, ...], item: T) -> tuple[T, ...]:
     """Return ``items`` without the first occurrence of ``item``."""
     place = items.index(item)
     return items[:place] + items[place + 1 :]
 
 
-def _hash(info: IndexInfo) -> int:
+def _hash_of_index(info: IndexInfo) -> int:
     return int.from_bytes(hashlib.sha256(ascii(info).encode()).digest())

@@ -1,5 +1,8 @@
 """Encodes a whole graph as one stream of bytes, called an *image*, and decodes it again.
 
+A backup file holds an image. ``write_snapshot`` and ``read_snapshot`` are the entry points. A
+*root* is one version of the graph, and a *chunk* has the stored values (*cells*) of 4,096 ids.
+
 An image is a header and a sequence of sections::
 
     "RAYFTGRF" u16 version, u16 0
@@ -95,10 +98,10 @@ _READABLE = (1, 2, 3, 4, 5, 6, 7, VERSION, _WITH_SOURCES)
 _DEPENDENT = "dependent"
 _MAGIC = b"RAYFTGRF"
 _HEADER = struct.Struct("<8sHH")
-_SECTION = struct.Struct("<BBII")
+_FRAME_HEAD = struct.Struct("<BBII")
 _CHECKSUM = struct.Struct("<I")
 _ZLIB = 1
-_GOES_ON = 2
+_CONTINUES = 2
 _ZSTANDARD = 4
 _LEVEL = 1
 _CHUNKS_PER_SECTION = 16  # tuning only; tests vary it from 1 to 4
@@ -139,18 +142,18 @@ def write_snapshot(root: Root) -> Iterator[bytes]:
         for part in [raw] if isinstance(raw, bytes) else raw:
             frame += part
             while len(frame) > _FRAME_BYTES:
-                yield _framed(tag, bytes(frame[:_FRAME_BYTES]), goes_on=True)
+                yield _encode_frame(tag, bytes(frame[:_FRAME_BYTES]), continues=True)
                 del frame[:_FRAME_BYTES]
-        yield _framed(tag, bytes(frame), goes_on=False)
-    yield _framed(_Tag.END, struct.pack("<Q", count), goes_on=False)
+        yield _encode_frame(tag, bytes(frame), continues=False)
+    yield _encode_frame(_Tag.END, struct.pack("<Q", count), continues=False)
 
 
-def _framed(tag: _Tag, raw: bytes, *, goes_on: bool) -> bytes:
+def _encode_frame(tag: _Tag, raw: bytes, *, continues: bool) -> bytes:
     packed = zstandard.ZstdCompressor(level=_LEVEL).compress(raw)
-    small = len(packed) < len(raw)
-    stored = packed if small else raw
-    flags = (_ZSTANDARD if small else 0) | (_GOES_ON if goes_on else 0)
-    head = _SECTION.pack(tag, flags, len(raw), len(stored))
+    is_smaller = len(packed) < len(raw)
+    stored = packed if is_smaller else raw
+    flags = (_ZSTANDARD if is_smaller else 0) | (_CONTINUES if continues else 0)
+    head = _FRAME_HEAD.pack(tag, flags, len(raw), len(stored))
     return head + _CHECKSUM.pack(crc32(stored, crc32(head))) + stored
 
 
@@ -163,7 +166,7 @@ def _sections(root: Root) -> Iterator[_Section]:
     for number, chunks, tags, _ in _sparse_batches(root.labels_members.sparse, root.alive.packing):
         yield _Tag.LABEL, _bitmap_section(number, chunks, tags.reshape(-1, CHUNK_IDS))
     yield from _property_sections(_Tag.NODE_COLUMN, root.node_columns)
-    for batch in _batches(root.table, root.table.packing):
+    for batch in _chunk_batches(root.table, root.table.packing):
         out = bytearray()
         for chunk, cells in batch.items():
             offsets = np.flatnonzero(cells[0] != DEAD)
@@ -180,7 +183,7 @@ def _sections(root: Root) -> Iterator[_Section]:
         yield _Tag.SOURCES, root.sources.encode()
 
 
-def _batches(array: Chunked, packing: Packing) -> Iterator[dict[int, Arrays]]:
+def _chunk_batches(array: Chunked, packing: Packing) -> Iterator[dict[int, Arrays]]:
     """Batch an array's chunks into sections, one chunk each if it has strings or objects."""
     is_large = isinstance(array, Column) and (array.counts[STRING] or array.counts[OBJECT])
     chunks = chunks_by_id(array, packing)
@@ -206,7 +209,7 @@ def _sparse_batches(
 def _bitmap_sections(
     tag: _Tag, number: int, members: Bitmap, packing: Packing
 ) -> Iterator[_Section]:
-    for batch in _batches(members, packing):
+    for batch in _chunk_batches(members, packing):
         yield tag, _bitmap_section(number, list(batch), [bits for (bits,) in batch.values()])
 
 
@@ -227,7 +230,7 @@ def _property_batches(
     columns: Properties,
 ) -> Iterator[tuple[int, list[int], TagArray, IntArray, Heap]]:
     for key, column in sorted(columns.arrays.items()):
-        for chunks in _batches(column, columns.packing):
+        for chunks in _chunk_batches(column, columns.packing):
             fields = zip(*chunks.values(), strict=True)
             tags, cells = map(np.concatenate, fields)
             yield key, list(chunks), tags, cells[tags != NULL], column.heap
@@ -258,10 +261,10 @@ def _column_section(
 def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
     """Yield the encoding of ``write_vector`` in parts, so that few large values are in memory."""
 
-    def encoded(some: IntArray) -> bytes:
+    def encoded(part_numbers: IntArray) -> bytes:
         out = bytearray()
         with reading_by(Verbatim.AS_STORED):  # as the digest reads them
-            write_vector(out, Vector(kind, heap.peek(some)))
+            write_vector(out, Vector(kind, heap.peek(part_numbers)))
         return bytes(out)
 
     parts = [numbers[part] for part in portions(sizes_of(heap, numbers))]
@@ -273,34 +276,34 @@ def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
     length_bytes = 4 if kind is Kind.STRING else 0
     yield head
     if length_bytes:  # the lengths of all strings come first
-        for some in parts:
-            yield encoded(some)[len(head) : len(head) + length_bytes * len(some)]
-    for some in parts:
-        yield encoded(some)[len(head) + length_bytes * len(some) :]
+        for part_numbers in parts:
+            yield encoded(part_numbers)[len(head) : len(head) + length_bytes * len(part_numbers)]
+    for part_numbers in parts:
+        yield encoded(part_numbers)[len(head) + length_bytes * len(part_numbers) :]
 
 
 def describe(root: Root) -> bytes:
     """Encode a root's next ids, names and schema, as in the META section of a snapshot image."""
     out = bytearray(struct.pack("<QQ", root.next_node_id, root.next_relationship_id))
     for names in (root.label_names.names, root.type_names.names, root.key_names.names):
-        _put_texts(out, names)
+        _write_texts(out, names)
     out += struct.pack("<I", len(root.schema.indexes))
     for index in root.schema.indexes.values():
         info = index.info
-        _put_texts(out, (info.name, info.kind, info.entity, info.label, info.constraint or ""))
-        _put_texts(out, info.properties)
-        _put_texts(out, info.more_labels)
+        _write_texts(out, (info.name, info.kind, info.entity, info.label, info.constraint or ""))
+        _write_texts(out, info.properties)
+        _write_texts(out, info.more_labels)
         write_options(out, info.options)
     out += struct.pack("<I", len(root.schema.constraints))
     for rule in root.schema.constraints.values():
         # The optional sixth text of a constraint.
         role = [_DEPENDENT] if rule.is_dependent else [CLOSED] if rule.kind == CLOSED else []
-        _put_texts(out, (rule.name, rule.kind, rule.entity, rule.label, rule.type, *role))
-        _put_texts(out, rule.properties)
+        _write_texts(out, (rule.name, rule.kind, rule.entity, rule.label, rule.type, *role))
+        _write_texts(out, rule.properties)
     return bytes(out)
 
 
-def _put_texts(out: bytearray, texts: Sequence[str]) -> None:
+def _write_texts(out: bytearray, texts: Sequence[str]) -> None:
     out += struct.pack("<I", len(texts))
     for text in texts:
         encoded = text.encode("utf-8", "surrogatepass")
@@ -364,11 +367,11 @@ def described(description: bytes) -> tuple[Root, list[IndexInfo], list[Constrain
 
 
 def _read_section(source: _PieceReader, number: int) -> tuple[_Tag, bytes]:
-    tag, goes_on, raw = _read_frame(source, number)
+    tag, continues, raw = _read_frame(source, number)
     parts = [raw]
     total = len(raw)
-    while goes_on:
-        next_tag, goes_on, raw = _read_frame(source, number)
+    while continues:
+        next_tag, continues, raw = _read_frame(source, number)
         total += len(raw)
         if next_tag != tag or total > SNAPSHOT_SECTION_BYTES_MAX:
             raise CorruptionError(f"snapshot section {number}: its frames are inconsistent")
@@ -379,8 +382,8 @@ def _read_section(source: _PieceReader, number: int) -> tuple[_Tag, bytes]:
 def _read_frame(source: _PieceReader, number: int) -> tuple[_Tag, bool, bytes]:
     """Read a frame, and return its tag, whether its section continues, and its contents."""
     place = f"section {number}"
-    head = source.take(_SECTION.size, place)
-    tag, flags, raw_length, stored_length = _SECTION.unpack(head)
+    head = source.take(_FRAME_HEAD.size, place)
+    tag, flags, raw_length, stored_length = _FRAME_HEAD.unpack(head)
     (checksum,) = _CHECKSUM.unpack(source.take(4, place))
     if max(raw_length, stored_length) > _FRAME_BYTES_MAX:
         raise CorruptionError(f"snapshot {place}: {raw_length} bytes exceed the maximum frame size")
@@ -390,15 +393,15 @@ def _read_frame(source: _PieceReader, number: int) -> tuple[_Tag, bool, bytes]:
     if tag not in _Tag.__members__.values():
         raise CorruptionError(f"snapshot {place}: unknown tag {tag}; is it of a newer version?")
     try:
-        stored = _unpacked(stored, flags, raw_length)
+        stored = _decompress(stored, flags, raw_length)
     except (zlib.error, zstandard.ZstdError) as error:
         raise CorruptionError(f"snapshot {place}: {error}") from error
     if len(stored) != raw_length:
         raise CorruptionError(f"snapshot {place}: {len(stored)} bytes instead of {raw_length}")
-    return _Tag(tag), bool(flags & _GOES_ON), stored
+    return _Tag(tag), bool(flags & _CONTINUES), stored
 
 
-def _unpacked(stored: bytes, flags: int, length: int) -> bytes:
+def _decompress(stored: bytes, flags: int, length: int) -> bytes:
     """Decompress a frame, never to much more than its declared ``length``."""
     if flags & _ZLIB:
         return zlib.decompressobj().decompress(stored, length + 1)
@@ -446,14 +449,14 @@ class _SnapshotLoader:
             raise CorruptionError("the first section, and no other, must be META")
         self.begun = True
         if tag == _Tag.META:
-            self._meta(reader)
+            self._load_meta(reader)
         elif tag == _Tag.NODES:
             reader.u32()
-            self._bitmap(self.root.own_alive(), reader)
+            self._load_bitmap(self.root.own_alive(), reader)
         elif tag == _Tag.LABEL:
-            self._label(_name(reader, self.root.label_names), reader)
+            self._load_label(_name(reader, self.root.label_names), reader)
         elif tag == _Tag.RELATIONSHIPS:
-            self._relationships(reader)
+            self._load_relationships(reader)
         elif tag == _Tag.CHANGES:
             data = reader.raw(reader.end - reader.position)
             self.root.changes = with_part(self.root.changes, data)
@@ -469,34 +472,31 @@ class _SnapshotLoader:
             root = self.root
             of_nodes = tag == _Tag.NODE_COLUMN
             columns = root.own_node_columns() if of_nodes else root.own_relationship_columns()
-            self._property(columns, _name(reader, root.key_names), reader)
+            self._load_property(columns, _name(reader, root.key_names), reader)
         if reader.position != reader.end:
             raise CorruptionError(f"the section has {reader.end - reader.position} trailing bytes")
 
-    def _meta(self, reader: ByteReader) -> None:
+    def _load_meta(self, reader: ByteReader) -> None:
         """Read what ``describe`` has written: the next ids, names, indexes and constraints."""
         root = self.root
         root.next_node_id, root.next_relationship_id = reader.i64(), reader.i64()
         if not (0 <= root.next_node_id <= ID_MAX and 0 <= root.next_relationship_id <= ID_MAX):
             raise CorruptionError("the counter for new node or relationship ids is out of range")
-        labels = _get_texts(reader)
-        types = _get_texts(reader)
-        keys = _get_texts(reader)
+        labels = _read_texts(reader)
+        types = _read_texts(reader)
+        keys = _read_texts(reader)
         root.add_names(labels, types, keys)
-        if [len(root.label_names), len(root.type_names), len(root.key_names)] != [
-            len(labels),
-            len(types),
-            len(keys),
-        ]:
+        catalog_sizes = [len(root.label_names), len(root.type_names), len(root.key_names)]
+        if catalog_sizes != [len(labels), len(types), len(keys)]:
             raise CorruptionError("a label, relationship type or property key is listed twice")
         count = reader.u32()
         if count > INDEXES_MAX:
             raise CorruptionError(f"{count} indexes exceed the limit of {INDEXES_MAX}")
         for _ in range(count):
-            name, kind, entity, label, constraint = _get_texts(reader)
-            properties = tuple(_get_texts(reader))
+            name, kind, entity, label, constraint = _read_texts(reader)
+            properties = tuple(_read_texts(reader))
             has_options = self.version >= 4
-            more = tuple(_get_texts(reader)) if has_options else ()
+            more = tuple(_read_texts(reader)) if has_options else ()
             options = reader.options() if has_options else ()
             place = (name, kind, entity, label, properties)
             info = IndexInfo(*place, constraint or None, more, options)
@@ -513,46 +513,45 @@ class _SnapshotLoader:
         if count > (most := INDEXES_MAX + DEPENDENT_CONSTRAINTS_MAX):
             raise CorruptionError(f"{count} constraints exceed the limit of {most}")
         for _ in range(count):
-            name, kind, entity, label, type_text, *role = _get_texts(reader)
-            properties = tuple(_get_texts(reader))
+            name, kind, entity, label, type_text, *role = _read_texts(reader)
+            properties = tuple(_read_texts(reader))
             rule = ConstraintInfo(
                 name, kind, entity, label, properties, type_text, _DEPENDENT in role
             )
             self.constraints.append(rule)
 
-    def _bitmap(self, members: Bitmap, reader: ByteReader) -> None:
+    def _load_bitmap(self, members: Bitmap, reader: ByteReader) -> None:
         while reader.position < reader.end:
-            chunk = self._new_chunk(members, int(reader.i64()))
+            chunk = self._check_new_chunk(members, int(reader.i64()))
             bits = reader.bits(CHUNK_IDS)
             members.own(chunk)[0][:] = bits
             members.count += int(np.count_nonzero(bits))
 
-    def _new_chunk(self, table: Chunked, number: int) -> int:
+    def _check_new_chunk(self, table: Chunked, number: int) -> int:
         """Return a chunk number after checking that it is in range and not loaded yet."""
         if number in table.chunks or not 0 <= number < ID_MAX >> CHUNK_BITS:
             raise CorruptionError(f"chunk {number} occurs twice or is out of range")
         return number
 
-    def _label(self, label: int, reader: ByteReader) -> None:
+    def _load_label(self, label: int, reader: ByteReader) -> None:
         members = Bitmap(Epoch())
-        self._bitmap(members, reader)
+        self._load_bitmap(members, reader)
         if self.root.own_labels().add(label, members.scan(0, members.count)[0]) != members.count:
             raise CorruptionError("a node has a label twice")
 
-    def _property(self, columns: Properties, key: int, reader: ByteReader) -> None:
+    def _load_property(self, columns: Properties, key: int, reader: ByteReader) -> None:
         """Load one section of the property ``key``."""
         numbers = reader.array("<u8", reader.u32()).tolist()
         tags = reader.array(np.uint8, len(numbers) * CHUNK_IDS)
         # Well filled chunks go straight into the key's column. Otherwise, the values are written by
         # id, and the table decides how to store them.
         if np.count_nonzero(tags) > DENSE_CELLS_MIN * len(numbers):
-            self._column(columns.array_to_load(key), numbers, tags, reader)
+            self._load_dense_column(columns.array_to_load(key), numbers, tags, reader)
             return
         rows = np.flatnonzero(tags)
         chunks = np.array(numbers, dtype=np.int64)
-        if not all(number < ID_MAX >> CHUNK_BITS for number in numbers) or len({*numbers}) < len(
-            numbers
-        ):
+        are_in_range = all(number < ID_MAX >> CHUNK_BITS for number in numbers)
+        if not are_in_range or len({*numbers}) < len(numbers):
             raise CorruptionError("a chunk occurs twice or is out of range")
         ids = (chunks[rows >> CHUNK_BITS] << CHUNK_BITS) + rows % CHUNK_IDS
         scratch = TaggedCells()
@@ -560,23 +559,23 @@ class _SnapshotLoader:
         if columns.write(key, ids, scratch.vector_of(tags[rows], cells)):
             raise CorruptionError("an entity has a property twice")
 
-    def _column(
+    def _load_dense_column(
         self, column: Column, numbers: list[int], tags: TagArray, reader: ByteReader
     ) -> None:
         cells = _read_cells(column, tags, reader)
         for position, number in enumerate(numbers):
-            own_tags, own_cells = column.own(self._new_chunk(column, number))
+            own_tags, own_cells = column.own(self._check_new_chunk(column, number))
             start = position * CHUNK_IDS
             own_tags[:] = tags[start : start + CHUNK_IDS]
             own_cells[:] = cells[start : start + CHUNK_IDS]
 
-    def _relationships(self, reader: ByteReader) -> None:
+    def _load_relationships(self, reader: ByteReader) -> None:
         """Load one section of the relationship table, and add its adjacency entries."""
         root = self.root
         table = root.table
         parts: list[tuple[IntArray, npt.NDArray[Any], IntArray, IntArray]] = []
         while reader.position < reader.end:
-            chunk = self._new_chunk(table, reader.i64())
+            chunk = self._check_new_chunk(table, reader.i64())
             count = reader.u32()
             offsets = reader.array("<u2", count).astype(np.int64)
             types = reader.array("<i4", count)
@@ -617,9 +616,9 @@ class _SnapshotLoader:
                 root.ranges = {**root.ranges, index.info.name: entries}
                 # Count new runs in full, since a merge loads stored runs back into memory.
                 merged = [
-                    part[0].memory_bytes
-                    for part in entries.live_runs
-                    if part not in before.live_runs
+                    run.memory_bytes
+                    for run, live in entries.live_runs
+                    if (run, live) not in before.live_runs
                 ]
                 grown(root, max(sum(merged), sum(map(len, keys))))
         return root
@@ -657,13 +656,14 @@ def _read_cells(owner: TaggedCells, tags: TagArray, reader: ByteReader) -> IntAr
 
 
 def _name(reader: ByteReader, names: Names) -> int:
+    """Read the number of a label or key, and check that the catalog ``names`` has it."""
     number = reader.u32()
     if number >= len(names):
         raise CorruptionError(f"no label, type or property key has the number {number}")
     return number
 
 
-def _get_texts(reader: ByteReader) -> list[str]:
+def _read_texts(reader: ByteReader) -> list[str]:
     count = reader.u32()
     if count > CATALOG_NAMES_MAX:
         raise CorruptionError(f"{count} names exceed the limit of {CATALOG_NAMES_MAX}")

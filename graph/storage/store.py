@@ -14,6 +14,17 @@ the same contents in some microseconds; after it the two diverge by copy on writ
 not changed may be read and forked by any number of threads. Roots that share pieces may be
 changed in different threads at once: a shared piece is never written to, except heaps and
 indexes, which only grow, under their own locks.
+
+For example::
+
+    root = Root.empty()
+    write_set = WriteSet()
+    write_set.create_node(0, ("User",), {"name": "Ada"})
+    newer = root.fork()
+    newer.apply(write_set)  # ``newer`` has the node, and ``root`` is still empty
+
+A *piece* is one of a root's structures, such as a column. A *heap* is the store of a column's
+strings.
 """
 
 import threading

@@ -103,6 +103,8 @@ class _TriggerChangeBase(Struct, frozen=True, array_like=True):
 
 
 class Define(_TriggerChangeBase, frozen=True, tag=1):
+    """Creates a trigger."""
+
     definition: TriggerDefinition
 
 
@@ -111,10 +113,14 @@ class Drop(_TriggerChangeBase, frozen=True, tag=2):
 
 
 class Pause(_TriggerChangeBase, frozen=True, tag=3):
+    """Pauses a trigger, or resumes it."""
+
     paused: bool
 
 
 class Enqueue(_TriggerChangeBase, frozen=True, tag=4):
+    """Appends a firing to a trigger's backlog."""
+
     firing: Firing
 
 
@@ -125,10 +131,14 @@ class Dequeue(_TriggerChangeBase, frozen=True, tag=5):
 
 
 class Fail(_TriggerChangeBase, frozen=True, tag=6):
+    """Records that a run of the trigger has failed."""
+
     error: str
 
 
 class Alter(_TriggerChangeBase, frozen=True, tag=7):
+    """Gives a trigger another owner, or discards its backlog or its errors."""
+
     owner: str | None = None
     discards_backlog: bool = False
     discards_errors: bool = False
@@ -182,7 +192,7 @@ class Triggers:
             name = change.name
             # ``Define`` needs a free name, and every other change needs an existing trigger.
             if (name in by_name) is isinstance(change, Define):
-                raise _conflict(name)
+                raise _conflict_error(name)
             if isinstance(change, Define):
                 by_name[name] = Trigger(name, change.definition)
                 by_name = dict(sorted(by_name.items()))
@@ -194,12 +204,19 @@ class Triggers:
 
     def definitions_only(self) -> Triggers:
         """Return the same triggers without their backlogs and failures."""
-        found = self.by_name.items()
-        return Triggers({name: Trigger(name, each.definition, each.paused) for name, each in found})
+        named_triggers = self.by_name.items()
+        return Triggers(
+            {
+                name: Trigger(name, trigger.definition, trigger.paused)
+                for name, trigger in named_triggers
+            }
+        )
 
     def without_errors(self) -> Triggers:
-        found = self.by_name.items()
-        return Triggers({name: replace(each, failures=0, last_error="") for name, each in found})
+        named_triggers = self.by_name.items()
+        return Triggers(
+            {name: replace(trigger, failures=0, last_error="") for name, trigger in named_triggers}
+        )
 
     def with_backlogs_of(self, earlier: Triggers) -> Triggers:
         """Return a copy in which unchanged triggers have their backlogs from ``earlier``."""
@@ -238,7 +255,7 @@ def _changed(trigger: Trigger, change: Pause | Enqueue | Dequeue | Fail | Alter)
         return replace(trigger, backlog=backlog.with_last(change.firing))
     if isinstance(change, Dequeue):
         if not backlog or change.number != trigger.dequeued:
-            raise _conflict(trigger.name)
+            raise _conflict_error(trigger.name)
         return replace(trigger, backlog=backlog.without_first(), dequeued=change.number + 1)
     if isinstance(change, Fail):
         return replace(trigger, failures=trigger.failures + 1, last_error=change.error)
@@ -251,7 +268,7 @@ def _changed(trigger: Trigger, change: Pause | Enqueue | Dequeue | Fail | Alter)
     return replace(trigger, failures=0, last_error="") if change.discards_errors else trigger
 
 
-def _conflict(name: str) -> ConflictError:
+def _conflict_error(name: str) -> ConflictError:
     return ConflictError(
         ErrorText(
             f"Another transaction has created, changed or dropped the trigger `{name}` since this "

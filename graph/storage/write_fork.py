@@ -14,6 +14,10 @@ they neither hold other writes back, nor are held back by a COMMIT.
 The *head* is the newest version of the graph, and a *fork* is a copy-on-write copy of it. A *blind*
 write stores an algorithm's result without taking locks. If the fork cannot stand in for the head,
 ``in_place_of`` returns None.
+
+For example, a ``SET`` on a million nodes runs on a fork for seconds, while small writes commit on
+the head. The caller passes those to ``catch_up``, and at the large write's own commit asks
+``in_place_of(head)`` for the new head.
 """
 
 from collections.abc import Iterable
@@ -64,7 +68,10 @@ class WriteFork:
             return False
         own = self._steps
         other = write_set.steps
-        return not (_may_meet(self._blind_keys, other) or _may_meet(_blind_keys(other), own))
+        return not (
+            _may_change_blind_cells(self._blind_keys, other)
+            or _may_change_blind_cells(_blind_keys(other), own)
+        )
 
     def in_place_of(self, head: Root) -> Root | None:
         """Return the fork if it equals ``head`` with the large write applied, otherwise None.
@@ -75,8 +82,13 @@ class WriteFork:
         if root is None:
             return None
         # The fork's names must be in the order of the log: the head's first, and then the new ones.
-        for found, before, own in zip(_names(root), _names(head), self._names, strict=True):
-            if found is not before and found.names != before.with_names(own.names).names:
+        for fork_names, head_names, names_after_large_write in zip(
+            _names(root), _names(head), self._names, strict=True
+        ):
+            if (
+                fork_names is not head_names
+                and fork_names.names != head_names.with_names(names_after_large_write.names).names
+            ):
                 return None
         try:  # queue the large write's trigger firings after the others, to match the log order
             root.triggers = head.triggers.changed(self._trigger_changes)
@@ -93,7 +105,7 @@ def _blind_keys(steps: list[Step]) -> set[str]:
     return {step.key for step in steps if is_blind_step(step)}
 
 
-def _may_meet(blind_keys: set[str], steps: list[Step]) -> bool:
+def _may_change_blind_cells(blind_keys: set[str], steps: list[Step]) -> bool:
     """Whether ``steps`` may change a cell that a blind write of these properties changes."""
     return bool(blind_keys) and any(
         isinstance(step, DeleteNodes | NodeDeleted)

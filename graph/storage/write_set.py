@@ -415,11 +415,11 @@ class WriteSet:
     def create_nodes(
         self, ids: npt.ArrayLike, labels: tuple[str, ...], properties: dict[str, Vector]
     ) -> None:
-        rows = _ids(ids)
+        rows = _id_array(ids)
         for label in labels:
             _check_name(label)
         columns = checked_columns(properties, len(rows), self.allows_nested)
-        self._append(CreateNodes(rows, tuple(dict.fromkeys(labels)), columns), rows)
+        self._add_operation(CreateNodes(rows, tuple(dict.fromkeys(labels)), columns), rows)
 
     def create_relationships(
         self,
@@ -429,9 +429,9 @@ class WriteSet:
         targets: npt.ArrayLike,
         properties: dict[str, Vector],
     ) -> None:
-        rows = _ids(ids)
-        starts = _ids(sources)
-        ends = _ids(targets)
+        rows = _id_array(ids)
+        starts = _id_array(sources)
+        ends = _id_array(targets)
         if not len(rows) == len(starts) == len(ends):
             raise GraphError(
                 f"{len(rows)} relationships need as many sources and targets, but got "
@@ -439,37 +439,37 @@ class WriteSet:
             )
         _check_name(type)
         columns = checked_columns(properties, len(rows), self.allows_nested)
-        self._append(CreateRelationships(rows, type, starts, ends, columns), rows)
+        self._add_operation(CreateRelationships(rows, type, starts, ends, columns), rows)
 
     def set_node_property(
         self, ids: npt.ArrayLike, key: str, values: Vector, *, blind: bool = False
     ) -> None:
-        rows = _ids(ids)
+        rows = _id_array(ids)
         columns = checked_columns({key: values}, len(rows), self.allows_nested)
-        self._append(SetNodeProperty(rows, key, columns[key], blind), rows)
+        self._add_operation(SetNodeProperty(rows, key, columns[key], blind), rows)
 
     def set_relationship_property(self, ids: npt.ArrayLike, key: str, values: Vector) -> None:
-        rows = _ids(ids)
+        rows = _id_array(ids)
         columns = checked_columns({key: values}, len(rows), self.allows_nested)
-        self._append(SetRelationshipProperty(rows, key, columns[key]), rows)
+        self._add_operation(SetRelationshipProperty(rows, key, columns[key]), rows)
 
     def add_label(self, ids: npt.ArrayLike, label: str) -> None:
-        rows = _ids(ids)
+        rows = _id_array(ids)
         _check_name(label)
-        self._append(AddLabel(rows, label), rows)
+        self._add_operation(AddLabel(rows, label), rows)
 
     def remove_label(self, ids: npt.ArrayLike, label: str) -> None:
-        rows = _ids(ids)
+        rows = _id_array(ids)
         _check_name(label)
-        self._append(RemoveLabel(rows, label), rows)
+        self._add_operation(RemoveLabel(rows, label), rows)
 
     def delete_nodes(self, ids: npt.ArrayLike) -> None:
-        rows = _ids(ids)
-        self._append(DeleteNodes(rows), rows)
+        rows = _id_array(ids)
+        self._add_operation(DeleteNodes(rows), rows)
 
     def delete_relationships(self, ids: npt.ArrayLike) -> None:
-        rows = _ids(ids)
-        self._append(DeleteRelationships(rows), rows)
+        rows = _id_array(ids)
+        self._add_operation(DeleteRelationships(rows), rows)
 
     def create_index(self, spec: IndexSpec, if_not_exists: bool = False) -> None:
         label = () if spec.kind in (LOOKUP, TTL) else (spec.label,)
@@ -488,7 +488,7 @@ class WriteSet:
     def drop_constraint(self, name: str, if_exists: bool = False) -> None:
         self._append_schema(DropConstraint(name, if_exists), (name,))
 
-    def _append(self, operation: Operation, rows: IntArray) -> None:
+    def _add_operation(self, operation: Operation, rows: IntArray) -> None:
         """Add a columnar operation, unless it is empty. One row becomes a single-entity change."""
         if not len(rows):
             return
@@ -529,10 +529,10 @@ class WriteSet:
         links = CreateRelationships, NewRelationship
         ends = [ids_in(steps, links, "source"), ids_in(steps, links, "target")]
         return Footprint(
-            _difference(ids_in(steps, _NODE_CHANGES), new_nodes),
-            _difference(ids_in(steps, _RELATIONSHIP_CHANGES), ids_in(steps, links)),
-            _difference(np.concatenate(ends), new_nodes),
-            _difference(ids_in(steps, (DeleteNodes, NodeDeleted)), new_nodes),
+            _touched_but_not_created(ids_in(steps, _NODE_CHANGES), new_nodes),
+            _touched_but_not_created(ids_in(steps, _RELATIONSHIP_CHANGES), ids_in(steps, links)),
+            _touched_but_not_created(np.concatenate(ends), new_nodes),
+            _touched_but_not_created(ids_in(steps, (DeleteNodes, NodeDeleted)), new_nodes),
         )
 
 
@@ -596,7 +596,7 @@ def _too_many_steps() -> LimitError:
     )
 
 
-def _difference(touched: IntArray, created: IntArray) -> IntArray:
+def _touched_but_not_created(touched: IntArray, created: IntArray) -> IntArray:
     ids = distinct(touched)
     return without(ids, created) if len(ids) and len(created) else ids
 
@@ -608,42 +608,48 @@ def _as_operations(steps: list[Step]) -> list[Operation]:
     ]
 
 
-def _row(entity: int) -> IntArray:
+def _one_id_array(entity: int) -> IntArray:
     return np.array([entity], dtype=np.int64)
 
 
-def _column(value: Any) -> Vector:
+def _one_value_column(value: Any) -> Vector:
     return Vector.from_values([value])
 
 
 def _columns(properties: dict[str, Any]) -> dict[str, Vector]:
-    return {key: _column(value) for key, value in properties.items()}
+    return {key: _one_value_column(value) for key, value in properties.items()}
 
 
 def _value(column: Vector) -> Any:
     return column.data.item(0) if column.valid is None or column.valid.item(0) else None
 
 
-def _values(properties: dict[str, Vector]) -> dict[str, Any]:
+def _only_values(properties: dict[str, Vector]) -> dict[str, Any]:
     return {key: _value(column) for key, column in properties.items()}
 
 
 _AS_OPERATION: dict[type, Callable[[Any], Operation]] = {
-    NewNode: lambda c: CreateNodes(_row(c.id), c.labels, _columns(c.properties)),
+    NewNode: lambda c: CreateNodes(_one_id_array(c.id), c.labels, _columns(c.properties)),
     NewRelationship: lambda c: CreateRelationships(
-        _row(c.id), c.type, _row(c.source), _row(c.target), _columns(c.properties)
+        _one_id_array(c.id),
+        c.type,
+        _one_id_array(c.source),
+        _one_id_array(c.target),
+        _columns(c.properties),
     ),
-    NodeValue: lambda c: SetNodeProperty(_row(c.id), c.key, _column(c.value)),
-    RelationshipValue: lambda c: SetRelationshipProperty(_row(c.id), c.key, _column(c.value)),
-    LabelAdded: lambda c: AddLabel(_row(c.id), c.label),
-    LabelRemoved: lambda c: RemoveLabel(_row(c.id), c.label),
-    NodeDeleted: lambda c: DeleteNodes(_row(c.id)),
-    RelationshipDeleted: lambda c: DeleteRelationships(_row(c.id)),
+    NodeValue: lambda c: SetNodeProperty(_one_id_array(c.id), c.key, _one_value_column(c.value)),
+    RelationshipValue: lambda c: SetRelationshipProperty(
+        _one_id_array(c.id), c.key, _one_value_column(c.value)
+    ),
+    LabelAdded: lambda c: AddLabel(_one_id_array(c.id), c.label),
+    LabelRemoved: lambda c: RemoveLabel(_one_id_array(c.id), c.label),
+    NodeDeleted: lambda c: DeleteNodes(_one_id_array(c.id)),
+    RelationshipDeleted: lambda c: DeleteRelationships(_one_id_array(c.id)),
 }
 _AS_CHANGE: dict[type, Callable[[Any], EntityChange]] = {
-    CreateNodes: lambda op: NewNode(op.ids.item(), op.labels, _values(op.properties)),
+    CreateNodes: lambda op: NewNode(op.ids.item(), op.labels, _only_values(op.properties)),
     CreateRelationships: lambda op: NewRelationship(
-        op.ids.item(), op.type, op.sources.item(), op.targets.item(), _values(op.properties)
+        op.ids.item(), op.type, op.sources.item(), op.targets.item(), _only_values(op.properties)
     ),
     SetNodeProperty: lambda op: NodeValue(op.ids.item(), op.key, _value(op.values)),
     SetRelationshipProperty: lambda op: RelationshipValue(op.ids.item(), op.key, _value(op.values)),
@@ -670,7 +676,7 @@ def checked_values(properties: Mapping[str, Any], nested: bool = False) -> dict[
     return checked
 
 
-def _ids(ids: npt.ArrayLike) -> IntArray:
+def _id_array(ids: npt.ArrayLike) -> IntArray:
     rows = np.asarray(ids, dtype=np.int64)
     if rows.ndim != 1:
         raise GraphError(f"ids must be a one-dimensional array, not of shape {rows.shape}")
@@ -679,7 +685,7 @@ def _ids(ids: npt.ArrayLike) -> IntArray:
 
 def checked_columns(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str, Vector]:
     """Validate property columns, and convert their values to the stored form."""
-    found = properties
+    checked = properties
     for key, vector in properties.items():
         _check_name(key)
         kind = vector.kind
@@ -691,28 +697,28 @@ def checked_columns(properties: dict[str, Vector], rows: int, nested: bool) -> d
         if isinstance(vector, (FloatLists, ArrowTexts)) or is_plain_lists(vector):
             continue
         if is_for_kernels(vector) and (buffered := where_present([vector], _in_buffers)):
-            found = {**found, key: buffered}
+            checked = {**checked, key: buffered}
             continue
         if kind is Kind.OBJECT or kind is Kind.STRING:
-            given = vector.data.tolist()
+            values = vector.data.tolist()
             if kind is Kind.STRING:
-                texts = list(filter(None, given))
+                texts = list(filter(None, values))
                 # UTF-8 needs at most 4 bytes per character, so these strings fit the limit.
                 if max(map(len, texts), default=0) <= VALUE_BYTES_MAX // 4:
                     for text in filterfalse(str.isascii, texts):
                         # This raises for a lone surrogate.
                         utf8_bytes(text)
                     continue
-            elif rows >= NESTED_ROWS_MIN and (lists := float_lists(given)):
-                found = {**found, key: lists}
+            elif rows >= NESTED_ROWS_MIN and (lists := float_lists(values)):
+                checked = {**checked, key: lists}
                 continue
-            kept = _kept(given, nested)
-            if any(map(is_not, kept, given)):
-                found = {**found, key: Vector.objects(kept)}
+            stored_values = _stored_forms(values, nested)
+            if any(map(is_not, stored_values, values)):
+                checked = {**checked, key: Vector.objects(stored_values)}
         elif kind is Kind.NODE or kind is Kind.RELATIONSHIP:
             # This raises the error for a value that cannot be stored.
             property_value(kind)
-    return found
+    return checked
 
 
 def _is_flat(column: Vector) -> bool:
@@ -726,15 +732,17 @@ def _in_buffers(texts: Vector) -> Vector | None:
     return None if array is None else ArrowTexts.of_array(array)
 
 
-def _kept(values: list[Any], nested: bool) -> list[Any]:
+def _stored_forms(values: list[Any], nested: bool) -> list[Any]:
     """Convert values to the stored form. A list or map that rows share is converted once."""
     classes = set(map(type, values))
     if not nested and list not in classes:
         return list(map(property_value, values))
     if classes <= {list, type(None)} and _are_short_text_lists([*filter(None, values)]):
         return values
-    known = {key: property_value(v, nested) for key, v in {id(v): v for v in values}.items()}
-    return [known[id(value)] for value in values]
+    stored_by_identity = {
+        key: property_value(v, nested) for key, v in {id(v): v for v in values}.items()
+    }
+    return [stored_by_identity[id(value)] for value in values]
 
 
 def _are_short_text_lists(lists: list[list[Any]]) -> bool:

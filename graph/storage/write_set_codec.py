@@ -22,7 +22,12 @@ column.
 ``encode`` and ``decode`` are the entry points. An *annex* is data other than a step, such as
 before-images or a change of a trigger. It is written after the steps as a tag, a length and its
 bytes, and the header counts it as an operation. A new tag needs a case in ``encoded_pieces`` and
-one in ``_read_other``.
+one in ``_read_operation_or_annex``.
+
+For example, ``SET n.age = 30`` on node 7 is this operation::
+
+    u8 3 (SetNodeProperty);  ids: u8 0 (a range), u32 1, i64 7;  key: u16 3, "age";
+    column: u8 Kind.INT, u8 0 (no nulls), u8 3 (64 bits), i64 30
 """
 
 import struct
@@ -154,8 +159,8 @@ _CHANGE_TAGS: dict[type, int] = {
     RelationshipDeleted: _TAGS[DeleteRelationships],
 }
 _CHANGE_TYPES = {tag: kind for kind, tag in _CHANGE_TAGS.items()}
-_LATER_INDEX = 13
-_LATER_CONSTRAINT = 14
+_EXTENDED_INDEX = 13
+_EXTENDED_CONSTRAINT = 14
 _SEARCHED_INDEX = 15
 _CAPTURE = 16
 _LOG_SETTINGS = 17
@@ -169,8 +174,8 @@ _SOURCE_CHANGE = 28
 CONFIRMED_PREFIX = _HEADER.pack(_MAGIC, VERSION, 0, 1) + bytes([_CONFIRMED])
 _TYPES = {
     **{tag: kind for kind, tag in _TAGS.items()},
-    _LATER_INDEX: CreateIndex,
-    _LATER_CONSTRAINT: CreateConstraint,
+    _EXTENDED_INDEX: CreateIndex,
+    _EXTENDED_CONSTRAINT: CreateConstraint,
     _DEPENDENT_CONSTRAINT: CreateConstraint,
     _SEARCHED_INDEX: CreateIndex,
 }
@@ -283,7 +288,7 @@ def _write_one_value(out: bytearray, value: Any) -> None:
 
 def _write_operation(out: bytearray, op: Operation, write_column: _ColumnWriter) -> None:
     """Append the tag and the fields of a columnar operation or of a schema change."""
-    out.append(_tag(op))
+    out.append(_tag_of(op))
     if isinstance(op, CreateNodes):
         _write_ids(out, op.ids)
         _write_names(out, op.labels)
@@ -326,13 +331,13 @@ def write_options(out: bytearray, options: Options) -> None:
         write_value(out, value)
 
 
-def _tag(op: Operation) -> int:
+def _tag_of(op: Operation) -> int:
     if isinstance(op, CreateIndex) and op.spec.kind in WITH_OPTIONS:
         return _SEARCHED_INDEX
     if isinstance(op, CreateIndex) and _needs_newer_tags(op.spec):
-        return _LATER_INDEX
+        return _EXTENDED_INDEX
     if isinstance(op, CreateConstraint) and _needs_newer_tags(op.spec):
-        return _DEPENDENT_CONSTRAINT if op.spec.is_dependent else _LATER_CONSTRAINT
+        return _DEPENDENT_CONSTRAINT if op.spec.is_dependent else _EXTENDED_CONSTRAINT
     return _TAGS[type(op)]
 
 
@@ -438,17 +443,19 @@ def write_vector(out: bytearray, vector: Vector) -> None:
 
 def _write_integers(out: bytearray, data: npt.NDArray[Any]) -> None:
     """Append integers in the narrowest of 1, 2, 4 or 8 bytes, after that type's index."""
-    width = 3
+    type_index = 3
     if len(data) >= _NARROW_ROWS_MIN:
         low = int(data.min())
         high = int(data.max())
         # The next narrower type has ``8 << (width - 1)`` bits. Take it while both extremes fit.
         while (
-            width and -(1 << (8 << (width - 1)) - 1) <= low and high < 1 << (8 << (width - 1)) - 1
+            type_index
+            and -(1 << (8 << (type_index - 1)) - 1) <= low
+            and high < 1 << (8 << (type_index - 1)) - 1
         ):
-            width -= 1
-    out.append(width)
-    out += data.astype(_INT_DTYPES[width], copy=False).tobytes()
+            type_index -= 1
+    out.append(type_index)
+    out += data.astype(_INT_DTYPES[type_index], copy=False).tobytes()
 
 
 def _write_strings(out: bytearray, vector: Vector) -> None:
@@ -515,7 +522,7 @@ def decode(data: bytes) -> WriteSet:
             if kind is not None and data.startswith(_ONE_ID, position + 1):
                 position = _read_change(data, position, kind, write_set.steps)
             else:
-                position = _read_other(ByteReader(data, position, end), write_set)
+                position = _read_operation_or_annex(ByteReader(data, position, end), write_set)
     except (struct.error, ValueError, IndexError, OverflowError) as error:
         raise CorruptionError(f"a write set is damaged: {error}") from error
     if position > end:
@@ -530,6 +537,7 @@ def decode(data: bytes) -> WriteSet:
 
 
 def _read_change(data: bytes, position: int, kind: type, steps: list[Any]) -> int:
+    """Read the change of one entity that starts at ``position``, and append it to ``steps``."""
     # The id follows the tag, the form of the ids, and their count of four bytes.
     (entity,) = _I64.unpack_from(data, position + 6)
     position += _ONE_ROW.size
@@ -596,7 +604,7 @@ def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
     return key, reader.vector(1).to_list()[0], reader.position
 
 
-def _read_other(reader: ByteReader, write_set: WriteSet) -> int:
+def _read_operation_or_annex(reader: ByteReader, write_set: WriteSet) -> int:
     """Read a columnar operation, or data for the change log, graph catalog or triggers."""
     tag = reader.u8()
     if tag == _CAPTURE:
@@ -671,7 +679,7 @@ def _read_schema_operation(reader: ByteReader, kind: type, tag: int) -> Operatio
         spec = IndexSpec(label, properties, index_kind, name, entity, more, options)
         return CreateIndex(spec, is_conditional)
     is_dependent = tag == _DEPENDENT_CONSTRAINT
-    types = reader.name() if is_dependent or tag == _LATER_CONSTRAINT else ""
+    types = reader.name() if is_dependent or tag == _EXTENDED_CONSTRAINT else ""
     return CreateConstraint(
         ConstraintSpec(label, properties, index_kind, name, entity, types, is_dependent),
         is_conditional,

@@ -11,6 +11,9 @@ A *before-image* is an entity as it was before the transaction. The *ends* are t
 relationships that are not changed themselves. *Keys* are the properties of key constraints, which
 an event shows to identify an entity. In the mode FULL, an image has all properties. In the mode
 DIFF, that of an updated entity has only its keys and the written properties.
+
+For example, for ``SET n.age = 31`` in the mode DIFF, the capture creates the node ``n`` with its
+labels, its old ``age``, and its keys.
 """
 
 from abc import ABC, abstractmethod
@@ -126,7 +129,9 @@ def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
     schema = root.schema
     constraints = schema.rules_for(images.names()) if schema.key_constraint_count else ()
     rules = [(info.entity, info.label, info.properties) for info in constraints if info.kind == KEY]
-    return _encoded(metadata, rules, WriteSet() if write_set.has_schema else images.before(rules))
+    return _encode_capture(
+        metadata, rules, WriteSet() if write_set.has_schema else images.before(rules)
+    )
 
 
 def restated_change(record: bytes, rules: ZoneRules) -> bytes:
@@ -136,11 +141,11 @@ def restated_change(record: bytes, rules: ZoneRules) -> bytes:
     with reading_by(rules):
         write_set = decode(record)
         before = read_capture(write_set.capture)
-        capture = _encoded(before.metadata, before.keys, before.graph)
+        capture = _encode_capture(before.metadata, before.keys, before.graph)
         return encode(replace(write_set, capture=capture))
 
 
-def _encoded(metadata: list[Any], rules: Sequence[KeyRule], graph: WriteSet) -> bytes:
+def _encode_capture(metadata: list[Any], rules: Sequence[KeyRule], graph: WriteSet) -> bytes:
     return b"".join([encode_value(metadata), _encoded_rules(tuple(rules)), *encoded_pieces(graph)])
 
 
@@ -195,22 +200,22 @@ class _Images[Ids: (IntArray, list[int])](ABC):
         keys: dict[str, set[str]] = {NODE: set(), RELATIONSHIP: set()}
         for entity, _, names in rules:
             keys[entity].update(names)
-        steps = self._changed(NODE, self._nodes, keys[NODE])
+        image_steps = self._changed(NODE, self._nodes, keys[NODE])
         if len(self._ends):
-            steps += self._images(NODE, self._ends, keys[NODE])
+            image_steps += self._image_steps(NODE, self._ends, keys[NODE])
         if len(self._relationships):
-            steps += self._changed(RELATIONSHIP, self._relationships, keys[RELATIONSHIP])
-        return WriteSet(steps)
+            image_steps += self._changed(RELATIONSHIP, self._relationships, keys[RELATIONSHIP])
+        return WriteSet(image_steps)
 
     def _changed(self, entity: str, ids: Ids, keys: set[str]) -> list[Step]:
         """Return the steps that create the images of changed or deleted entities."""
         if self._root.changes.mode == FULL or not len(ids):
-            return self._images(entity, ids, None)
+            return self._image_steps(entity, ids, None)
         deleted, updated = self._split_deleted(entity, ids)
         shown = keys | self._touched.keys(entity)
-        return self._images(entity, deleted, None) + self._images(entity, updated, shown)
+        return self._image_steps(entity, deleted, None) + self._image_steps(entity, updated, shown)
 
-    def _images(self, entity: str, ids: Ids, keys: set[str] | None) -> list[Step]:
+    def _image_steps(self, entity: str, ids: Ids, keys: set[str] | None) -> list[Step]:
         """Steps that create entities with the properties ``keys``; None stands for all."""
         if not len(ids):
             return []

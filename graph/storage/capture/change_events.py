@@ -2,6 +2,14 @@
 
 The small graph of before-images is rebuilt, and the transaction is applied to it. An event compares
 the two states of an entity, so it always matches the change that the servers applied.
+
+The *change log* keeps committed transactions for change data capture. The *before-images* are the
+entities that a transaction touches, as they were before it (``change_capture.py``). The events have
+the form of Neo4j's. For ``SET n.age = 31``, one is::
+
+    {"elementId": ..., "eventType": "n", "operation": "u", "labels": ["User"], "keys": {},
+     "state": {"before": {"properties": {"age": 30}, "labels": []},
+               "after": {"properties": {"age": 31}, "labels": []}}}
 """
 
 from collections.abc import Iterator, Mapping
@@ -64,8 +72,7 @@ class LoggedTransaction:
         nodes = touched.entities(NODE)
         relationships = touched.entities(RELATIONSHIP)
         node_survives = new.nodes_alive(nodes)
-        relationships_there = new.relationships_alive
-        relationship_survives = relationships_there(relationships)
+        relationship_survives = new.relationships_alive(relationships)
         # Nodes are created before their relationships, and deleted after them.
         for ids in _pages(nodes[node_survives]):
             yield from self._node_events(old, new, ids, whole)
@@ -78,23 +85,23 @@ class LoggedTransaction:
 
     def _node_events(self, old: Root, new: Root, ids: IntArray, whole: bool) -> Iterator[Event]:
         """Yield an event for each of the nodes ``ids`` that differs between the two graphs."""
-        was = old.nodes_alive(ids).tolist()
-        is_there = new.nodes_alive(ids).tolist()
-        pairs = zip(old.nodes(ids), new.nodes(ids), was, is_there, strict=True)
+        were_alive = old.nodes_alive(ids).tolist()
+        are_alive = new.nodes_alive(ids).tolist()
+        pairs = zip(old.nodes(ids), new.nodes(ids), were_alive, are_alive, strict=True)
         for before, after, existed, exists in pairs:
             old_node = before if existed else None
             new_node = after if exists else None
-            states = _states(_node_state(old_node), _node_state(new_node), whole)
+            states = _before_and_after(_node_state(old_node), _node_state(new_node), whole)
             if states is None:
                 continue
-            shown = new_node or old_node
-            assert shown is not None
+            node = new_node or old_node
+            assert node is not None
             yield {
-                "elementId": shown.element_id,
+                "elementId": node.element_id,
                 "eventType": "n",
                 "operation": _operation(old_node, new_node),
-                "labels": list((old_node or shown).labels),  # the old labels, as in Neo4j
-                "keys": self._keys_of(shown),
+                "labels": list((old_node or node).labels),  # the old labels, as in Neo4j
+                "keys": self._keys_of(node),
                 "state": states,
             }
 
@@ -102,35 +109,35 @@ class LoggedTransaction:
         self, old: Root, new: Root, ids: IntArray, whole: bool
     ) -> Iterator[Event]:
         """Yield an event for each of the relationships ``ids`` that differs in the graphs."""
-        for number in ids.tolist():
-            alone = np.array([number])
+        for relationship_id in ids.tolist():
+            one_id = np.array([relationship_id])
             old_relationship = (
-                old.relationship(number) if old.relationships_alive(alone)[0] else None
+                old.relationship(relationship_id) if old.relationships_alive(one_id)[0] else None
             )
             new_relationship = (
-                new.relationship(number) if new.relationships_alive(alone)[0] else None
+                new.relationship(relationship_id) if new.relationships_alive(one_id)[0] else None
             )
-            states = _states(
+            states = _before_and_after(
                 _relationship_state(old_relationship), _relationship_state(new_relationship), whole
             )
             if states is None:
                 continue
-            shown = new_relationship or old_relationship
-            assert shown is not None
-            ends = new if new_relationship is not None else old
+            relationship = new_relationship or old_relationship
+            assert relationship is not None
+            graph_with_ends = new if new_relationship is not None else old
             rules = [
                 names
                 for entity, label, names in self._before.keys
-                if (entity, label) == (RELATIONSHIP, shown.type)
+                if (entity, label) == (RELATIONSHIP, relationship.type)
             ]
             yield {
-                "elementId": shown.element_id,
+                "elementId": relationship.element_id,
                 "eventType": "r",
                 "operation": _operation(old_relationship, new_relationship),
-                "type": shown.type,
-                "start": self._end(ends, shown.start),
-                "end": self._end(ends, shown.end),
-                "keys": _key_values(rules, shown.properties),
+                "type": relationship.type,
+                "start": self._end(graph_with_ends, relationship.start),
+                "end": self._end(graph_with_ends, relationship.end),
+                "keys": _key_values(rules, relationship.properties),
                 "state": states,
             }
 
@@ -182,7 +189,7 @@ def _relationship_state(relationship: Relationship | None) -> dict[str, Any] | N
     return None if relationship is None else {"properties": relationship.properties}
 
 
-def _states(
+def _before_and_after(
     before: dict[str, Any] | None, after: dict[str, Any] | None, whole: bool
 ) -> dict[str, Any] | None:
     """The ``before`` and ``after`` states of an entity's event; None if they are equal."""
@@ -198,14 +205,14 @@ def _states(
 
 def _difference(state: dict[str, Any], other: dict[str, Any]) -> dict[str, Any]:
     """The properties and labels of one state that the other one does not share."""
-    theirs = other["properties"]
-    found: dict[str, Any] = {
+    other_properties = other["properties"]
+    difference: dict[str, Any] = {
         "properties": {
             name: value
             for name, value in state["properties"].items()
-            if encode_value(theirs.get(name)) != encode_value(value)
+            if encode_value(other_properties.get(name)) != encode_value(value)
         }
     }
     if "labels" in state:
-        found["labels"] = [label for label in state["labels"] if label not in other["labels"]]
-    return found
+        difference["labels"] = [label for label in state["labels"] if label not in other["labels"]]
+    return difference

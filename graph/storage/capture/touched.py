@@ -3,6 +3,10 @@
 Triggers and change capture both ask which entities a transaction has created, updated or deleted,
 and which of their labels and properties. ``Touched`` answers from the steps alone. It reads no
 graph, so it also names entities whose values have stayed the same, or that no longer exist.
+
+A *write set* is the list of a transaction's changes (*steps*), each of one entity or of many
+*rows*. For example, after ``SET n.age = 31`` on the nodes 7 and 9, ``ids(("node", "update"))`` is
+``[7, 9]``, and ``keys("node")`` is ``{"age"}``.
 """
 
 from collections.abc import Iterator, Sequence

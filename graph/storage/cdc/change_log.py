@@ -12,6 +12,10 @@ many bytes, the oldest segment is dropped, which happens at the same transaction
 A position is a transaction number and the name of a *timeline*. A new timeline begins when a copy
 of the database diverges from its source. So a position that another copy has issued since then is
 not mistaken for a position in this log.
+
+A *root* is one version of the graph, a *write set* is a transaction's list of changes, and a
+*before-image* is an entity as it was before the transaction. In a log whose ``next`` is 131, the
+``segments`` could have the transactions 1 to 64 and 65 to 128, and ``newest`` 129 and 130.
 """
 
 import struct
@@ -91,15 +95,15 @@ class ChangeSegment:
             raw = zstandard.ZstdDecompressor().decompress(self.packed)
         except zstandard.ZstdError as error:
             raise CorruptionError(f"a segment of the change log is damaged: {error}") from error
-        found = []
+        transactions = []
         position = 0
         while position < len(raw):
             (length,) = _LENGTH.unpack_from(raw, position)
             position += _LENGTH.size + length
-            found.append(raw[position - length : position])
-        if len(found) != self.count or position != len(raw):
+            transactions.append(raw[position - length : position])
+        if len(transactions) != self.count or position != len(raw):
             raise CorruptionError("a segment of the change log is damaged: it is truncated")
-        return found
+        return transactions
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,11 +245,11 @@ class ChangeLog(Struct, frozen=True):
         names = [name for _, name in self.timelines]
         if timeline not in names:
             return False
-        place = names.index(timeline)
+        index = names.index(timeline)
         # A timeline has the positions from just before its first transaction up to the next
         # timeline.
-        ends = self.timelines[place + 1][0] if place + 1 < len(names) else self.next
-        return self.timelines[place][0] - 1 <= number < ends
+        stop = self.timelines[index + 1][0] if index + 1 < len(names) else self.next
+        return self.timelines[index][0] - 1 <= number < stop
 
 
 # The header of a segment in a snapshot. A snapshot stores the log's position first, then its

@@ -3,6 +3,9 @@
 The log holds it as a list of property values. Format 3 has six of them, with the maps and lists of
 the client's metadata as text. Format 4 adds the addresses, and keeps maps and lists as they are.
 Format 5 adds the user who has logged on, if that one impersonates another.
+
+For example, the client's metadata ``{"app": "shop"}`` is stored as ``["map", 1, "app", "value",
+"shop"]``.
 """
 
 from collections.abc import Iterator, Mapping
@@ -48,7 +51,7 @@ class ChangeMetadata[Time: (driver.DateTime, UtcNanos)](Struct, frozen=True):
         user, server, mode, started, committed, flat, *later = values
         items = iter(flat)
         # Format 3 has no later values, and its client metadata alternates keys and values.
-        client_metadata = _nested(items) if later else dict(zip(items, items, strict=True))
+        client_metadata = _unflattened(items) if later else dict(zip(items, items, strict=True))
         return ChangeMetadata(user, server, mode, started, committed, client_metadata, *later[:3])
 
 
@@ -67,10 +70,10 @@ def _flattened(value: Any) -> Iterator[Any]:
         yield from (_PLAIN, value)
 
 
-def _nested(items: Iterator[Any]) -> Any:
+def _unflattened(items: Iterator[Any]) -> Any:
     """Consume the output of ``_flattened``, and return the value."""
     mark = next(items)
     value = next(items)
     if mark == _MAP:
-        return {next(items): _nested(items) for _ in range(value)}
-    return [_nested(items) for _ in range(value)] if mark == _LIST else value
+        return {next(items): _unflattened(items) for _ in range(value)}
+    return [_unflattened(items) for _ in range(value)] if mark == _LIST else value

@@ -63,26 +63,31 @@ class CatalogChange(Struct, frozen=True):
         )
         texts = (self.owner, self.name, *self.removed, *self.added)
         fields = [*[text.encode("utf-8", "surrogatepass") for text in texts], *self.added.values()]
-        return b"".join([head, *[_LENGTH.pack(len(each)) for each in fields], *fields])
+        return b"".join([head, *[_LENGTH.pack(len(data)) for data in fields], *fields])
 
     @staticmethod
     def decode(data: bytes) -> CatalogChange:
         """Decode the output of ``encode``. Raises ``CorruptionError``."""
         try:
-            action, identity, time_ms, added, removed = _HEAD.unpack_from(data)
+            action, identity, time_ms, added_count, removed_count = _HEAD.unpack_from(data)
             # The fields are the owner, the name, the removed names, the added names, and the added
             # parts.
-            total = 2 + removed + 2 * added
-            position = _HEAD.size + _LENGTH.size * total
+            field_count = 2 + removed_count + 2 * added_count
+            position = _HEAD.size + _LENGTH.size * field_count
             fields = []
-            for length in struct.unpack_from(f"<{total}I", data, _HEAD.size):
+            for length in struct.unpack_from(f"<{field_count}I", data, _HEAD.size):
                 fields.append(data[position : position + length])
                 position += length
             if position != len(data):
                 raise ValueError("its length is wrong")
-            texts = [text.decode("utf-8", "surrogatepass") for text in fields[: total - added]]
-            parts = dict(zip(texts[2 + removed :], fields[total - added :], strict=True))
-            names = tuple(texts[2 : 2 + removed])
+            texts = [
+                text.decode("utf-8", "surrogatepass")
+                for text in fields[: field_count - added_count]
+            ]
+            parts = dict(
+                zip(texts[2 + removed_count :], fields[field_count - added_count :], strict=True)
+            )
+            names = tuple(texts[2 : 2 + removed_count])
             return CatalogChange(
                 CatalogAction(action), texts[0], texts[1], identity, time_ms, parts, names
             )
@@ -133,7 +138,9 @@ class ProjectionCatalog(Struct, frozen=True):
 
     @property
     def drafts(self) -> list[StoredProjection]:
-        return [each for each in self.entries.values() if each.owner == DRAFT_OWNER]
+        return [
+            projection for projection in self.entries.values() if projection.owner == DRAFT_OWNER
+        ]
 
     def changed(self, changes: Iterable[CatalogChange]) -> ProjectionCatalog:
         """Return the catalog after some changes.
@@ -147,11 +154,11 @@ class ProjectionCatalog(Struct, frozen=True):
             if change.action is CatalogAction.ATTACH:
                 draft = entries.pop((DRAFT_OWNER, "".join(change.removed)), None)
                 if draft is None:
-                    raise _conflict(change)
+                    raise _conflict_error(change)
                 alteration = replace(change, added=draft.parts, removed=())
-                changed = _changed(entries.get(key), alteration)
+                changed = _apply_change(entries.get(key), alteration)
             else:
-                changed = _changed(entries.get(key), change)
+                changed = _apply_change(entries.get(key), change)
             if changed is None:
                 del entries[key]
             else:
@@ -166,7 +173,7 @@ class ProjectionCatalog(Struct, frozen=True):
         return ProjectionCatalog(entries)
 
 
-def _conflict(change: CatalogChange) -> ConflictError:
+def _conflict_error(change: CatalogChange) -> ConflictError:
     which = "this projection" if change.owner == DRAFT_OWNER else f"the projection `{change.name}`"
     return ConflictError(
         ErrorText(
@@ -176,7 +183,9 @@ def _conflict(change: CatalogChange) -> ConflictError:
     )
 
 
-def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredProjection | None:
+def _apply_change(
+    before: StoredProjection | None, change: CatalogChange
+) -> StoredProjection | None:
     """Return a projection after one change, or None if it is dropped.
 
     Raises ``ConflictError`` if the projection has another identity than the change expects, lacks a
@@ -189,7 +198,7 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
         or not parts.keys() >= set(change.removed)
         or not parts.keys().isdisjoint(change.added)
     ):
-        raise _conflict(change)
+        raise _conflict_error(change)
     if change.action is CatalogAction.DROP:
         return None
     removed = {key for name in change.removed if before for key in before.slice_names(name)}
@@ -204,13 +213,13 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
 
 def catalog_parts(catalog: ProjectionCatalog) -> Iterator[bytes]:
     """Serialize a catalog as byte strings, which ``with_catalog_part`` decodes one by one."""
-    for each in catalog.entries.values():
-        which = each.owner, each.name, each.identity
-        yield CatalogChange(CatalogAction.CREATE, *which, 0).encode()
-        for name, data in each.parts.items():
-            yield CatalogChange(CatalogAction.ALTER, *which, 0, {name: data}).encode()
+    for projection in catalog.entries.values():
+        key_fields = projection.owner, projection.name, projection.identity
+        yield CatalogChange(CatalogAction.CREATE, *key_fields, 0).encode()
+        for name, data in projection.parts.items():
+            yield CatalogChange(CatalogAction.ALTER, *key_fields, 0, {name: data}).encode()
         # The time stands apart, so that the blocks of the parts stay the same when one is added.
-        yield CatalogChange(CatalogAction.ALTER, *which, each.modified_ms).encode()
+        yield CatalogChange(CatalogAction.ALTER, *key_fields, projection.modified_ms).encode()
 
 
 def with_catalog_part(catalog: ProjectionCatalog, data: bytes) -> ProjectionCatalog:

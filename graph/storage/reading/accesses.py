@@ -74,7 +74,7 @@ class Entities(Struct, frozen=True, eq=False, dict=True):
         order = self.ids.argsort(kind="stable")
         return order, self.ids[order]
 
-    def _last_places(self, ids: IntArray) -> tuple[IntArray, IntArray]:
+    def _last_positions(self, ids: IntArray) -> tuple[IntArray, IntArray]:
         """The positions in ``ids`` of those that occur here, and their last positions here."""
         order, ascending = self._sorted
         places = ascending.searchsorted(ids, side="right") - 1
@@ -96,11 +96,11 @@ class Entities(Struct, frozen=True, eq=False, dict=True):
         # Without common row numbers, the two are in order only if they share no entity.
         if clause is None:
             small, large = sorted((self, later), key=lambda each: len(each.ids))
-            return not len(small._last_places(large.ids)[0])
+            return not len(small._last_positions(large.ids)[0])
         if later is self and not self._has_repeats:
             return True
-        theirs, ours = self._last_places(later.ids)
-        return bool((self.rows[clause][ours] <= later.rows[clause][theirs]).all())
+        later_positions, own_positions = self._last_positions(later.ids)
+        return bool((self.rows[clause][own_positions] <= later.rows[clause][later_positions]).all())
 
 
 class Access(NamedTuple):
@@ -137,7 +137,7 @@ class AccessLog:
             defaultdict(dict)
         )
         # Single ids that were read, by space and name. They become an access at the next write.
-        self._singles: dict[tuple[str, str | None], list[int]] = defaultdict(list)
+        self._single_reads: dict[tuple[str, str | None], list[int]] = defaultdict(list)
         self._ids = 0
         # From these ids on, an entity may be one that the batch creates.
         self.new_ids = {NODE: root.next_node_id, RELATIONSHIP: root.next_relationship_id}
@@ -165,12 +165,12 @@ class AccessLog:
         """Like ``add`` for a read of one entity, but cheaper."""
         if self.is_closed:
             return
-        if self.has_writes and self.conflicts_with(_read(space, name, [id])):
+        if self.has_writes and self.conflicts_with(_read_access(space, name, [id])):
             raise self.refuse()
         if self._ids > _IDS_MAX:
             self.append(Access(Action.SEARCH, space, name))
         else:
-            self._singles[space, name].append(id)
+            self._single_reads[space, name].append(id)
             self._ids = self._ids + 1
             self.is_empty = False
 
@@ -194,30 +194,32 @@ class AccessLog:
         """Whether an access might have had another outcome if the rows had run one by one."""
         if self._has_other or later.action is Action.OTHER:
             return not self.is_empty
-        return not all(self._are_in_order(earlier, later) for earlier in self._meeting(later))
+        return not all(
+            self._are_in_order(earlier, later) for earlier in self._related_accesses(later)
+        )
 
     def compact(self) -> None:
         """Join many reads of one name whose rows are unknown, so that a write tests few of them."""
         for by_name in self._accesses.values():
             for accesses in by_name.values():
                 ids = {
-                    each: each.entities.ids
-                    for each in accesses
-                    if each.action is Action.READ and each.entities and not each.entities.rows
+                    access: access.entities.ids
+                    for access in accesses
+                    if access.action is Action.READ and access.entities and not access.entities.rows
                 }
                 if len(ids) > _SEPARATE_READS_MAX:
                     joined = Entities(distinct(np.concatenate([*ids.values()])))
                     accesses[next(iter(ids))._replace(entities=joined)] = None
-                    for each in ids:
-                        del accesses[each]
+                    for access in ids:
+                        del accesses[access]
 
-    def _meeting(self, later: Access) -> Iterator[Access]:
+    def _related_accesses(self, later: Access) -> Iterator[Access]:
         """The accesses whose order with ``later`` matters if they concern the same entity."""
         # Before a write is tested, turn the buffered single reads into accesses.
-        while self._singles and later.action in _WRITES:
-            (space, name), ids = self._singles.popitem()
+        while self._single_reads and later.action in _WRITES:
+            (space, name), ids = self._single_reads.popitem()
             self._ids -= len(ids)
-            self.append(_read(space, name, ids))
+            self.append(_read_access(space, name, ids))
         for action in _DEPENDS[later.action]:
             by_name = self._accesses[action, later.space]
             for name in by_name if later.name is None else (later.name, None):
@@ -271,5 +273,5 @@ def accesses_of(
         yield Access(Action.OTHER, "", None)
 
 
-def _read(space: str, name: str | None, ids: list[int]) -> Access:
+def _read_access(space: str, name: str | None, ids: list[int]) -> Access:
     return Access(Action.READ, space, name, Entities(np.array(ids, np.int64)))

@@ -7,6 +7,11 @@ properties, no neighbours. Nothing here changes the root.
 A *root* is one version of the graph; ``state.py`` has the structures that these methods read. The
 *catalog* numbers the names of labels, types and keys. So most methods first translate a name to its
 ``number``, and treat an unknown name as one that nothing has.
+
+For example, ``MATCH (a:User)-[:KNOWS]->(b) RETURN b.name`` calls ``scan_nodes("User", ...)`` for a
+page of ids, ``expand(ids, "out", ("KNOWS",))`` for their neighbours, and
+``node_property(neighbours, "name")``. In these methods, ``alive`` is the bitmap of existing nodes,
+``table`` has the type and ends of each relationship, and ``topology`` has the adjacency lists.
 """
 
 from collections.abc import Iterator
@@ -124,7 +129,9 @@ class Reads(RootState):
         for table in (self.node_columns, self.relationship_columns):
             heaps += [table.arrays[number].heap] if number in table.arrays else []
             heaps += [table.sparse.heap] if number >= 0 and table.sparse.total(number) else []
-        return all(h.size_bytes <= _SHORT_BYTES * h.count and not h.has_large for h in heaps)
+        return all(
+            heap.size_bytes <= _SHORT_BYTES * heap.count and not heap.has_large for heap in heaps
+        )
 
     def rows_that_fit(self, ids: IntArray, *, of_nodes: bool) -> int:
         """How many leading ``ids`` fit into one batch, given the size of their large values."""
@@ -382,7 +389,7 @@ class Reads(RootState):
         is at least half the number of these end nodes. The matrix caches the result until any label
         changes.
         """
-        ends = matrix.targets if side else matrix.sources
+        end_nodes = matrix.targets if side else matrix.sources
         labels_epoch = self.labels_members.epoch
         # The cached value is (epoch of the label table, answer).
         cached = matrix.labelled.get((side, label))
@@ -391,13 +398,13 @@ class Reads(RootState):
             # without a new epoch to invalidate the result.
             if (
                 labels_epoch is self.epoch
-                or 2 * asked < len(ends)
-                or self.label_count(label) < len(ends)
+                or 2 * asked < len(end_nodes)
+                or self.label_count(label) < len(end_nodes)
             ):
                 return False
             cached = matrix.labelled[side, label] = (
                 labels_epoch,
-                bool(self.has_label(ends, label).all()),
+                bool(self.has_label(end_nodes, label).all()),
             )
         return cached[1]
 

@@ -223,57 +223,57 @@ class IndexReads(Reads):
         this root do not change the entries that are read.
         """
         low, high = shape.bounds(values)
-        found = self.range_entries(index).walk(low, high, shape.descending)
+        indexed = self.range_entries(index).walk(low, high, shape.descending)
         # If the scan stands in for ORDER BY over all members, it must add those without the
         # property.
-        if not shape.missing or low or not self._missing_count(index):
-            return found
-        pages = self._missing(index, shape, repeat(CHUNK_ROWS))
+        if not shape.missing or low or not self._count_without_entry(index):
+            return indexed
+        pages = self._members_without_entry(index, shape, repeat(CHUNK_ROWS))
         missing = chain.from_iterable(ids.tolist() for ids in pages)
-        return chain(missing, found) if shape.descending else chain(found, missing)
+        return chain(missing, indexed) if shape.descending else chain(indexed, missing)
 
     def index_pages(
         self, index: IndexInfo, shape: RangeShape, values: Sequence[Any], sizes: Iterator[int]
     ) -> Iterator[IntArray]:
         """Like ``index_walk``, but yield arrays of roughly the given ``sizes``, possibly empty."""
         low, high = shape.bounds(values)
-        found = self.range_entries(index).pages(low, high, shape.descending, sizes)
-        if not shape.missing or low or not self._missing_count(index):
-            return found
-        missing = self._missing(index, shape, sizes)
-        return chain(missing, found) if shape.descending else chain(found, missing)
+        indexed = self.range_entries(index).pages(low, high, shape.descending, sizes)
+        if not shape.missing or low or not self._count_without_entry(index):
+            return indexed
+        missing = self._members_without_entry(index, shape, sizes)
+        return chain(missing, indexed) if shape.descending else chain(indexed, missing)
 
-    def _missing_count(self, index: IndexInfo) -> int:
+    def _count_without_entry(self, index: IndexInfo) -> int:
         """The number of members that have no entry, since they lack the first property."""
         count = self.label_count if index.entity == NODE else self.type_count
         return count(index.label) - self.range_entries(index).size
 
-    def _missing(
+    def _members_without_entry(
         self, index: IndexInfo, shape: RangeShape, sizes: Iterator[int]
     ) -> Iterator[IntArray]:
         """Yield the entities that the index omits because their first property is null.
 
         They are found by a scan of the label or type, which stops once all have been seen.
         """
-        remaining = self._missing_count(index)
-        ordered = NO_ENTRIES
+        remaining = self._count_without_entry(index)
+        sorted_entries = NO_ENTRIES
         start: int | None = 0
         while remaining and start is not None:
             ids, start = self.scan_members(index, start, next(sizes))
-            ids = ids[self._column_of(index, 0, ids).null_mask()]
+            ids = ids[self._indexed_column(index, 0, ids).null_mask()]
             remaining -= len(ids)
             # They must be sorted by the later properties, so collect them in a temporary index.
             if shape.missing > 1 and len(ids):
                 later = range(1, len(index.properties))
-                columns = [self._column_of(index, place, ids).to_list() for place in later]
+                columns = [self._indexed_column(index, place, ids).to_list() for place in later]
                 keys = [b"".join(map(sort_key, row)) for row in zip(*columns, strict=True)]
-                ordered = ordered.with_many(keys, ids)
+                sorted_entries = sorted_entries.with_many(keys, ids)
                 ids = _EMPTY
             yield ids
-        if ordered.size:
-            yield from ordered.pages(b"", END, shape.descending, sizes)
+        if sorted_entries.size:
+            yield from sorted_entries.pages(b"", END, shape.descending, sizes)
 
-    def _column_of(self, index: IndexInfo, place: int, ids: IntArray) -> Vector:
+    def _indexed_column(self, index: IndexInfo, place: int, ids: IntArray) -> Vector:
         read = self.node_property if index.entity == NODE else self.relationship_property
         return column_at(index.properties[place], read(ids, index.top_keys[place]))
 

@@ -3,6 +3,15 @@
 ``Root``, ``Overlay`` and restricted views implement it. It exposes no internal storage, so code
 that is typed with it cannot bypass a user's restrictions or an overlay's changes. The methods are
 documented in ``bulk.py``, ``indexes.py`` and ``single.py``.
+
+A *root* is one version of the graph. An *overlay* adds a transaction's uncommitted changes to it,
+and a *restricted view* hides what a user may not read. Most methods take and return NumPy arrays of
+ids. A scan takes the id to ``start`` from, and returns a page of ids with the next start, or None
+at the end. ``direction`` is "out", "in" or "both", and ``types`` is None for all relationship
+types.
+
+A new read method belongs here, in ``Root``, and in the restricted view. ``recorded.py`` should also
+list it.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -43,27 +43,27 @@ def searches_for(
         yield Access(Action.SEARCH, entity, key, label=name if entity == NODE else None)
 
 
-def _of_label(label: str | None = None, *_: Any) -> _Accesses:
+def _searches_label(label: str | None = None, *_: Any) -> _Accesses:
     return searches_for(NODE, label)
 
 
-def _of_type(type: str | None = None, *_: Any) -> _Accesses:
+def _searches_type(type: str | None = None, *_: Any) -> _Accesses:
     return searches_for(RELATIONSHIP, type)
 
 
-def _of_types(types: Types) -> _Accesses:
+def _searches_types(types: Types) -> _Accesses:
     return [Access(Action.SEARCH, TYPE, name) for name in ((None,) if types is None else types)]
 
 
 def _in_direction(direction: str, types: Types = None) -> _Accesses:
-    return _of_types(types)
+    return _searches_types(types)
 
 
 def _at_nodes(nodes: Any, direction: str, types: Types = None) -> _Accesses:
-    return _of_types(types)
+    return _searches_types(types)
 
 
-def _in_index(index: IndexInfo, *_: Any) -> _Accesses:
+def _searches_index(index: IndexInfo, *_: Any) -> _Accesses:
     keys = (None,) if index.whole else index.top_keys
     return [each for name in index.labels for each in searches_for(index.entity, name, keys)]
 
@@ -93,18 +93,18 @@ _METHODS: dict[str, Callable[..., _Accesses]] = {
     "nodes_holding": lambda label, key, value: searches_for(NODE, label, (key,)),
     "counted_property": lambda label, key: searches_for(NODE, label, (key,)),
     "value_count": lambda key: searches_for(NODE, None, (key,)),
-    "ends_have_label": lambda matrix, side, label, asked: _of_label(label),
+    "ends_have_label": lambda matrix, side, label, asked: _searches_label(label),
     "seeker": searches_for,
-    **dict.fromkeys(("label_count", "label_id", "scan_nodes", "each_node"), _of_label),
-    **dict.fromkeys(("type_count", "type_id", "end_count", "scan_relationships"), _of_type),
-    **dict.fromkeys(("may_have_loops", "topology_version"), _of_types),
+    **dict.fromkeys(("label_count", "label_id", "scan_nodes", "each_node"), _searches_label),
+    **dict.fromkeys(("type_count", "type_id", "end_count", "scan_relationships"), _searches_type),
+    **dict.fromkeys(("may_have_loops", "topology_version"), _searches_types),
     **dict.fromkeys(("flat_adjacency", "degree_max", "expander", "connector"), _in_direction),
     **dict.fromkeys(
         ("expand", "degree", "degree_bounds", "node_degree", "adjacency_matrix"), _at_nodes
     ),
-    **dict.fromkeys(("index_lookup", "index_lookup_rows", "index_lookup_one"), _in_index),
-    **dict.fromkeys(("index_walk", "index_pages", "index_search", "index_area"), _in_index),
-    **dict.fromkeys(("index_size", "index_distinct"), _in_index),
+    **dict.fromkeys(("index_lookup", "index_lookup_rows", "index_lookup_one"), _searches_index),
+    **dict.fromkeys(("index_walk", "index_pages", "index_search", "index_area"), _searches_index),
+    **dict.fromkeys(("index_size", "index_distinct"), _searches_index),
     **dict.fromkeys(("relationship_ends", "relationship_types"), _until_deleted),
 }
 # The methods that tell whether ids exist, with their spaces.
@@ -114,7 +114,7 @@ _EXISTENCE = {
     "relationship_entry": RELATIONSHIP,
 }
 # The methods that read one entity, with the spaces in which they read every name.
-_OF_ONE = {
+_ENTITY_READS = {
     "labels_of": (LABEL,),
     "node": (LABEL, NODE),
     "node_properties": (NODE,),
@@ -125,8 +125,8 @@ _OF_ONE = {
 _ACCESSORS = {"node_reader": NODE, "relationship_reader": RELATIONSHIP, "label_test": LABEL}
 # What reading an attribute counts as. ``tuple`` returns no accesses.
 _ATTRIBUTES: dict[str, Callable[[], _Accesses]] = {
-    "node_count": _of_label,
-    "relationship_count": _of_type,
+    "node_count": _searches_label,
+    "relationship_count": _searches_type,
     **dict.fromkeys(("dangling", "projections", "schema"), _until_deleted),
     **dict.fromkeys(("indexes_on", "constraints_on", "find_index", "range_index"), _until_deleted),
     # No write changes these.
@@ -160,7 +160,9 @@ class RecordedReads:
         return getattr(self.graph, name)
 
 
-def _method(name: str, accesses: Callable[..., _Accesses]) -> Callable[..., Any]:
+def _recording_method(name: str, accesses: Callable[..., _Accesses]) -> Callable[..., Any]:
+    """Make a method that logs ``accesses(...)`` of its arguments, and then asks the graph."""
+
     def read(view: RecordedReads, *arguments: Any, **options: Any) -> Any:
         for access in accesses(*arguments, **options):
             view.log.add(access)
@@ -169,7 +171,9 @@ def _method(name: str, accesses: Callable[..., _Accesses]) -> Callable[..., Any]
     return read
 
 
-def _existence(name: str, space: str) -> Callable[..., Any]:
+def _recording_existence_test(name: str, space: str) -> Callable[..., Any]:
+    """Make a method that tests whether ids exist, and logs what the answer depends on."""
+
     def read(view: RecordedReads, ids: int | IntArray) -> Any:
         highest = ids.max(initial=-1) if isinstance(ids, np.ndarray) else ids
         is_new = highest >= view.log.new_ids[space]  # so this is a way to find a new entity
@@ -180,7 +184,9 @@ def _existence(name: str, space: str) -> Callable[..., Any]:
     return read
 
 
-def _of_one(name: str, spaces: tuple[str, ...]) -> Callable[..., Any]:
+def _recording_entity_read(name: str, spaces: tuple[str, ...]) -> Callable[..., Any]:
+    """Make a method that logs a read of all labels or properties of one entity."""
+
     def read(view: RecordedReads, id: int) -> Any:
         for space in spaces:
             view.log.add_read(space, None, id)
@@ -189,7 +195,9 @@ def _of_one(name: str, spaces: tuple[str, ...]) -> Callable[..., Any]:
     return read
 
 
-def _accessor(name: str, space: str) -> Callable[..., Any]:
+def _recording_accessor(name: str, space: str) -> Callable[..., Any]:
+    """Make a method that returns a function of one id, each of whose calls is logged."""
+
     def accessor(view: RecordedReads, key: str) -> Callable[[int], Any]:
         stored = getattr(view.graph, name)(key)
 
@@ -202,7 +210,9 @@ def _accessor(name: str, space: str) -> Callable[..., Any]:
     return accessor
 
 
-def _attribute(name: str, accesses: Callable[[], _Accesses]) -> property:
+def _recording_attribute(name: str, accesses: Callable[[], _Accesses]) -> property:
+    """Make a property that logs ``accesses()``, and then returns the graph's attribute."""
+
     def read(view: RecordedReads) -> Any:
         for access in accesses():
             view.log.add(access)
@@ -212,11 +222,11 @@ def _attribute(name: str, accesses: Callable[[], _Accesses]) -> property:
 
 
 _TABLES: tuple[tuple[Callable[[str, Any], object], dict[str, Any]], ...] = (
-    (_method, _METHODS),
-    (_existence, _EXISTENCE),
-    (_of_one, _OF_ONE),
-    (_accessor, _ACCESSORS),
-    (_attribute, _ATTRIBUTES),
+    (_recording_method, _METHODS),
+    (_recording_existence_test, _EXISTENCE),
+    (_recording_entity_read, _ENTITY_READS),
+    (_recording_accessor, _ACCESSORS),
+    (_recording_attribute, _ATTRIBUTES),
 )
 for _make, _table in _TABLES:
     for _name, _entry in _table.items():

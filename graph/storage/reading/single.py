@@ -41,7 +41,15 @@ class _Connector:
     Consecutive calls usually share one of the nodes, so the last adjacency list is cached.
     """
 
-    __slots__ = ("_direction", "_last", "_source", "_table", "_target", "_topology", "_types")
+    __slots__ = (
+        "_cached_list",
+        "_direction",
+        "_source",
+        "_table",
+        "_target",
+        "_topology",
+        "_types",
+    )
 
     def __init__(
         self, topology: Topology, table: RelationshipTable, direction: str, types: Selection
@@ -50,24 +58,24 @@ class _Connector:
         self._table = table
         self._direction = direction
         self._types = types
-        self._last: Incident = ((), ())
-        # ``_last`` caches the adjacency list of either ``_source`` or ``_target``.
+        self._cached_list: Incident = ((), ())
+        # ``_cached_list`` caches the adjacency list of either ``_source`` or ``_target``.
         self._source = self._target = -1
 
     def between(self, source: int, target: int) -> tuple[list[int], int]:
         """Return the relationships from ``source`` to ``target``, and how many were examined."""
-        relationships, neighbours = self._last
+        relationships, neighbours = self._cached_list
         is_known = source == self._source or target == self._target
         if not is_known or len(neighbours) > _FEW_RELATIONSHIPS:
-            relationships, neighbours = self._shorter(source, target)
+            relationships, neighbours = self._load_shorter_list(source, target)
         # The list belongs to one of the two nodes. Search it for the other.
-        far = target if source == self._source else source
-        if far not in neighbours:
+        other_node = target if source == self._source else source
+        if other_node not in neighbours:
             return [], len(neighbours)
         pairs = zip(relationships, neighbours, strict=True)
-        return [relationship for relationship, end in pairs if end == far], len(neighbours)
+        return [relationship for relationship, end in pairs if end == other_node], len(neighbours)
 
-    def _shorter(self, source: int, target: int) -> Incident:
+    def _load_shorter_list(self, source: int, target: int) -> Incident:
         """Load the source's adjacency list, or the target's if that avoids a long list."""
         topology = self._topology
         direction = self._direction
@@ -76,16 +84,16 @@ class _Connector:
         back = OPPOSITE[direction]
         if count > _FEW_RELATIONSHIPS and topology.entry_count(back, types, target) < count:
             if target != self._target:
-                self._last = topology.expander(self._table, back, types)(target)
+                self._cached_list = topology.expander(self._table, back, types)(target)
                 self._source = -1
                 self._target = target
         elif source != self._source:
-            self._last = (
+            self._cached_list = (
                 topology.expander(self._table, direction, types)(source) if count else ((), ())
             )
             self._source = source
             self._target = -1
-        return self._last
+        return self._cached_list
 
 
 class SingleReads(IndexReads):

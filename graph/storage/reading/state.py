@@ -5,6 +5,10 @@ shared with other roots, and carries the epoch of the root that may modify it. A
 roots new epochs. Neither then owns any structure, so each copies a structure before writing to it.
 
 A *root* is one version of the graph. An *epoch* is a token that is compared by identity.
+
+For example, after ``child = root.fork()`` both roots refer to the same bitmap ``alive``. When
+``child`` creates a node, it calls ``own_alive()``. That sees a foreign epoch on the bitmap, and
+replaces ``child.alive`` by a copy, so ``root`` does not change.
 """
 
 from collections.abc import Mapping, MutableMapping

@@ -53,13 +53,13 @@ class Watch:
             entities = Entities(entities.ids, {WATCHED_ROW: np.full(len(entities.ids), self.row)})
         self._test(write, entities)
 
-    def note_change(self, kind: Access, id: int) -> None:
-        """Like ``note_write`` for one entity, but cheaper. ``kind`` has no entities."""
-        if (may_conflict := self._may_conflict.get(kind)) is None:
-            may_conflict = self._may_conflict[kind] = self.log.conflicts_with(kind)
+    def note_change(self, write: Access, id: int) -> None:
+        """Like ``note_write`` for one entity, but cheaper. ``write`` has no entities."""
+        if (may_conflict := self._may_conflict.get(write)) is None:
+            may_conflict = self._may_conflict[write] = self.log.conflicts_with(write)
         if may_conflict and not self.log.is_refused:
             entity = Entities(np.array([id]), {WATCHED_ROW: np.array([self.row])})
-            self._test(kind, entity if kind.action is Action.WRITE else None)
+            self._test(write, entity if write.action is Action.WRITE else None)
 
     def note_changes(self, changes: Iterable[Any]) -> None:
         """Note the steps of an overlay's write set. An unknown step conflicts with everything."""

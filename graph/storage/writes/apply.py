@@ -162,7 +162,7 @@ def _set_property(
     if not len(ids):
         return
     stored = root.node_columns if of_nodes else root.relationship_columns
-    ids, vector = _last_values(ids, vector, stored, key_id, counters)
+    ids, vector = _keep_last_value_per_id(ids, vector, stored, key_id, counters)
     entity = NODE if of_nodes else RELATIONSHIP
     before = entries_before(root, root.schema.concerned(op.key, entity, root.names_of, ids), ids)
     columns = root.own_node_columns() if of_nodes else root.own_relationship_columns()
@@ -171,20 +171,24 @@ def _set_property(
 
 
 def _write_column(
-    columns: Properties, key: int, ids: IntArray, vector: Vector, new: list[ChunkRows] | None = None
+    columns: Properties,
+    key: int,
+    ids: IntArray,
+    vector: Vector,
+    new_parts: list[ChunkRows] | None = None,
 ) -> int:
     """Set or remove distinct cells, and return the number of properties set or removed.
 
-    If the entities are being created, ``new`` is ``split_by_chunk(ids)``.
+    If the entities are being created, ``new_parts`` is ``split_by_chunk(ids)``.
     """
     removed = 0
-    fresh = new is not None
+    fresh = new_parts is not None
     if _may_have_nulls(vector) and np.count_nonzero(null := vector.null_mask()):
         removed = 0 if fresh else columns.clear(key, ids[null])
         ids = ids[~null]
         vector = vector.take(~null)
-        new = None
-    columns.write(key, ids, vector, new, fresh=fresh)
+        new_parts = None
+    columns.write(key, ids, vector, new_parts, fresh=fresh)
     return removed + len(ids)
 
 
@@ -194,7 +198,7 @@ def _may_have_nulls(vector: Vector) -> bool:
     return vector.valid is not None or not (vector.typed or all(vector.data.tolist()))
 
 
-def _last_values(
+def _keep_last_value_per_id(
     ids: IntArray, vector: Vector, columns: Properties, key: int, counters: Counters
 ) -> tuple[IntArray, Vector]:
     """Drop all but the last row of each repeated id.
@@ -241,7 +245,7 @@ def _remove_label(root: IndexReads, op: RemoveLabel, counters: Counters) -> None
         update_entries(root, before)
 
 
-def _exact_indexes(root: IndexReads, entity: str, ids: IntArray) -> list[Index]:
+def _indexes_of_entities(root: IndexReads, entity: str, ids: IntArray) -> list[Index]:
     """The range and search indexes that may have entries of these entities."""
     schema = root.schema
     if not (schema.by_label if entity == NODE else schema.by_type):
@@ -256,7 +260,7 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
     if not len(ids):
         return
     parts = split_by_chunk(root.alive.packing.slots(ids))
-    before = entries_before(root, _exact_indexes(root, NODE, ids), ids)
+    before = entries_before(root, _indexes_of_entities(root, NODE, ids), ids)
     root.own_labels().erase(parts)
     root.own_node_columns().erase(parts)
     root.own_alive().clear(parts)
@@ -274,16 +278,16 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     may_have_existed = int(ids.min()) < root.next_relationship_id
     root.next_relationship_id = max(root.next_relationship_id, int(ids.max()) + 1)
     counters.relationships_created += count
-    number: IntArray | int = root.type_names.ids[op.type]
+    type_ids: IntArray | int = root.type_names.ids[op.type]
     if type(op) is JoinedRelationships:
-        number = np.array([root.type_names.ids[step.type] for step in op.steps]).take(op.places)
+        type_ids = np.array([root.type_names.ids[step.type] for step in op.steps]).take(op.places)
     make_slots(root, False, ids)
     table = root.own_table()
     key_ids = root.key_names.ids
     parts = split_by_chunk(ids)
-    table.write(parts, number, op.sources, op.targets)
+    table.write(parts, type_ids, op.sources, op.targets)
     root.own_topology().add(
-        table, number, ids, op.sources, op.targets, may_have_existed=may_have_existed
+        table, type_ids, ids, op.sources, op.targets, may_have_existed=may_have_existed
     )
     for key, vector in op.properties.items():
         columns = root.own_relationship_columns()
@@ -309,7 +313,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
     if not len(ids):
         return
     parts = split_by_chunk(root.table.packing.slots(ids))
-    before = entries_before(root, _exact_indexes(root, RELATIONSHIP, ids), ids)
+    before = entries_before(root, _indexes_of_entities(root, RELATIONSHIP, ids), ids)
     table = root.own_table()
     table.erase(parts)
     root.own_relationship_columns().erase(parts)

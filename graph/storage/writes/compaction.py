@@ -6,9 +6,9 @@ that has become rare (``cells/tables.py``), and a flat copy that later writes ha
 memory is freed once the older roots that share it are released.
 
 A *root* is one version of the graph. A *heap* is the append-only store of a column's strings and
-objects. ``_steps`` yields each due piece of work as a function, so that ``compact`` can stop
-between any two. ``own`` is a function that returns a table for writing, and copies it first if
-another root shares it.
+objects. ``_due_compactions`` yields each due piece of work as a function, so that ``compact`` can
+stop between any two. ``writable_table`` is a function that returns a table for writing, and copies
+it first if another root shares it.
 """
 
 from collections.abc import Callable, Iterator
@@ -50,7 +50,7 @@ def compact(
     garbage_fraction, stale_fraction = (
         (0.0, 0.0) if thorough else (GARBAGE_FRACTION, STALE_FRACTION)
     )
-    for step in _steps(root, garbage_fraction, stale_fraction, pause):
+    for step in _due_compactions(root, garbage_fraction, stale_fraction, pause):
         step()
         changed = True
         if not goes_on():
@@ -89,10 +89,10 @@ def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
             return
         if new.packing is not old.packing:  # a root's structures must share one ``Packing``
             equal.set_packing(of_nodes, old.packing)
-    root.alive = _chosen(root.alive, start.alive, equal.alive)
-    root.table = _chosen(root.table, start.table, equal.table)
+    root.alive = _replaced_if_unchanged(root.alive, start.alive, equal.alive)
+    root.table = _replaced_if_unchanged(root.table, start.table, equal.table)
     equal.topology.share_matrices(start.topology)
-    root.topology = _chosen(root.topology, start.topology, equal.topology)
+    root.topology = _replaced_if_unchanged(root.topology, start.topology, equal.topology)
     root.own_labels().adopt_parts(start.labels_members, equal.labels_members)
     root.own_node_columns().adopt_parts(start.node_columns, equal.node_columns)
     root.own_relationship_columns().adopt_parts(
@@ -100,16 +100,18 @@ def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
     )
 
 
-def _chosen[Piece: Chunked | Topology](piece: Piece, old: Piece, new: Piece) -> Piece:
+def _replaced_if_unchanged[Piece: Chunked | Topology](
+    piece: Piece, old: Piece, new: Piece
+) -> Piece:
     """Return ``new`` if ``piece`` is still ``old``, and otherwise the changed ``piece``."""
     return new if piece is old else piece
 
 
-def _steps(
+def _due_compactions(
     root: RootState, garbage_fraction: float, stale_fraction: float, pause: Callable[[], None]
 ) -> Iterator[Callable[[], None]]:
     """Yield a function for each due compaction. The caller must run it before taking the next."""
-    for table, own in (
+    for table, writable_table in (
         (root.labels_members, root.own_labels),
         (root.node_columns, root.own_node_columns),
         (root.relationship_columns, root.own_relationship_columns),
@@ -119,28 +121,32 @@ def _steps(
             array = table.arrays[name]
             heap_bytes = array.heap.size_bytes if isinstance(array, Column) else 0
             if heap_bytes < array.memory_bytes() and SPARE_MEMORY.has_room(array.memory_bytes()):
-                yield partial(_make_sparse, root, own, name)
-        yield from _table_steps(
-            own() if thin else table, own, garbage_fraction, stale_fraction, pause
+                yield partial(_make_sparse, root, writable_table, name)
+        yield from _due_table_compactions(
+            writable_table() if thin else table,
+            writable_table,
+            garbage_fraction,
+            stale_fraction,
+            pause,
         )
     for piece, own_piece in ((root.alive, root.own_alive), (root.table, root.own_table)):
         if piece.stale_fraction() > stale_fraction:
             yield own_piece().leave_flat
 
 
-def _make_sparse(root: RootState, own: Callable[[], CellTable[Any]], name: int) -> None:
+def _make_sparse(root: RootState, writable_table: Callable[[], CellTable[Any]], name: int) -> None:
     """Move a rare key or label to sparse storage, and undo that if it fails."""
     before = root.fork()
     try:
-        own().make_sparse(name)
+        writable_table().make_sparse(name)
     except BaseException:  # a damaged block may interrupt the move half-way
         root.go_back_to(before)
         raise
 
 
-def _table_steps(
+def _due_table_compactions(
     table: CellTable[Any],
-    own: Callable[[], CellTable[Any]],
+    writable_table: Callable[[], CellTable[Any]],
     garbage_fraction: float,
     stale_fraction: float,
     pause: Callable[[], None],
@@ -151,11 +157,11 @@ def _table_steps(
         # Garbage in blocks takes no memory, while compacting it loads all other values.
         return GARBAGE_FRACTION if cells.heap.adopted.pages else garbage_fraction
 
-    if table.sparse.may_have_garbage(part := tolerated(table.sparse)):
-        yield partial(own().own_sparse().compact, part, pause)
+    if table.sparse.may_have_garbage(fraction := tolerated(table.sparse)):
+        yield partial(writable_table().own_sparse().compact, fraction, pause)
     for name, array in list(table.arrays.items()):
-        if isinstance(array, Column) and array.may_have_garbage(part := tolerated(array)):
-            table = own()
-            yield partial(table.own_array(name).compact, part, pause)
+        if isinstance(array, Column) and array.may_have_garbage(fraction := tolerated(array)):
+            table = writable_table()
+            yield partial(table.own_array(name).compact, fraction, pause)
         if table.arrays[name].stale_fraction() > stale_fraction:
-            yield own().own_array(name).leave_flat
+            yield writable_table().own_array(name).leave_flat

@@ -59,10 +59,10 @@ def check_constraints(root: IndexReads, steps: list[Step], partial: bool) -> Cla
 def claimed_keys(root: IndexReads, steps: Sequence[Step]) -> Iterator[tuple[str, list[bytes]]]:
     """Yield (uniqueness constraint name, index keys that the steps assign to entities)."""
     for rows in outcome(root, steps, only_unique=True):
-        yield rows.rule.name, complete_keys(_keys(root, rows))
+        yield rows.rule.name, complete_keys(_index_keys(root, rows))
 
 
-def _keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
+def _index_keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
     """Return the index key of each entity of ``rows``; None for one that gets no entry."""
     index = root.schema.indexes[rows.rule.name]
     if type(rows.ids) is list:
@@ -71,15 +71,17 @@ def _keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
 
 
 def _check_unique(
-    root: IndexReads, steps: Sequence[Step], rows: ConstrainedEntities, seen: set[bytes]
+    root: IndexReads, steps: Sequence[Step], rows: ConstrainedEntities, claimed: set[bytes]
 ) -> None:
-    """Check that the keys of ``rows`` are distinct, not in ``seen``, and not taken in the root."""
+    """Check that the keys of ``rows`` are distinct, not in ``claimed``, and not taken in
+    the root.
+    """
     rule = rows.rule
-    keys = complete_keys(_keys(root, rows))
-    before = len(seen)
-    seen.update(keys)
-    if len(seen) < before + len(keys):
-        raise _claimed_twice(root, steps, rule)
+    keys = complete_keys(_index_keys(root, rows))
+    claimed_count = len(claimed)
+    claimed.update(keys)
+    if len(claimed) < claimed_count + len(keys):
+        raise _duplicate_in_write_error(root, steps, rule)
     holder = _other_holder(root, rows, keys)
     if holder is None:
         return
@@ -89,7 +91,7 @@ def _check_unique(
         root.distrust_index(rule.name)
         holder = _other_holder(root, rows, keys)
     if holder is not None:
-        raise _taken(index, holder, root.indexed_values(rule, holder))
+        raise _already_exists_error(index, holder, root.indexed_values(rule, holder))
 
 
 def _other_holder(root: IndexReads, rows: ConstrainedEntities, keys: list[bytes]) -> int | None:
@@ -106,31 +108,33 @@ def _other_holder(root: IndexReads, rows: ConstrainedEntities, keys: list[bytes]
     return next(filterfalse(rows.replaced.__contains__, holders), None) if holders else None
 
 
-def _claimed_twice(root: IndexReads, steps: Sequence[Step], rule: ConstraintInfo) -> Exception:
+def _duplicate_in_write_error(
+    root: IndexReads, steps: Sequence[Step], rule: ConstraintInfo
+) -> Exception:
     """Find a key that the steps give to two entities, and return the error for it."""
-    first: dict[bytes, tuple[int, list[Any]]] = {}
+    first_holders: dict[bytes, tuple[int, list[Any]]] = {}
     for rows in (rows for rows in outcome(root, steps) if rows.rule is rule):
         columns = [one if type(one) is list else one.to_list() for one in rows.columns]
-        for key, owner, *values in zip(_keys(root, rows), rows.ids, *columns, strict=True):
-            if complete(key) and first.setdefault(key, (int(owner), values))[0] != owner:
-                return _taken(root.schema.indexes[rule.name], *first[key])
+        for key, owner, *values in zip(_index_keys(root, rows), rows.ids, *columns, strict=True):
+            if complete(key) and first_holders.setdefault(key, (int(owner), values))[0] != owner:
+                return _already_exists_error(root.schema.indexes[rule.name], *first_holders[key])
     raise AssertionError("a duplicate key was expected, but none was found")
 
 
-def _taken(index: Index, owner: int, values: list[Any]) -> ConstraintError:
+def _already_exists_error(index: Index, owner: int, values: list[Any]) -> ConstraintError:
     """Return the error that says that the entity ``owner`` already has the unique ``values``."""
     info = index.info
     names = ", ".join([f"`{name}`" for name in info.properties])
     noun = "property" if index.single else "properties"
     shown = ", ".join(map(shown_value, values))
     return ConstraintError(
-        f"{_entity(info, owner, 'already exists')} and {noun} {names} = {shown}",
+        f"{_describe_entity(info, owner, 'already exists')} and {noun} {names} = {shown}",
         diagnostics=gql.NOT_UNIQUE,
         entity=(info.entity, owner),
     )
 
 
-def _entity(rule: IndexInfo | ConstraintInfo, owner: int, verb: str = "") -> str:
+def _describe_entity(rule: IndexInfo | ConstraintInfo, owner: int, verb: str = "") -> str:
     """Name an entity for an error message, in the words that drivers and tools look for."""
     what, name = ("Node", "label") if rule.entity == NODE else ("Relationship", "type")
     return f"{what}({owner}) {verb}{' ' if verb else ''}with {name} `{rule.label}`"
@@ -154,11 +158,11 @@ def check_required(root: IndexReads, steps: list[Step]) -> None:
 def _check_required(rows: ConstrainedEntities) -> None:
     if not isinstance(rows.ids, list):
         check_values(rows.rule, rows.ids, rows.columns)
-    elif not _plainly_fit(rows.rule, rows.columns):
+    elif not _certainly_satisfy(rows.rule, rows.columns):
         check_values(rows.rule, np.array(rows.ids), [*map(Vector.objects, rows.columns)])
 
 
-def _plainly_fit(rule: ConstraintInfo, columns: list[list[Any]]) -> bool:
+def _certainly_satisfy(rule: ConstraintInfo, columns: list[list[Any]]) -> bool:
     """A fast check without arrays: True if these few values certainly satisfy the constraint."""
     if rule.kind == TYPE:
         return all(value is None or type_of(value) == rule.type for value in columns[0])
@@ -176,8 +180,9 @@ def check_values(rule: ConstraintInfo, ids: IntArray, columns: list[Vector]) -> 
         (values,) = columns
         row = first_of_other_type(rule.type, values)
         if row is not None:
+            entity = _describe_entity(rule, ids.item(row))
             raise RequiredPropertyError(
-                f"{_entity(rule, ids.item(row))} required the property `{rule.properties[0]}` to be"
+                f"{entity} required the property `{rule.properties[0]}` to be"
                 f" of type `{rule.type}`, but was of type `{type_of(values.to_list()[row])}`."
             )
         return
@@ -186,4 +191,4 @@ def check_values(rule: ConstraintInfo, ids: IntArray, columns: list[Vector]) -> 
         names = [f"`{name}`" for name in rule.properties]
         shown = f"property {names[0]}" if len(names) == 1 else f"properties ({', '.join(names)})"
         owner = ids.item(int(missing.argmax()))
-        raise RequiredPropertyError(f"{_entity(rule, owner)} must have the {shown}")
+        raise RequiredPropertyError(f"{_describe_entity(rule, owner)} must have the {shown}")

@@ -7,6 +7,11 @@ A *graph type* declares which labels, types and properties a graph has. An *elem
 declaration for one label or relationship type, and is stored as several *dependent* constraints. An
 *implied* label is one that all nodes of an element type must also have; its constraint keeps it in
 ``type``. A *closed* schema forbids all names that it does not declare.
+
+For example, the element type ``(:Student => :Person {name :: STRING NOT NULL})`` is stored as
+constraints on ``Student``: one for the implied label ``Person``, and others for the existence and
+the type of ``name``. ``schema_changes.py`` calls ``check_compatible`` for each new constraint, and
+``check_stored_data`` at the end.
 """
 
 from collections import defaultdict
@@ -45,13 +50,13 @@ def check_compatible(schema: Schema, new: ConstraintInfo) -> None:
     if not new.is_dependent or new.entity != NODE:
         return
     if new.kind == IMPLIED and (new.type == new.label or schema.element_type(NODE, new.type)):
-        raise _both_roles(new)
+        raise _identifying_and_implied_error(new)
     for other in schema.enforcing.get(new.label, ()):
         if other.kind == IMPLIED:
-            raise _both_roles(other)
+            raise _identifying_and_implied_error(other)
 
 
-def _both_roles(rule: ConstraintInfo) -> SchemaError:
+def _identifying_and_implied_error(rule: ConstraintInfo) -> SchemaError:
     return _invalid(
         f"The label `{rule.type}` cannot both identify an element type and be implied by "
         f"`{rule.label}`. Use CONSTRAINT ... FOR to constrain the properties of an implied label."
@@ -67,33 +72,33 @@ def check_stored_data(root: IndexReads, after: Schema, write_set: WriteSet) -> N
 
     This covers new dependent constraints, and the names that a closed schema does not declare.
     """
-    for (entity, name), rules in _affected(root.schema, after, write_set).items():
+    for (entity, name), rules in _subjects_to_scan(root.schema, after, write_set).items():
         on_values = [rule for rule in rules if rule.kind in (EXISTS, TYPE)]
         scan = root.scan_nodes if entity == NODE else root.scan_relationships
         for ids in scan_pages(scan, name, _SCAN_ROWS):
-            for found in stored_violations(root, after, entity, ids):
-                raise _refused(found.message(after))
+            for violation in stored_violations(root, after, entity, ids):
+                raise _data_does_not_fit_error(violation.message(after))
             try:
                 for rule in on_values:
                     check_values(rule, ids, root.values_of(rule, ids))
             except RequiredPropertyError as error:
-                raise _refused(error.message) from None
+                raise _data_does_not_fit_error(error.message) from None
 
 
-def _affected(
+def _subjects_to_scan(
     before: Schema, after: Schema, write_set: WriteSet
 ) -> dict[tuple[str, str | None], list[ConstraintInfo]]:
     """Find what must be scanned after a schema change.
 
     Maps (entity kind, label or type) to its new constraints. The name None means all entities.
     """
-    found: dict[tuple[str, str | None], list[ConstraintInfo]] = defaultdict(list)
+    new_rules: dict[tuple[str, str | None], list[ConstraintInfo]] = defaultdict(list)
     if after.is_closed and not before.is_closed:
-        found[NODE, None], found[RELATIONSHIP, None] = [], []
+        new_rules[NODE, None], new_rules[RELATIONSHIP, None] = [], []
     for step in write_set.steps:
         if isinstance(step, CreateConstraint) and step.spec.is_dependent:
             if rule := after.constraints.get(step.spec.resolved_name()):
-                found[rule.entity, rule.label].append(rule)
+                new_rules[rule.entity, rule.label].append(rule)
         elif isinstance(step, DropConstraint) and after.is_closed:
             rule = before.constraints.get(step.name)
             if rule:
@@ -102,11 +107,11 @@ def _affected(
                     old = before.declaration(*subject)
                     new = after.declaration(*subject)
                     if old.keys - new.keys or old.exists > new.exists:
-                        found.setdefault(subject, [])
-    return found
+                        new_rules.setdefault(subject, [])
+    return new_rules
 
 
-def _refused(reason: str) -> ConstraintError:
+def _data_does_not_fit_error(reason: str) -> ConstraintError:
     return ConstraintError(
         f"Unable to change the graph type, because the data would not fit it: {reason}",
         code="Neo.DatabaseError.Schema.ConstraintCreationFailed",

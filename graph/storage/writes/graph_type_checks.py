@@ -131,8 +131,10 @@ def check_graph_type(root: IndexReads, steps: list[w.Step]) -> None:
         return  # only a closed schema restricts keys
     check = _GraphTypeCheck(root, root.schema, unjoined(steps))
     check.suspect_written()
-    for found in check.violations():
-        raise GraphTypeError(found.message(root.schema), redacted=check.redacted_message(found))
+    for violation in check.violations():
+        raise GraphTypeError(
+            violation.message(root.schema), redacted=check.redacted_message(violation)
+        )
 
 
 def stored_violations(
@@ -246,12 +248,15 @@ class _GraphTypeCheck:
         self._schema = schema
         self._steps = steps
         self._final = _FinalStates(root, steps)
-        self._removed: dict[str, list[int]] = defaultdict(list)  # label -> nodes that lose it
-        # The suspects. ``_names`` has them by entity kind, and ``_keys`` by entity kind and
-        # property key. ``_ends`` has parallel lists of relationships and their end nodes.
-        self._names: dict[str, list[int]] = defaultdict(list)
-        self._keys: dict[tuple[str, str], list[int]] = defaultdict(list)
-        self._ends: dict[str, tuple[list[int], list[int]]] = {}  # keyed by constraint name
+        self._nodes_losing_label: dict[str, list[int]] = defaultdict(
+            list
+        )  # label -> nodes that lose it
+        # The suspects. ``_name_suspects`` has them by entity kind, and ``_key_suspects`` by entity
+        # kind and property key. ``_end_suspects`` has parallel lists of relationships and their end
+        # nodes.
+        self._name_suspects: dict[str, list[int]] = defaultdict(list)
+        self._key_suspects: dict[tuple[str, str], list[int]] = defaultdict(list)
+        self._end_suspects: dict[str, tuple[list[int], list[int]]] = {}  # keyed by constraint name
 
     # ----------------------------------------------------------------- suspects
 
@@ -261,12 +266,12 @@ class _GraphTypeCheck:
         labelled: list[int] = []
         for step in self._steps:
             if type(step) in _REMOVALS and (schema.is_closed or step.label in schema.enforcing):
-                self._removed[step.label] += _ids_of(step)
+                self._nodes_losing_label[step.label] += _ids_of(step)
         for step in self._steps:
             kind = type(step)
             if kind in _SETTINGS:
                 if schema.is_closed:
-                    self._keys[_SETTINGS[kind], step.key] += _ids_of(step)
+                    self._key_suspects[_SETTINGS[kind], step.key] += _ids_of(step)
             elif kind in _NEW_NODES:
                 self._suspect_new(NODE, frozenset(step.labels), step)
             elif kind in _NEW_RELATIONSHIPS:
@@ -274,12 +279,12 @@ class _GraphTypeCheck:
                 self._suspect_new_ends(step)
             elif kind in _ADDITIONS:
                 if self._name_violation(NODE, frozenset([step.label])):
-                    self._names[NODE] += _ids_of(step)
+                    self._name_suspects[NODE] += _ids_of(step)
                 if schema.is_closed:
                     labelled += _ids_of(step)
         if labelled:
             self._suspect_progress_nodes(labelled)
-        for label, nodes in self._removed.items():
+        for label, nodes in self._nodes_losing_label.items():
             for ids in _slices(nodes):
                 self._suspect_removal(label, ids)
 
@@ -297,21 +302,21 @@ class _GraphTypeCheck:
     def _suspect_new(self, entity: str, names: _Names, step: Any) -> None:
         """Queue a check of new entities, unless their step alone shows that they are valid."""
         if self._name_violation(entity, names):
-            self._names[entity] += _ids_of(step)
+            self._name_suspects[entity] += _ids_of(step)
         if self._schema.is_closed:
             # Even an allowed key is suspect if a label is removed, or a progress node may gain one.
             for key in step.properties:
                 if (
-                    self._removed
+                    self._nodes_losing_label
                     or names <= _PROGRESS_LABELS
                     or not self._allows_key(entity, names, key)
                 ):
-                    self._keys[entity, key] += _ids_of(step)
+                    self._key_suspects[entity, key] += _ids_of(step)
 
     def _suspect_new_ends(self, step: e.NewRelationship | w.CreateRelationships) -> None:
         for rule in self._schema.declaration(RELATIONSHIP, step.type).label_rules:
             if isinstance(step, e.NewRelationship):
-                relationships, nodes = self._ends.setdefault(rule.name, ([], []))
+                relationships, nodes = self._end_suspects.setdefault(rule.name, ([], []))
                 relationships.append(step.id)
                 nodes.append(step.source if rule.kind == SOURCE else step.target)
             else:
@@ -320,17 +325,17 @@ class _GraphTypeCheck:
 
     def _suspect_ends(self, rule: ConstraintInfo, ids: IntArray, ends: IntArray) -> None:
         """Queue the relationships ``ids`` whose nodes ``ends`` may lack the required label."""
-        if rule.type not in self._removed:
+        if rule.type not in self._nodes_losing_label:
             lacks = ~self._root.has_label(ends, rule.type)
             ids = ids[lacks]
             ends = ends[lacks]
-        relationships, nodes = self._ends.setdefault(rule.name, ([], []))
+        relationships, nodes = self._end_suspects.setdefault(rule.name, ([], []))
         relationships += ids.tolist()
         nodes += ends.tolist()
 
     def _suspect_removal(self, label: str, ids: list[int]) -> None:
         """Queue a check of nodes that lose ``label``, and of relationships that require it."""
-        self._names[NODE] += ids
+        self._name_suspects[NODE] += ids
         nodes = np.array(ids)
         nodes = nodes[self._root.nodes_alive(nodes)]
         self._suspect_stored_keys(NODE, nodes)
@@ -341,7 +346,7 @@ class _GraphTypeCheck:
 
     def suspect_stored(self, entity: str, ids: IntArray) -> None:
         if entity == NODE or self._schema.is_closed:
-            self._names[entity] += ids.tolist()
+            self._name_suspects[entity] += ids.tolist()
         self._suspect_stored_keys(entity, ids)
         if entity == RELATIONSHIP:
             self._suspect_stored_ends(ids)
@@ -349,7 +354,7 @@ class _GraphTypeCheck:
     def _suspect_stored_keys(self, entity: str, ids: IntArray) -> None:
         if self._schema.is_closed and len(ids):
             for key, rows in self._root.keys_held(ids, of_nodes=entity == NODE):
-                self._keys[entity, key] += ids[rows].tolist()
+                self._key_suspects[entity, key] += ids[rows].tolist()
 
     def _suspect_stored_ends(self, ids: IntArray) -> None:
         if not len(ids):
@@ -366,13 +371,13 @@ class _GraphTypeCheck:
 
     def violations(self) -> Iterator[Violation]:
         """Check all suspects, and yield the violations of those that are not deleted."""
-        for finder in (self._wrong_names, self._wrong_keys, self._wrong_ends):
-            for found in finder():
-                if found.id not in self._final.deleted[found.entity]:
-                    yield found
+        for finder in (self._name_violations, self._key_violations, self._end_violations):
+            for violation in finder():
+                if violation.id not in self._final.deleted[violation.entity]:
+                    yield violation
 
-    def _wrong_names(self) -> Iterator[Violation]:
-        for entity, suspects in self._names.items():
+    def _name_violations(self) -> Iterator[Violation]:
+        for entity, suspects in self._name_suspects.items():
             for ids in _slices(suspects):
                 names = self._final.names(entity, ids)
                 violation_by_names = {
@@ -383,9 +388,9 @@ class _GraphTypeCheck:
                         if entity_names in violation_by_names:
                             yield violation_by_names[entity_names]._replace(id=id)
 
-    def _wrong_keys(self) -> Iterator[Violation]:
+    def _key_violations(self) -> Iterator[Violation]:
         """Yield the suspects that end up with a value for a key that is not declared for them."""
-        for (entity, key), suspects in self._keys.items():
+        for (entity, key), suspects in self._key_suspects.items():
             nulls = None
             for ids in _slices(suspects):
                 names = self._final.names(entity, ids)
@@ -401,8 +406,8 @@ class _GraphTypeCheck:
                     if entity_names in forbidding_names and not nulls.get(id):
                         yield Violation(CLOSED_SCHEMA, entity, id, entity_names, key)
 
-    def _wrong_ends(self) -> Iterator[Violation]:
-        for name, (relationships, nodes) in self._ends.items():
+    def _end_violations(self) -> Iterator[Violation]:
+        for name, (relationships, nodes) in self._end_suspects.items():
             rule = self._schema.constraints[name]
             for ids, ends in zip(_slices(relationships), _slices(nodes), strict=True):
                 lacks = [rule.type not in labels for labels in self._final.names(NODE, ends)]
@@ -437,13 +442,13 @@ class _GraphTypeCheck:
             return key == _SCRIPT_KEY
         return bool(names) and names <= _PROGRESS_LABELS
 
-    def redacted_message(self, found: Violation) -> str:
+    def redacted_message(self, violation: Violation) -> str:
         """Return a message that reveals only names which the steps themselves have written."""
         labels, types, keys = w.names_in(list(self._steps))
-        rule = found.rule
-        name = found.key or min(found.names, default="")
-        if rule is CLOSED_SCHEMA and name in (keys if found.key else labels + types):
-            return f"The closed schema does not declare `{name}` for this {found.entity}."
+        rule = violation.rule
+        name = violation.key or min(violation.names, default="")
+        if rule is CLOSED_SCHEMA and name in (keys if violation.key else labels + types):
+            return f"The closed schema does not declare `{name}` for this {violation.entity}."
         if rule.kind in (SOURCE, TARGET) and rule.label in types:
             return f"The {rule.kind} node of a relationship `{rule.label}` lacks a required label."
         return "A node lacks a label that the graph type requires of it."

@@ -7,6 +7,9 @@ estimate takes microseconds.
 A *root* is one version of the graph, and a *write set* is the list of a transaction's changes
 (*steps*). A *cell* is one stored value. Strings and lists also take an entry in their column's
 *heap*. ``growth_bytes`` estimates a write, and ``graph_bytes`` a whole graph.
+
+For example, ``CREATE (:User {age: 30})`` counts as ``_NODE_BYTES + _CELL_BYTES``, if its label and
+key are known. A server uses such estimates to refuse a write for which it has no memory.
 """
 
 import sys
@@ -84,8 +87,10 @@ def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     size = sum([_step_bytes(root, step) for step in write_set.steps])
     if root.searches:
         for step in write_set.steps:
-            indexes = _indexes(root, step)
-            size += sum([_maintenance_bytes(root, one, step) for one in indexes if one.segmented])
+            indexes = _indexes_of_step(root, step)
+            size += sum(
+                [_search_index_bytes(root, index, step) for index in indexes if index.segmented]
+            )
     if size:
         size += _names_bytes(root, write_set.steps)
     for change in write_set.projections:
@@ -153,17 +158,17 @@ def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> i
     """
     size = 0
     if len(nodes) >= _SAMPLE_ROWS:
-        parts, times = _sampled_pieces(root.alive.packing.slots(nodes))
-        size += times * root.node_columns.copied_bytes(parts)
-        size += times * root.labels_members.copied_bytes(parts)
+        parts, scale = _sample_of_chunks(root.alive.packing.slots(nodes))
+        size += scale * root.node_columns.copied_bytes(parts)
+        size += scale * root.labels_members.copied_bytes(parts)
     if len(relationships) >= _SAMPLE_ROWS:
-        parts, times = _sampled_pieces(root.table.packing.slots(relationships))
-        size += times * root.relationship_columns.copied_bytes(parts)
-        size += times * len(root.table.copied_chunks(parts)) * root.table.chunk_bytes
+        parts, scale = _sample_of_chunks(root.table.packing.slots(relationships))
+        size += scale * root.relationship_columns.copied_bytes(parts)
+        size += scale * len(root.table.copied_chunks(parts)) * root.table.chunk_bytes
     return size
 
 
-def _sampled_pieces(slots: IntArray) -> tuple[list[ChunkRows], int]:
+def _sample_of_chunks(slots: IntArray) -> tuple[list[ChunkRows], int]:
     """Return the pieces of every n-th chunk that the sorted ``slots`` touch, and that n."""
     numbers = slots >> CHUNK_BITS
     ranks = (np.diff(numbers, prepend=numbers[0]) != 0).cumsum()
@@ -199,7 +204,7 @@ def _step_bytes(root: RootState, step: Step) -> int:
     return 0
 
 
-def _indexes(root: IndexReads, step: Step) -> Sequence[Index]:
+def _indexes_of_step(root: IndexReads, step: Step) -> Sequence[Index]:
     """The indexes that a step may add to."""
     schema = root.schema
     match step:
@@ -221,6 +226,7 @@ def _indexes(root: IndexReads, step: Step) -> Sequence[Index]:
 def _cells_bytes(
     root: RootState, table: CellTable[Any], ids: IntArray, values: dict[str, Vector]
 ) -> int:
+    """Estimate the bytes of the columns ``values``, and of the unused room in their chunks."""
     total = 0
     for key, vector in values.items():
         if size := _column_bytes(vector):
@@ -240,7 +246,7 @@ def _names_bytes(root: RootState, steps: list[Step]) -> int:
     return size
 
 
-def _maintenance_bytes(root: IndexReads, index: Index, step: Step) -> int:
+def _search_index_bytes(root: IndexReads, index: Index, step: Step) -> int:
     """Estimate the bytes that a step adds to a search index.
 
     A write of an indexed property counts whether or not the entity has an indexed label or type.

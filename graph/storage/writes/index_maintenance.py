@@ -90,25 +90,30 @@ def build_index(root: IndexReads, info: IndexInfo, *, hurried: bool = False) -> 
         index.expected = rows
         index.filled.clear()
         fork = root.fork()
-        arguments = (weakref.ref(index), fork, _batches(fork, info, index.batch_rows), filling)
+        arguments = (
+            weakref.ref(index),
+            fork,
+            _member_batches(fork, info, index.batch_rows),
+            filling,
+        )
         threading.Thread(target=_fill, args=arguments, name="index").start()
         tree = Tree(filling=filling)
     else:
-        for ids in _batches(root, info, index.batch_rows):
-            _enter(root, index, ids, filling)
+        for ids in _member_batches(root, info, index.batch_rows):
+            _index_batch(root, index, ids, filling)
         tree = Tree(filling.finish(index))
     root.searches = {**root.searches, info.name: SearchEntries(tree)}
     return index
 
 
-def _batches(root: IndexReads, info: IndexInfo, rows: int) -> Iterator[IntArray]:
+def _member_batches(root: IndexReads, info: IndexInfo, rows: int) -> Iterator[IntArray]:
     """Yield the ids of the entities with an index's labels or types, up to ``rows`` at a time."""
     for found in members_of(root, info):
         for start in range(0, len(found), rows):
             yield found[start : start + rows]
 
 
-def _enter(root: IndexReads, index: SearchIndex, ids: IntArray, filling: Filling) -> None:
+def _index_batch(root: IndexReads, index: SearchIndex, ids: IntArray, filling: Filling) -> None:
     index.size += index.enter(root, ids, filling)
     BUILDING.progress += 1
 
@@ -137,7 +142,7 @@ def _fill(
                     # This is just a sleep, since only this thread sets the event.
                     index.filled.wait(_NO_MEMORY_SECONDS)
                 else:
-                    _enter(root, index, ids, filling)
+                    _index_batch(root, index, ids, filling)
                     is_entered = True
                 # Hold no strong reference between batches, so that a dropped index is freed.
                 del index
@@ -205,7 +210,7 @@ def enter_new(
     """Add one new entity with the properties ``values`` to each of ``indexes``."""
     for index in indexes:
         if index.segmented:
-            _note_changes(root, index, owner)
+            _record_search_changes(root, index, owner)
         elif (key := index.key([*map(values.get, index.info.top_keys)])) is not None:
             _replace_entry(root, index, owner, None, key)
 
@@ -233,7 +238,7 @@ def replace_entries(
         if not root.is_member(info, owner):
             continue
         if index.segmented:
-            _note_changes(root, index, owner)
+            _record_search_changes(root, index, owner)
             continue
         if not index.ordered:
             continue
@@ -263,14 +268,15 @@ def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: An
 def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelationships) -> None:
     """Add the entities that an operation has created to an index."""
     if index.segmented:
-        _note_changes(root, index, op.ids.copy())
+        _record_search_changes(root, index, op.ids.copy())
     elif index.ordered:
         name = index.info.name
         for keys, ids in _created_keys(index, op):
             root.ranges[name] = root.ranges[name].with_many(keys, ids)
 
 
-# Tuples of (index, the id or ids that will change, the result of ``_held`` before the change).
+# Tuples of (index, the id or ids that will change, the result of ``_index_state_of`` before the
+# change).
 Before = list[tuple[Index, Any, Any]]
 
 
@@ -280,15 +286,15 @@ def entries_before(root: IndexReads, indexes: Iterable[Index], ids: int | IntArr
     ``ids`` is an array of distinct ids, or a single id, which is handled without NumPy.
     """
     if isinstance(ids, int):
-        return [(i, ids, _held(root, i, ids)) for i in indexes]
+        return [(each_index, ids, _index_state_of(root, each_index, ids)) for each_index in indexes]
     return [
-        (index, some, _held(root, index, some))
+        (index, batch, _index_state_of(root, index, batch))
         for index in indexes
-        for some in [ids[at : at + SLICE_KEYS] for at in range(0, len(ids), SLICE_KEYS)]
+        for batch in [ids[at : at + SLICE_KEYS] for at in range(0, len(ids), SLICE_KEYS)]
     ]
 
 
-def _held(root: IndexReads, index: Index, ids: int | IntArray) -> Any:
+def _index_state_of(root: IndexReads, index: Index, ids: int | IntArray) -> Any:
     """Return the entities' keys for a range index, or their membership for a search index."""
     if isinstance(ids, int):
         if index.ordered:
@@ -303,11 +309,11 @@ def update_entries(root: IndexReads, before: Before) -> None:
     """Update the indexes after a change. ``before`` is the result of ``entries_before``."""
     for index, ids, old in before:
         if index.segmented:
-            concerned = old | _held(root, index, ids)
+            concerned = old | _index_state_of(root, index, ids)
             if not isinstance(ids, int):
-                _note_changes(root, index, ids[concerned])
+                _record_search_changes(root, index, ids[concerned])
             elif concerned:
-                _note_changes(root, index, ids)
+                _record_search_changes(root, index, ids)
         elif index.ordered and not isinstance(ids, int):
             _update_many(root, index, ids, old)
         elif index.ordered:
@@ -337,7 +343,7 @@ def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:
     return root.entry_key(index, owner) if root.is_member(index.info, owner) else None
 
 
-def _note_changes(root: IndexReads, index: Index, ids: int | IntArray) -> None:
+def _record_search_changes(root: IndexReads, index: Index, ids: int | IntArray) -> None:
     """Mark entities as changed in a search index, and refresh the index if that is due.
 
     The change must already be fully applied to ``root``.

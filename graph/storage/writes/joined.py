@@ -5,6 +5,9 @@ each would pay for dozens of NumPy calls. The result is the same.
 
 This halves the time of ``UNWIND $rows AS x MATCH (a:E {id: x.a}), (b:E {id: x.b}) CREATE
 (a)-[:$(x.type)]->(b)`` for batches of 1,000 rows in a graph with 3,000 types.
+
+A *write set* is the list of a transaction's changes, which are its *steps*. ``apply.py`` calls
+``with_joined_creations`` just before it applies them, so the log keeps the original steps.
 """
 
 from collections.abc import Collection
@@ -63,12 +66,13 @@ def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
 
     steps: list[Step] = []
     for keys, group in groupby(write_set.steps, keys_of):
-        alike = list(group)
-        if keys is None or len(alike) < _STEPS_MIN:
-            steps += alike
+        run_of_steps = list(group)
+        if keys is None or len(run_of_steps) < _STEPS_MIN:
+            steps += run_of_steps
         else:
             steps += [
-                _joined(alike[at : at + _STEPS_MAX]) for at in range(0, len(alike), _STEPS_MAX)
+                _join_steps(run_of_steps[at : at + _STEPS_MAX])
+                for at in range(0, len(run_of_steps), _STEPS_MAX)
             ]
     return WriteSet(steps, is_checked=write_set.is_checked)
 
@@ -88,7 +92,7 @@ def unjoined(steps: list[Step]) -> list[Step]:
     return found
 
 
-def _joined(steps: list[Any]) -> JoinedRelationships:
+def _join_steps(steps: list[Any]) -> JoinedRelationships:
     """Combine creations that have the same property keys into one step, sorted by id."""
     rows: list[tuple[int, int, int, int]] = []
     values: dict[str, list[Any]] = {key: [] for key in steps[0].properties}

@@ -53,8 +53,8 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 # Up to this many entities, reading one by one is faster than using arrays.
 _FEW_ROWS = 32  # tuning only; tests vary it from 0 to 4
 _LABELLINGS = frozenset([LabelAdded, AddLabel, LabelRemoved, RemoveLabel])
-_COLUMNS = {SetNodeProperty: NODE, SetRelationshipProperty: RELATIONSHIP}
-_VALUES = {NodeValue: NODE, RelationshipValue: RELATIONSHIP}
+_ENTITY_OF_COLUMN_STEP = {SetNodeProperty: NODE, SetRelationshipProperty: RELATIONSHIP}
+_ENTITY_OF_VALUE_STEP = {NodeValue: NODE, RelationshipValue: RELATIONSHIP}
 _OF_RELATIONSHIPS = (
     CreateRelationships,
     NewRelationship,
@@ -89,33 +89,33 @@ def outcome(
     schema = root.schema
     labels, keys, types, relationship_keys = _guarded(schema, only_unique)
     creations: list[Any] = []
-    others: list[Any] = []  # the other steps that affect a constraint
+    changes: list[Any] = []  # the other steps that affect a constraint
     # Sort each step into one of the two lists. A step that concerns no constraint is left out.
     for step in steps:
         kind = type(step)
         if kind is NodeValue or kind is SetNodeProperty:
-            target_list = others if step.key in keys else None
+            target_list = changes if step.key in keys else None
         elif kind is NewNode or kind is CreateNodes:
             target_list = creations
         elif kind is NewRelationship or isinstance(step, CreateRelationships):
             target_list = creations if step.type in types else None
         elif kind is RelationshipValue or kind is SetRelationshipProperty:
-            target_list = others if step.key in relationship_keys else None
+            target_list = changes if step.key in relationship_keys else None
         elif kind in _LABELLINGS:
-            target_list = others if step.label in labels else None
+            target_list = changes if step.label in labels else None
         else:
-            target_list = others if types or kind is NodeDeleted or kind is DeleteNodes else None
+            target_list = changes if types or kind is NodeDeleted or kind is DeleteNodes else None
         if target_list is not None:
             target_list.append(step)
-    # Creations alone, and a single setting, have shortcuts. ``_changed`` handles any mix.
-    if not others:
-        return _created(schema, creations, only_unique) if creations else ()
-    only_step = None if creations or len(others) > 1 else others[0]
-    if type(only_step) in _COLUMNS:
-        return _column_set(root, only_step, only_unique)
-    if type(only_step) in _VALUES:
-        return _value_set(root, only_step, only_unique)
-    return _changed(root, creations + others, only_unique)
+    # Creations alone, and a single setting, have shortcuts. ``_after_any_steps`` handles any mix.
+    if not changes:
+        return _after_creations(schema, creations, only_unique) if creations else ()
+    only_step = None if creations or len(changes) > 1 else changes[0]
+    if type(only_step) in _ENTITY_OF_COLUMN_STEP:
+        return _after_column_write(root, only_step, only_unique)
+    if type(only_step) in _ENTITY_OF_VALUE_STEP:
+        return _after_single_value(root, only_step, only_unique)
+    return _after_any_steps(root, creations + changes, only_unique)
 
 
 def _guarded(schema: Schema, only_unique: bool) -> Guarded:
@@ -129,7 +129,7 @@ def _rules_on(
     return [rule for rule in rules if (rule.indexed if only_unique else rule.is_on_values)]
 
 
-def _created(
+def _after_creations(
     schema: Schema, creations: list[Any], only_unique: bool
 ) -> Iterator[ConstrainedEntities]:
     """Yield the states of new entities from their creation steps; no later step changes them."""
@@ -158,9 +158,11 @@ def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
     return zip(repeat(NODE), step.labels)
 
 
-def _value_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[ConstrainedEntities]:
+def _after_single_value(
+    root: IndexReads, step: Any, only_unique: bool
+) -> Iterator[ConstrainedEntities]:
     """Yield the final state of an entity after one step that sets one of its properties."""
-    entity = _VALUES[type(step)]
+    entity = _ENTITY_OF_VALUE_STEP[type(step)]
     ids = [step.id]
     names = zip(repeat(entity), root.names_of(entity, step.id))
     for rule in _rules_on(root.schema, names, only_unique):
@@ -172,13 +174,15 @@ def _value_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[Const
             yield ConstrainedEntities(rule, ids, columns, ids)
 
 
-def _column_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[ConstrainedEntities]:
+def _after_column_write(
+    root: IndexReads, step: Any, only_unique: bool
+) -> Iterator[ConstrainedEntities]:
     """Yield the final states after one step that sets a property, keeping values as vectors."""
-    entity = _COLUMNS[type(step)]
+    entity = _ENTITY_OF_COLUMN_STEP[type(step)]
     touched: dict[int, bool] = {}
-    _record(touched, step.ids, True)
+    _record_last_written(touched, step.ids, True)
     if len(touched) < len(step.ids):  # only the last value of an entity counts
-        yield from _changed(root, [step], only_unique)
+        yield from _after_any_steps(root, [step], only_unique)
         return
     names = zip(repeat(entity), root.names_of(entity, step.ids))
     rules = _rules_on(root.schema, names, only_unique)
@@ -194,7 +198,7 @@ def _column_set(root: IndexReads, step: Any, only_unique: bool) -> Iterator[Cons
                 )
 
 
-def _changed(
+def _after_any_steps(
     root: IndexReads, steps: Sequence[Any], only_unique: bool
 ) -> Iterator[ConstrainedEntities]:
     """Yield the entities' states after all steps. Unwritten values come from the root."""
@@ -215,20 +219,22 @@ def _changed(
         if isinstance(step, CREATIONS):
             for name in _names_of_new(step):
                 if name[1] in guarded_names:
-                    _record(labels[name], ids, True)
+                    _record_last_written(labels[name], ids, True)
                     names.add(name)
             for key in filter(keys.__contains__, step.properties):
-                _record(values[entity, key], ids, step.properties[key])
+                _record_last_written(values[entity, key], ids, step.properties[key])
         elif isinstance(step, PROPERTY_STEPS):
             if step.key in keys:
                 written_value = (
                     step.value if isinstance(step, NodeValue | RelationshipValue) else step.values
                 )
-                _record(values[entity, step.key], ids, written_value)
+                _record_last_written(values[entity, step.key], ids, written_value)
                 names.update(zip(repeat(entity), root.names_of(entity, ids)))
         elif isinstance(step, LABEL_STEPS):
             if step.label in guarded_names:
-                _record(labels[NODE, step.label], ids, isinstance(step, LabelAdded | AddLabel))
+                _record_last_written(
+                    labels[NODE, step.label], ids, isinstance(step, LabelAdded | AddLabel)
+                )
                 names.add((NODE, step.label))
         else:
             deletions.append((entity, ids))
@@ -238,13 +244,13 @@ def _changed(
             members = labels[rule.entity, rule.label]
             for entity, ids in deletions:  # a deletion overrides any later write
                 if entity == rule.entity:
-                    _record(members, ids, False)
+                    _record_last_written(members, ids, False)
             written = [values[rule.entity, key] for key in rule.properties]
             if members or any(written):
-                yield from _rows(root, rule, members, written)
+                yield from _final_values(root, rule, members, written)
 
 
-def _record(latest: dict[int, Any], ids: int | IntArray, value: Any) -> None:
+def _record_last_written(latest: dict[int, Any], ids: int | IntArray, value: Any) -> None:
     """Record in ``latest`` the value written to one id or many.
 
     ``value`` is one value for all ids, or a ``Vector`` with a value for each.
@@ -258,7 +264,7 @@ def _record(latest: dict[int, Any], ids: int | IntArray, value: Any) -> None:
         latest.update(zip(ids[start:stop].tolist(), some, strict=False))
 
 
-def _rows(
+def _final_values(
     root: IndexReads, rule: ConstraintInfo, members: dict[int, bool], values: list[dict[int, Any]]
 ) -> Iterator[ConstrainedEntities]:
     """Yield the final property values of the written entities that ``rule`` applies to.

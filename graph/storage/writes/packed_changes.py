@@ -8,6 +8,10 @@ A library encodes and decodes it in one call. Values other than null, booleans, 
 are an extension that holds the bytes of ``value_codec.py``. The form is only for the log and for
 historical states. Clients and the change log have the encoding of ``write_set_codec.py``, which can
 represent any write set.
+
+For example, ``SET n.age = 30`` on node 7 is the change ``[3, 7, "age", 30]``, where 3 is the tag of
+``NodeValue``. ``pack`` returns None for a write set that does not suit this form, and
+``decode_logged`` reads either form.
 """
 
 import struct
@@ -42,22 +46,24 @@ _STEPS_MAX = 4_096
 _PLAIN = frozenset([type(None), bool, int, float, str])
 _VALUE_EXTENSION = 1
 # The logged fields of a write set, other than its steps and trigger changes.
-_annexes = attrgetter(*{f.name for f in fields(WriteSet) if f.compare} - {"steps", "triggers"})
+_other_logged_fields = attrgetter(
+    *{f.name for f in fields(WriteSet) if f.compare} - {"steps", "triggers"}
+)
 
 
 def pack(write_set: WriteSet) -> bytes | None:
     """Encode a write set as MessagePack; None unless it is a few single-entity changes."""
-    if len(write_set.steps) > _STEPS_MAX or any(_annexes(write_set)):
+    if len(write_set.steps) > _STEPS_MAX or any(_other_logged_fields(write_set)):
         return None
     changes: list[Any] = write_set.steps.copy()
     for place, change in enumerate(changes):
         kind = type(change)
         if kind is NodeValue or kind is RelationshipValue:
             if type(change.value) not in _PLAIN:
-                changes[place] = kind(change.id, change.key, _wrapped(change.value))
+                changes[place] = kind(change.id, change.key, _as_extension(change.value))
         elif kind is NewNode or kind is NewRelationship:
             if not _PLAIN.issuperset(map(type, change.properties.values())):
-                properties = {key: _wrapped(value) for key, value in change.properties.items()}
+                properties = {key: _as_extension(value) for key, value in change.properties.items()}
                 changes[place] = structs.replace(change, properties=properties)
         elif kind not in ENTITY_CHANGES:
             return None
@@ -91,7 +97,7 @@ def decode_logged(data: bytes) -> WriteSet:
     return WriteSet(steps, [], triggers=triggers)
 
 
-def _wrapped(value: Any) -> Any:
+def _as_extension(value: Any) -> Any:
     """Return a plain value as it is, and any other as a MessagePack extension."""
     if type(value) in _PLAIN:
         return value
@@ -100,11 +106,11 @@ def _wrapped(value: Any) -> Any:
     return Ext(_VALUE_EXTENSION, out)
 
 
-def _unwrapped(extension: int, data: memoryview) -> Any:
+def _decode_extension(extension: int, data: memoryview) -> Any:
     if extension != _VALUE_EXTENSION:
         raise ValueError(f"unknown extension {extension}")
     return read_value(bytes(data), 0)[0]
 
 
 _ENCODER = Encoder()
-_DECODER = Decoder(tuple[list[EntityChange], tuple[TriggerChange, ...]], ext_hook=_unwrapped)
+_DECODER = Decoder(tuple[list[EntityChange], tuple[TriggerChange, ...]], ext_hook=_decode_extension)

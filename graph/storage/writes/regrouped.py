@@ -70,18 +70,18 @@ _SOURCE, _TARGET, _PROPERTIES = map(attrgetter, ("source", "target", "properties
 
 def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step]:
     """Regroup validated changes into equivalent steps. Names may appear in a different order."""
-    kinds = _by_kind(changes)
+    by_kind = _by_kind(changes)
     labellings: list[Step] = []
-    if kinds[LabelAdded] or kinds[LabelRemoved]:
+    if by_kind[LabelAdded] or by_kind[LabelRemoved]:
         labellings = [c for c in changes if type(c) is LabelAdded or type(c) is LabelRemoved]
     return [
-        *_node_creations(kinds[NewNode], _ROWS_MIN),
-        *_relationship_creations(kinds[NewRelationship], _ROWS_MIN, root.schema),
-        *_settings(SetNodeProperty, kinds[NodeValue], _ROWS_MIN),
-        *_settings(SetRelationshipProperty, kinds[RelationshipValue], _ROWS_MIN),
+        *_node_creations(by_kind[NewNode], _ROWS_MIN),
+        *_relationship_creations(by_kind[NewRelationship], _ROWS_MIN, root.schema),
+        *_property_steps(SetNodeProperty, by_kind[NodeValue], _ROWS_MIN),
+        *_property_steps(SetRelationshipProperty, by_kind[RelationshipValue], _ROWS_MIN),
         *labellings,
-        *_deletions(DeleteRelationships, kinds[RelationshipDeleted], _ROWS_MIN),
-        *_deletions(DeleteNodes, kinds[NodeDeleted], _ROWS_MIN),
+        *_deletion_steps(DeleteRelationships, by_kind[RelationshipDeleted], _ROWS_MIN),
+        *_deletion_steps(DeleteNodes, by_kind[NodeDeleted], _ROWS_MIN),
     ]
 
 
@@ -95,37 +95,39 @@ def in_columns(
     """
     if is_restricted and not _CREATIONS_AND_VALUES.issuperset(map(type, write_set.steps)):
         return write_set
-    count = _steps_until_names_are_known(root, write_set.steps) if has_new_names else 0
-    first = write_set.steps[:count]
-    rest = write_set.steps[count:]
+    unchanged_count = _steps_until_names_are_known(root, write_set.steps) if has_new_names else 0
+    unchanged_steps = write_set.steps[:unchanged_count]
+    later_steps = write_set.steps[unchanged_count:]
     # The creations that MERGE made are listed in ``merged``, because they cause conflicts. So they
     # are grouped separately from the others. ``id`` here is Python's object identity.
     merged = set(map(id, write_set.merged))
-    joined = WriteSet(allows_nested=write_set.allows_nested)
-    joined.extend(WriteSet(first, [step for step in first if id(step) in merged]))
-    kinds = _by_kind(rest)
-    _drop_short_lived(kinds, merged)
+    result = WriteSet(allows_nested=write_set.allows_nested)
+    result.extend(
+        WriteSet(unchanged_steps, [step for step in unchanged_steps if id(step) in merged])
+    )
+    by_kind = _by_kind(later_steps)
+    _drop_short_lived(by_kind, merged)
     for kind, grouped in ((NewNode, _node_creations), (NewRelationship, _relationship_creations)):
-        joined.steps += grouped([one for one in kinds[kind] if id(one) not in merged], 2)
-        steps = [*grouped([one for one in kinds[kind] if id(one) in merged], 2)]
-        joined.extend(WriteSet(steps, steps))
-    joined.steps += _settings(SetNodeProperty, kinds[NodeValue], 2)
-    joined.steps += _settings(SetRelationshipProperty, kinds[RelationshipValue], 2)
-    if kinds[LabelAdded] or kinds[LabelRemoved]:
-        joined.steps += _labellings(rest)
-    joined.steps += _deletions(DeleteRelationships, kinds[RelationshipDeleted], 2)
-    joined.steps += _deletions(DeleteNodes, kinds[NodeDeleted], 2)
+        result.steps += grouped([one for one in by_kind[kind] if id(one) not in merged], 2)
+        steps = [*grouped([one for one in by_kind[kind] if id(one) in merged], 2)]
+        result.extend(WriteSet(steps, steps))
+    result.steps += _property_steps(SetNodeProperty, by_kind[NodeValue], 2)
+    result.steps += _property_steps(SetRelationshipProperty, by_kind[RelationshipValue], 2)
+    if by_kind[LabelAdded] or by_kind[LabelRemoved]:
+        result.steps += _label_steps(later_steps)
+    result.steps += _deletion_steps(DeleteRelationships, by_kind[RelationshipDeleted], 2)
+    result.steps += _deletion_steps(DeleteNodes, by_kind[NodeDeleted], 2)
     # Regroup only if each new step replaces enough changes on average.
-    pays = _UNCHECKED_ROWS_MIN * (len(joined.steps) - count) <= len(rest)
-    return joined if pays else write_set
+    is_worthwhile = _UNCHECKED_ROWS_MIN * (len(result.steps) - unchanged_count) <= len(later_steps)
+    return result if is_worthwhile else write_set
 
 
 def _steps_until_names_are_known(root: IndexReads, steps: list[Step]) -> int:
     """The length of the shortest prefix of ``steps`` that has all names which the root lacks."""
     catalog = root.label_names, root.type_names, root.key_names
     lacking = [
-        {name for name in set(some) if name not in known.ids}
-        for known, some in zip(catalog, names_in(steps), strict=True)
+        {name for name in set(group) if name not in known.ids}
+        for known, group in zip(catalog, names_in(steps), strict=True)
     ]
     count = 0
     while any(lacking):
@@ -135,38 +137,42 @@ def _steps_until_names_are_known(root: IndexReads, steps: list[Step]) -> int:
     return count
 
 
-def _drop_short_lived(kinds: dict[type, list[Any]], merged: set[int]) -> None:
+def _drop_short_lived(by_kind: dict[type, list[Any]], merged: set[int]) -> None:
     """Leave out the relationships that are both created and deleted.
 
     Those of MERGE stay, since they cause conflicts. So does the newest, from which every server
     learns which ids are used.
     """
-    created = {one.id for one in kinds[NewRelationship][:-1] if id(one) not in merged}
-    if gone := created.intersection(map(_ID, kinds[RelationshipDeleted])):
+    created = {one.id for one in by_kind[NewRelationship][:-1] if id(one) not in merged}
+    if gone := created.intersection(map(_ID, by_kind[RelationshipDeleted])):
         for kind in (NewRelationship, RelationshipValue, RelationshipDeleted):
-            kinds[kind] = [change for change in kinds[kind] if change.id not in gone]
+            by_kind[kind] = [change for change in by_kind[kind] if change.id not in gone]
 
 
 def _by_kind(changes: Iterable[Step]) -> dict[type, list[Any]]:
-    kinds: dict[type, list[Any]] = defaultdict(list)
+    by_kind: dict[type, list[Any]] = defaultdict(list)
     for change in changes:
-        kinds[type(change)].append(change)
-    return kinds
+        by_kind[type(change)].append(change)
+    return by_kind
 
 
 def _node_creations(changes: list[NewNode], rows_min: int) -> Iterator[Step]:
     by_labels: dict[tuple[str, ...], list[NewNode]] = defaultdict(list)
     for change in sorted(changes, key=_ID):
         by_labels[change.labels].append(change)
-    for labels, alike in by_labels.items():
-        for keys, some in _by_keys(alike, rows_min):
-            if len(some) < rows_min:
-                yield from some
+    for labels, same_kind in by_labels.items():
+        for keys, group in _group_by_keys(same_kind, rows_min):
+            if len(group) < rows_min:
+                yield from group
             else:
-                yield CreateNodes(_array(map(_ID, some)), labels, _columns(some, keys))
+                yield CreateNodes(
+                    _int_array(map(_ID, group)), labels, _property_columns(group, keys)
+                )
 
 
-def _by_keys(creations: list[Any], rows_min: int) -> Iterable[tuple[tuple[str, ...], list[Any]]]:
+def _group_by_keys(
+    creations: list[Any], rows_min: int
+) -> Iterable[tuple[tuple[str, ...], list[Any]]]:
     """Group creations by their keys. Records that only differ in optional keys stay together."""
     rows = [*map(_PROPERTIES, creations)]
     keys = tuple(dict.fromkeys(chain.from_iterable(rows)))
@@ -192,8 +198,8 @@ def _relationship_creations(
         by_type[change.type].append(change)
     # Maps (type, *keys) to lists of creations. The type is None where types may be mixed.
     joinable: dict[Any, list[list[NewRelationship]]] = defaultdict(list)
-    for type_name, alike in by_type.items():
-        for names, creations in _by_keys(alike, rows_min):
+    for type_name, same_kind in by_type.items():
+        for names, creations in _group_by_keys(same_kind, rows_min):
             is_free = schema is not None and may_join(schema, type_name, names)
             joinable[None if is_free else type_name, *names].append(creations)
     for (name, *keys), parts in joinable.items():
@@ -201,19 +207,21 @@ def _relationship_creations(
         if len(creations) < rows_min:
             yield from creations
             continue
-        ids, sources, targets = (_array(map(field, creations)) for field in (_ID, _SOURCE, _TARGET))
-        fields = ids, creations[0].type, sources, targets, _columns(creations, keys)
+        ids, sources, targets = (
+            _int_array(map(field, creations)) for field in (_ID, _SOURCE, _TARGET)
+        )
+        fields = ids, creations[0].type, sources, targets, _property_columns(creations, keys)
         if name is not None:
             yield CreateRelationships(*fields)
             continue
         # A joined step lists one example creation for each type, and each row's index in that list.
         places = {part[0].type: place for place, part in enumerate(parts)}
-        types = _array(map(places.__getitem__, map(_TYPE, creations)))
+        types = _int_array(map(places.__getitem__, map(_TYPE, creations)))
         examples = [structs.replace(part[0], properties=dict.fromkeys(keys)) for part in parts]
         yield JoinedRelationships(*fields, [*examples], types)
 
 
-def _settings(
+def _property_steps(
     operation: type[SetNodeProperty | SetRelationshipProperty], changes: list[Any], rows_min: int
 ) -> Iterator[Step]:
     """Group the changes of properties by key. Only the last value of each entity is kept."""
@@ -224,11 +232,13 @@ def _settings(
         if len(last) < rows_min:
             yield from last.values()
         else:
-            some = sorted(last.values(), key=_ID)
-            yield operation(_array(map(_ID, some)), key, Vector.from_values([*map(_VALUE, some)]))
+            group = sorted(last.values(), key=_ID)
+            yield operation(
+                _int_array(map(_ID, group)), key, Vector.from_values([*map(_VALUE, group)])
+            )
 
 
-def _labellings(changes: list[Step]) -> Iterator[Step]:
+def _label_steps(changes: list[Step]) -> Iterator[Step]:
     """Group the changes of labels. The last change of each node's label decides."""
     last = {(c.label, c.id): c for c in changes if isinstance(c, LabelAdded | LabelRemoved)}
     groups: dict[tuple[bool, str], list[int]] = defaultdict(list)
@@ -238,19 +248,21 @@ def _labellings(changes: list[Step]) -> Iterator[Step]:
         if len(nodes) == 1:
             yield last[label, nodes[0]]
         else:
-            yield (AddLabel if is_added else RemoveLabel)(_array(sorted(nodes)), label)
+            yield (AddLabel if is_added else RemoveLabel)(_int_array(sorted(nodes)), label)
 
 
-def _deletions(
+def _deletion_steps(
     operation: type[DeleteNodes | DeleteRelationships], changes: list[Any], rows_min: int
 ) -> list[Step]:
-    return changes if len(changes) < rows_min else [operation(_array(sorted(map(_ID, changes))))]
+    return (
+        changes if len(changes) < rows_min else [operation(_int_array(sorted(map(_ID, changes))))]
+    )
 
 
-def _columns(creations: list[Any], keys: Iterable[str]) -> dict[str, Vector]:
+def _property_columns(creations: list[Any], keys: Iterable[str]) -> dict[str, Vector]:
     rows = [*map(_PROPERTIES, creations)]
     return {key: Vector.from_values([*map(dict.get, rows, repeat(key))]) for key in keys}
 
 
-def _array(numbers: Iterable[int]) -> IntArray:
+def _int_array(numbers: Iterable[int]) -> IntArray:
     return np.fromiter(numbers, np.int64)

@@ -11,6 +11,9 @@ of a branch. Its chunk is then taken out of the pack first.
 A *chunk* has the storage *slots* of 4,096 consecutive ids. A *pack* lists the surviving ids of
 several chunks, whose data then lies in the first of them. A *root* is one version of the graph.
 ``of_nodes`` selects the nodes or the relationships, which are packed separately.
+
+For example, if each of the chunks 0 to 9 has 100 nodes left, they become one pack of 1,000 ids, and
+nine chunks of every column are freed. A server calls ``Repacker.pack`` in its maintenance.
 """
 
 from bisect import bisect_left
@@ -73,12 +76,12 @@ class Repacker:
             unused_ids, start = self._due(root, of_nodes, thorough)
             if start is None:
                 continue
-            for numbers, following in _runs(root, of_nodes, start):
-                self._surveys[of_nodes] = _PackingSurvey(unused_ids, following)
+            for numbers, resume_at in _runs_to_merge(root, of_nodes, start):
+                self._surveys[of_nodes] = _PackingSurvey(unused_ids, resume_at)
                 if numbers:
                     pack_chunks(root, of_nodes, numbers)
                     changed = True
-                if (numbers or following > start) and not goes_on():
+                if (numbers or resume_at > start) and not goes_on():
                     return changed
             self._surveys[of_nodes] = _PackingSurvey(unused_ids, None)
         return changed
@@ -147,7 +150,7 @@ class _ChunkRun(Struct):
         return len(self.numbers) >= least or self.is_half_dead
 
 
-def _candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None:
+def _packing_candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None:
     """Describe one chunk as a candidate for packing; None if it should not be packed."""
     entities = _entities(root, of_nodes)
     pack = entities.packing.packs.get(number)
@@ -168,7 +171,7 @@ def _candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None
     return _ChunkRun([number], count, entries, chunks, int(pack is not None), is_half_dead)
 
 
-def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[int], int]]:
+def _runs_to_merge(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[int], int]]:
     """Yield (chunks to merge, chunk number at which the scan can resume).
 
     The list may be empty. The caller must merge its chunks before advancing the iterator.
@@ -178,7 +181,7 @@ def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[in
     order = sorted({*entities.order(), *entities.packing.packs})
     newest = _next_id(root, of_nodes) >> CHUNK_BITS  # this chunk is still being filled
     for number in order[bisect_left(order, start) : bisect_left(order, newest)]:
-        candidate = _candidate(root, of_nodes, number)
+        candidate = _packing_candidate(root, of_nodes, number)
         # This chunk cannot join the current run, which therefore ends.
         if candidate is None or not run.has_room(candidate):
             if run.is_worth_merging(is_full=candidate is not None):
@@ -186,9 +189,11 @@ def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[in
                 # If only the work limit of a step ended the run, the new pack may have room left.
                 # So the next run starts with that pack.
                 packs = _entities(root, of_nodes).packing.packs
-                firsts = [first for first in packs if run.numbers[0] <= first < number]
-                made = [_candidate(root, of_nodes, first) for first in firsts]
-                run = next(filter(None, made), _ChunkRun())
+                new_pack_numbers = [first for first in packs if run.numbers[0] <= first < number]
+                new_packs = [
+                    _packing_candidate(root, of_nodes, first) for first in new_pack_numbers
+                ]
+                run = next(filter(None, new_packs), _ChunkRun())
             if candidate is None or not run.has_room(candidate):
                 run = _ChunkRun()
                 yield [], number

@@ -118,21 +118,21 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
     # Each branch gives the next schema, which is the same object if the operation changes nothing.
     for op in write_set.operations[len(dropped) :]:
         if isinstance(op, CreateIndex):
-            changed = _create_index(draft, schema, op)
-            counters.indexes_added += changed is not schema
+            next_schema = _create_index(draft, schema, op)
+            counters.indexes_added += next_schema is not schema
         elif isinstance(op, CreateConstraint):
-            changed = _create_constraint(root, schema, op, write_set.is_checked)
-            counters.constraints_added += changed is not schema
+            next_schema = _create_constraint(root, schema, op, write_set.is_checked)
+            counters.constraints_added += next_schema is not schema
         elif isinstance(op, DropIndex):
             absent = op.if_exists and op.name not in schema.indexes
-            changed = schema if absent else schema.without_index(op.name)
-            counters.indexes_removed += changed is not schema
+            next_schema = schema if absent else schema.without_index(op.name)
+            counters.indexes_removed += next_schema is not schema
             if op.name in draft.searches:
                 draft.searches = {n: kept for n, kept in draft.searches.items() if n != op.name}
         elif isinstance(op, DropConstraint):
             absent = op.if_exists and op.name not in schema.constraints
-            changed = schema if absent else schema.without_constraint(op.name)
-            counters.constraints_removed += changed is not schema
+            next_schema = schema if absent else schema.without_constraint(op.name)
+            counters.constraints_removed += next_schema is not schema
         else:
             raise GraphError(
                 "a transaction can change either the schema or data, not both; use two "
@@ -144,9 +144,11 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
             names["key"] += top_keys_of(op.spec.properties)
         if isinstance(op, CreateConstraint) and op.spec.kind in (IMPLIED, SOURCE, TARGET):
             names[NODE].append(op.spec.type)
-        if changed is not schema:
-            ranges = _ranges_after(root, op, (schema, changed), ranges, write_set.is_checked)
-        schema = changed
+        if next_schema is not schema:
+            ranges = _range_entries_after(
+                root, op, (schema, next_schema), ranges, write_set.is_checked
+            )
+        schema = next_schema
     if schema.has_graph_type and not write_set.is_checked:
         check_stored_data(root, schema, write_set)
     root.add_names(names[NODE], names[RELATIONSHIP], names["key"])
@@ -167,11 +169,11 @@ def _leading_dependent_drops(schema: Schema, write_set: WriteSet) -> set[str]:
     return names
 
 
-def _ranges_after(
+def _range_entries_after(
     root: IndexReads,
     op: CreateIndex | CreateConstraint | DropIndex | DropConstraint,
     schemas: tuple[Schema, Schema],
-    known: MutableMapping[str, SortedEntries],
+    old_ranges: MutableMapping[str, SortedEntries],
     is_checked: bool,
 ) -> MutableMapping[str, SortedEntries]:
     """Return the entries of all range indexes after the schema operation ``op``.
@@ -180,9 +182,9 @@ def _ranges_after(
     """
     before, after = schemas
     if isinstance(op, DropIndex | DropConstraint):
-        if op.name not in known or op.name in after.indexes:
-            return known
-        ranges = forked(known)
+        if op.name not in old_ranges or op.name in after.indexes:
+            return old_ranges
+        ranges = forked(old_ranges)
         info = before.indexes[op.name].info
         del ranges[op.name]
         # A range index that the dropped constraint's index was serving now needs its own entries.
@@ -192,9 +194,9 @@ def _ranges_after(
         return ranges
     index = after.indexes.get(op.spec.resolved_name())
     if index is None or not index.ordered or index.info.name in before.indexes:
-        return known
+        return old_ranges
     entries = entries_of(root, index)
-    ranges = forked(known)
+    ranges = forked(old_ranges)
     if index.unique and not is_checked:
         _check_unique(root, index, entries)
     # The new constraint's index serves a range index on the same properties, which needs no
@@ -213,6 +215,7 @@ def _labels(spec: IndexSpec | ConstraintSpec) -> tuple[str, ...]:
 
 
 def _create_index(root: IndexReads, schema: Schema, op: CreateIndex) -> Schema:
+    """Return the schema with a new index; the same one if IF NOT EXISTS skips it."""
     spec = op.spec
     _check_spec("an index", spec, _INDEX_PROPERTIES)
     name = spec.resolved_name()
@@ -225,7 +228,7 @@ def _create_index(root: IndexReads, schema: Schema, op: CreateIndex) -> Schema:
     if existing is not None or name in schema.constraints:
         if op.if_not_exists:
             return schema
-        raise _exists(schema, spec, existing)
+        raise _already_exists_error(schema, spec, existing)
     _check_room(schema)
     return schema.with_index(build_index(root, info))
 
@@ -240,7 +243,9 @@ def index_in_the_way(schema: Schema, spec: IndexSpec | ConstraintSpec) -> Index 
     return schema.same_as(spec)
 
 
-def _exists(schema: Schema, wanted: IndexSpec | ConstraintSpec, index: Index | None) -> SchemaError:
+def _already_exists_error(
+    schema: Schema, wanted: IndexSpec | ConstraintSpec, index: Index | None
+) -> SchemaError:
     """The error for a new index or constraint that clashes with an existing one."""
     name = wanted.resolved_name()
     info: IndexInfo | ConstraintInfo = schema.constraints[name] if index is None else index.info
@@ -283,7 +288,7 @@ def _create_constraint(
     )
     if schema.dependent_count or spec.is_dependent:
         check_compatible(schema, info)
-    if _constraint_is_there(schema, info, op):
+    if _is_skipped_as_existing(schema, info, op):
         return schema
     _check_room(schema, is_dependent=spec.is_dependent)
     if spec.kind not in (UNIQUE, CLOSED) and not (is_checked or spec.is_dependent):
@@ -294,9 +299,9 @@ def _create_constraint(
     return schema.with_constraint(info, build_index(root, owned))
 
 
-def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstraint) -> bool:
+def _is_skipped_as_existing(schema: Schema, info: ConstraintInfo, op: CreateConstraint) -> bool:
     """Whether IF NOT EXISTS skips this constraint. Raises ``SchemaError`` on any other clash."""
-    same = [
+    similar = [
         other
         for other in schema.rules_on([(info.entity, info.label)])
         if other.properties == info.properties
@@ -305,26 +310,26 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
     ]
     same_index = index_in_the_way(schema, op.spec) if info.indexed else None
     index_of_name = schema.indexes.get(info.name)
-    if not same and index_of_name is None and info.name not in schema.constraints:
+    if not similar and index_of_name is None and info.name not in schema.constraints:
         # An index on the same properties is no conflict: the constraint's index will serve it. But
         # that index does satisfy IF NOT EXISTS, which older logs rely on.
         return op.if_not_exists and same_index is not None
     if op.if_not_exists:
         return True
-    if same:
-        code = "EquivalentSchemaRule" if same[0] == info else "Constraint"
-        equal = (same[0].kind, same[0].type) == (info.kind, info.type)
-        if same[0] == info:
+    if similar:
+        code = "EquivalentSchemaRule" if similar[0] == info else "Constraint"
+        equal = (similar[0].kind, similar[0].type) == (info.kind, info.type)
+        if similar[0] == info:
             diagnostics = gql.EQUIVALENT_CONSTRAINT
         else:
             diagnostics = gql.DEFAULT if equal else gql.CONFLICTING_CONSTRAINT
         raise SchemaError(
             f"{'An equivalent' if equal else 'A conflicting'} constraint already exists: "
-            f"{same[0].name!r} on {shown(info)}",
+            f"{similar[0].name!r} on {shown(info)}",
             code=f"Neo.ClientError.Schema.{code}AlreadyExists",
             diagnostics=diagnostics,
         )
-    raise _exists(schema, op.spec, index_of_name)
+    raise _already_exists_error(schema, op.spec, index_of_name)
 
 
 def _check_unique(root: IndexReads, index: Index, entries: SortedEntries) -> None:
@@ -332,7 +337,7 @@ def _check_unique(root: IndexReads, index: Index, entries: SortedEntries) -> Non
     for key in entries.repeated_keys():
         owners = entries.ids_with(key)
         if complete(root.entry_key(index, owners[0])):
-            raise _duplicates(root, index.info, owners)
+            raise _duplicates_error(root, index.info, owners)
 
 
 def _check_data(root: IndexReads, info: ConstraintInfo) -> None:
@@ -341,21 +346,21 @@ def _check_data(root: IndexReads, info: ConstraintInfo) -> None:
         try:
             check_values(info, ids, root.values_of(info, ids))
         except RequiredPropertyError as error:
-            raise _refused(info, error.message) from None
+            raise _creation_failed_error(info, error.message) from None
 
 
-def _duplicates(root: IndexReads, info: IndexInfo, owners: list[int]) -> ConstraintError:
+def _duplicates_error(root: IndexReads, info: IndexInfo, owners: list[int]) -> ConstraintError:
     what, name = ("Node", "label") if info.entity == NODE else ("Relationship", "type")
     one, other = sorted(owners)[:2]
     values = [column.to_list()[0] for column in root.values_of(info, np.array([one]))]
-    return _refused(
+    return _creation_failed_error(
         info,
         f"Both {what}({one}) and {what}({other}) have the {name} `{info.label}` and "
         f"{', '.join(info.properties)} = {', '.join(map(shown_value, values))}",
     )
 
 
-def _refused(info: ConstraintInfo | IndexInfo, reason: str) -> ConstraintError:
+def _creation_failed_error(info: ConstraintInfo | IndexInfo, reason: str) -> ConstraintError:
     return ConstraintError(
         f"Unable to create constraint {info.name!r}: {reason}",
         code="Neo.DatabaseError.Schema.ConstraintCreationFailed",
@@ -368,6 +373,7 @@ def _refused(info: ConstraintInfo | IndexInfo, reason: str) -> ConstraintError:
 def _check_spec(
     what: str, spec: IndexSpec | ConstraintSpec, properties_of: dict[str, tuple[int, int]]
 ) -> None:
+    """Raise ``SchemaError`` unless the kind is known, and the properties suit it."""
     # An unknown kind gets an empty range, and so fails the next test.
     least, most = properties_of.get(spec.kind, (1, 0))
     properties = spec.properties

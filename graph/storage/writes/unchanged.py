@@ -51,7 +51,7 @@ _UNSAMPLED_ROWS_MAX = 128  # tuning only; tests vary it from 16 to 32
 
 
 def without_unchanged(
-    root: IndexReads, step: WriteSet, new_ids: tuple[int, int]
+    root: IndexReads, write_set: WriteSet, new_ids: tuple[int, int]
 ) -> tuple[WriteSet, int]:
     """Return a write set with the same effect on ``root``, and the number of values left out.
 
@@ -60,19 +60,21 @@ def without_unchanged(
     """
     # Triggers and change capture derive their events from the cells that a write set names.
     if root.changes.mode != OFF or root.triggers.active:
-        return step, 0
-    keys = [each.key for each in step.steps if isinstance(each, PROPERTY_STEPS)]
+        return write_set, 0
+    keys = [each.key for each in write_set.steps if isinstance(each, PROPERTY_STEPS)]
     if len(set(keys)) < len(keys):  # then the order of the steps matters
-        return step, 0
+        return write_set, 0
     if len(keys) < 2:  # each entity would keep its only value
-        return step, 0
-    steps: list[Step] = step.steps.copy()
-    for kind, first in zip((SetNodeProperty, SetRelationshipProperty), new_ids, strict=True):
+        return write_set, 0
+    steps: list[Step] = write_set.steps.copy()
+    for kind, first_new_id in zip((SetNodeProperty, SetRelationshipProperty), new_ids, strict=True):
         settings: dict[int, Any] = {at: one for at, one in enumerate(steps) if type(one) is kind}
-        for at, thinned in zip(settings, _thinned(root, [*settings.values()], first), strict=True):
+        for at, thinned in zip(
+            settings, _drop_unchanged_rows(root, [*settings.values()], first_new_id), strict=True
+        ):
             steps[at] = thinned
-    thin = replace(step, steps=_remaining(step.steps, steps))
-    return (thin, left_out) if (left_out := step.rows - thin.rows) else (step, 0)
+    result = replace(write_set, steps=_drop_empty_steps(write_set.steps, steps))
+    return (result, left_out) if (left_out := write_set.rows - result.rows) else (write_set, 0)
 
 
 def with_unchanged(write_set: WriteSet) -> WriteSet:
@@ -84,7 +86,7 @@ def with_unchanged(write_set: WriteSet) -> WriteSet:
     return replace(write_set, steps=[each for step, whole in pairs for each in whole or (step,)])
 
 
-def _remaining(steps: list[Step], thinned: list[Step]) -> list[Step]:
+def _drop_empty_steps(steps: list[Step], thinned: list[Step]) -> list[Step]:
     """Drop the thinned steps that are empty, and let the others name the steps they stand for."""
     pairs = list(zip(steps, thinned, strict=True))
     empty = [old for old, new in pairs if type(new) is SetNodeProperty and not len(new.ids)]
@@ -101,7 +103,9 @@ def _remaining(steps: list[Step], thinned: list[Step]) -> list[Step]:
     return remaining
 
 
-def _thinned(root: IndexReads, settings: list[_Setting], first_new: int) -> list[_Setting]:
+def _drop_unchanged_rows(
+    root: IndexReads, settings: list[_Setting], first_new: int
+) -> list[_Setting]:
     """Drop the unchanged rows from the settings of one kind of entity."""
     unchanged_masks = [_unchanged_rows(root, setting, first_new) for setting in settings]
     if not any(map(np.count_nonzero, unchanged_masks)):

@@ -60,15 +60,15 @@ def check_outcome(root: IndexReads, write_set: WriteSet, partial: bool) -> Claim
     """
     steps = write_set.steps
     deletes = not (partial or _NODE_DELETIONS.isdisjoint(map(type, steps)))
-    if deletes and (connected := _connected(root, write_set)):
+    if deletes and (connected := _deleted_but_connected(root, write_set)):
         raise _still_connected(min(connected))
     return check_constraints(root, steps, partial) if root.schema.constraints else {}
 
 
 def check_references(root: IndexReads, steps: Sequence[Any]) -> None:
     """Raise ``GraphError`` if a step needs a missing entity, or creates an existing one."""
-    nodes = _Ids("node", root.alive)
-    relationships = _Ids("relationship", root.table)
+    nodes = _UsableIds("node", root.alive)
+    relationships = _UsableIds("relationship", root.table)
     for step in steps:
         kind = type(step)
         if kind is NewNode:
@@ -96,7 +96,7 @@ def check_references(root: IndexReads, steps: Sequence[Any]) -> None:
             ids.finish()
 
 
-class _Ids(Struct):
+class _UsableIds(Struct):
     """Tracks the node or relationship ids that a step may use: stored, or created earlier."""
 
     what: str
@@ -106,9 +106,9 @@ class _Ids(Struct):
     # Ids that were referenced since the last creation, which are looked up together.
     needed: list[IntArray] = []
     _needed_count: int = 0
-    # ``_members`` caches the ids in ``arrays[:_entered]`` as a set.
+    # ``_members`` caches the ids in ``arrays[:_cached_array_count]`` as a set.
     _members: set[int] | None = None
-    _entered: int = 0
+    _cached_array_count: int = 0
 
     def create_one(self, new: int) -> None:
         """Record one created id. Raises ``GraphError`` if it is invalid or in use."""
@@ -117,31 +117,31 @@ class _Ids(Struct):
         if not 0 <= new < ID_MAX:
             raise GraphError(f"{self.what} id {new} is not in 0 .. {ID_MAX - 1}")
         if new in self.singles:
-            raise self._twice()
+            raise self._created_twice_error()
         if new in self.stored:
             raise GraphError(f"{self.what} {new} exists already")
         self.singles.add(new)
 
-    def create(self, ids: IntArray, unused: int) -> None:
-        """Record created ids. No stored id is greater than or equal to ``unused``."""
+    def create(self, ids: IntArray, first_unused_id: int) -> None:
+        """Record created ids. No stored id is greater than or equal to ``first_unused_id``."""
         if self.needed:
             self._look_up_needed()
         ascending = is_ascending(ids)
         ids = ids if ascending else np.sort(ids)
         if ids.item(0) < 0 or ids.item(-1) >= ID_MAX:
             raise GraphError(f"{self.what} ids must be in 0 .. {ID_MAX - 1}")
-        if ids.item(0) < unused:
+        if ids.item(0) < first_unused_id:
             # ``create_one`` raises the error for the first id that exists already.
             for taken in ids[self.stored.mask(ids)][:1].tolist():
                 self.create_one(taken)
         if not ascending and (ids[1:] == ids[:-1]).any():
-            raise self._twice()
+            raise self._created_twice_error()
         self.arrays.append(ids)
 
-    def need_one(self, one: int) -> None:
+    def need_one(self, entity: int) -> None:
         """Raise ``ConflictError`` unless the id is stored, or was created by an earlier step."""
-        if one not in self.singles and one not in self.stored and not self._in_arrays(one):
-            raise self._gone(one)
+        if entity not in self.singles and entity not in self.stored and not self._in_arrays(entity):
+            raise self._missing_error(entity)
 
     def need(self, ids: IntArray) -> None:
         """Queue ids that must exist. They are checked before the next creation, or at the end."""
@@ -157,19 +157,19 @@ class _Ids(Struct):
         if np.count_nonzero(is_stored := self.stored.mask(ids)) < len(ids):
             self._need_created(ids[~is_stored])
 
-    def _in_arrays(self, one: int) -> bool:
-        """Whether a columnar step has created the id ``one``."""
+    def _in_arrays(self, entity: int) -> bool:
+        """Whether a columnar step has created the id ``entity``."""
         # Shortcut without a set: the id lies within a recent array whose ids are consecutive.
         for array in self.arrays[-4:]:
-            if array.item(0) <= one <= array.item(-1) == array.item(0) + len(array) - 1:
+            if array.item(0) <= entity <= array.item(-1) == array.item(0) + len(array) - 1:
                 return True
-        return one in self._array_members()
+        return entity in self._array_members()
 
     def _array_members(self) -> set[int]:
         members = self._members = self._members or set()
-        for array in self.arrays[self._entered :]:
+        for array in self.arrays[self._cached_array_count :]:
             members.update(array.tolist())
-        self._entered = len(self.arrays)
+        self._cached_array_count = len(self.arrays)
         return members
 
     def _need_created(self, ids: IntArray) -> None:
@@ -181,9 +181,9 @@ class _Ids(Struct):
                 ids = ids[(ids < low) | (ids > high)]
         if len(ids):
             members = self._array_members()
-            for one in ids.tolist():
-                if one not in members and one not in self.singles:
-                    raise self._gone(one)
+            for entity in ids.tolist():
+                if entity not in members and entity not in self.singles:
+                    raise self._missing_error(entity)
 
     def finish(self) -> None:
         """Check the queued ids, and that no two steps have created the same id."""
@@ -192,19 +192,19 @@ class _Ids(Struct):
         if len(self.arrays) + bool(self.singles) > 1:
             ids = np.concatenate([*self.arrays, np.fromiter(self.singles, np.int64)])
             if len(distinct(ids)) != len(ids):
-                raise self._twice()
+                raise self._created_twice_error()
 
-    def _gone(self, one: int) -> ConflictError:
+    def _missing_error(self, entity: int) -> ConflictError:
         return ConflictError(
-            f"{self.what} {one} does not exist any more; retry the transaction",
-            entity=(self.what, one),
+            f"{self.what} {entity} does not exist any more; retry the transaction",
+            entity=(self.what, entity),
         )
 
-    def _twice(self) -> GraphError:
+    def _created_twice_error(self) -> GraphError:
         return GraphError(f"a write set creates one {self.what} twice")
 
 
-def _connected(root: IndexReads, write_set: WriteSet) -> list[int]:
+def _deleted_but_connected(root: IndexReads, write_set: WriteSet) -> list[int]:
     """Return the nodes that a write set deletes although they would still have a relationship."""
     # A deleted node is still connected by a new or a stored relationship that is not deleted.
     # Columnar steps are checked with NumPy, and single-entity changes with sets below.
@@ -217,18 +217,22 @@ def _connected(root: IndexReads, write_set: WriteSet) -> list[int]:
         kept = ~among(ids_in(steps, creation_types), deleted_relationships)
         ends = [ids_in(steps, creation_types, end)[kept] for end in ("source", "target")]
         ends.append(nodes[rows[~among(relationships, deleted_relationships)]])
-        return [node for some in ends for node in distinct(some[among(some, nodes)]).tolist()]
+        return [
+            node
+            for end_nodes in ends
+            for node in distinct(end_nodes[among(end_nodes, nodes)]).tolist()
+        ]
     deleted = {change.id for change in changes if type(change) is NodeDeleted}
     removed = {change.id for change in changes if type(change) is RelationshipDeleted}
-    found: list[int] = []
+    connected: list[int] = []
     for change in changes:
         if type(change) is NewRelationship and change.id not in removed:
-            found += deleted & {change.source, change.target}
+            connected += deleted & {change.source, change.target}
     for node, side in product(deleted, root.topology.sides()):
         attached = side.selected(root.table, None, node)[0]
         if len(attached) > len(removed) or not removed.issuperset(attached):
-            found.append(node)
-    return found
+            connected.append(node)
+    return connected
 
 
 def dangling(root: IndexReads, write_set: WriteSet) -> tuple[int, ...]:

@@ -102,9 +102,9 @@ def test_what_nobody_wrote_to_is_not_read_again(monkeypatch: pytest.MonkeyPatch)
     root = sample()
     quick_digest(root)
     reads: list[Column] = []
-    rows = digest_module._column_rows
+    rows = digest_module._feed_column_chunk
     monkeypatch.setattr(
-        digest_module, "_column_rows", lambda *args: reads.append(args[1]) or rows(*args)
+        digest_module, "_feed_column_chunk", lambda *args: reads.append(args[1]) or rows(*args)
     )
     quick_digest(root.fork(), scrub_round=15)
     assert not reads
